@@ -230,12 +230,15 @@ let package = Package(
 
         .executableTarget(
             name: "packet-benchmarks",
-            dependencies: values + ["DataPlane", "WireGuard", "LinuxIO", boringSSL],
+            dependencies: values + [
+                "AccessPolicy", "DataPlane", "WireGuard", "LinuxIO", boringSSL,
+            ],
             path: "Benchmarks/Micro", swiftSettings: settings),
         .executableTarget(
             name: "benchmark-tools",
             dependencies: values + [
-                "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux", boringSSL,
+                "AccessPolicy", "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux",
+                boringSSL,
             ],
             path: "Benchmarks/Tools", swiftSettings: settings),
         .executableTarget(
@@ -260,6 +263,7 @@ let package = Package(
         fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
         fuzzing("Pairing", values + ["Pairing"]),
         fuzzing("AdminLog", values + ["AdminLog", "MeshNode"]),
+        fuzzing("Access", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"]),
         fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
         fuzzing(
             "Daemon",
@@ -274,14 +278,20 @@ let package = Package(
             "FuzzTests",
             [
                 "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
-                "PacketsFuzzing", "AdminLogFuzzing", "FuzzInput",
+                "PacketsFuzzing", "AdminLogFuzzing", "AccessFuzzing", "FuzzInput",
             ],
             exclude: [
                 "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
-                "Replay", "Corpus", "Found", "isolated", "AdminLog",
+                "Replay", "Corpus", "Found", "isolated", "AdminLog", "Access",
             ]),
         tests("MembershipTests", values + ["Membership"]),
         tests("AdminLogTests", ["AdminLog", "Cryptography", "MeshBase"]),
+        .target(
+            name: "AccessFixtures", dependencies: ["AccessPolicy", "MeshBase", "NetAddress"],
+            path: "Tests/AccessPolicyTests/Fixtures", swiftSettings: settings),
+        tests(
+            "AccessPolicyTests", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"],
+            exclude: ["Fixtures"]),
         tests("PairingTests", values + ["Pairing"]),
         tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
         tests("LedgerTests", values + ["Ledger"]),
@@ -334,7 +344,7 @@ let package = Package(
             "DataPlaneTests",
             values + [
                 "DataPlane", "WireGuard", "LinuxIO", "CLinux", "CAllocationCounter",
-                "CRefusingDevice",
+                "CRefusingDevice", "AccessFixtures", "AccessPolicy",
             ],
             exclude: ["CAllocationCounter", "CRefusingDevice"], isOptimized: true),
         tests(
@@ -385,7 +395,7 @@ let package = Package(
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
-                "mesh-client", logging,
+                "mesh-client", "AccessFixtures", "AccessPolicy", logging,
             ], exclude: ["HostileMember"]),
         tests("LayeringTests", []),
     ]

@@ -15,6 +15,7 @@ enum Micro {
     static func main() {
         ciphers()
         lookups()
+        accessLookups()
         checksums()
         gathering()
         manyPeers()

@@ -10,7 +10,11 @@ import NetAddress
 enum DatagramSource {
     static let size = 64
 
-    static func run(to destination: SocketAddress, perSecond: Int, seconds: Int) throws {
+    static func run(to destination: SocketAddress, perSecond: Int, seconds: Int, flows: Int) throws
+    {
+        guard flows == 1 else {
+            return try run(to: destination, perSecond: perSecond, seconds: seconds, ports: flows)
+        }
         let socket = try UDPSocket(port: 0)
         try socket.connect(to: destination)
         let bytes = UnsafeMutablePointer<UInt8>.allocate(capacity: size)
@@ -23,6 +27,35 @@ enum DatagramSource {
             messages.withUnsafeBufferPointer { buffer in
                 guard let start = buffer.baseAddress else { return 0 }
                 return max(0, socket.endpoint.send(start, count: count))
+            }
+        }
+        print("{\"sent\": \(sent), \"seconds\": \(seconds)}")
+    }
+
+    /// Sends each datagram from the next of many source ports, through a raw IPv4 socket.
+    private static func run(
+        to destination: SocketAddress, perSecond: Int, seconds: Int, ports: Int
+    ) throws {
+        let raw = socket(AF_INET, Int32(SOCK_RAW.rawValue), Int32(IPPROTO_UDP))
+        guard raw >= 0, case .v4(let number) = destination.ip, ports <= 30_000 else {
+            throw ToolUsageError(description: "FLOWS needs root and IPv4, and is at most 30000")
+        }
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_addr.s_addr = number.bigEndian
+        let status = withUnsafeBytes(of: &address) {
+            connect(raw, $0.bindMemory(to: sockaddr.self).baseAddress, socklen_t($0.count))
+        }
+        guard status == 0 else { throw ToolUsageError(description: "no route to \(destination)") }
+        // The UDP header, without a checksum, and the payload.
+        var words = [0, destination.port.bigEndian, UInt16(8 + size).bigEndian, 0]
+        words += repeatElement(0x5A5A, count: size / 2)
+        var flow = 0
+        let sent = pace(perSecond: perSecond, seconds: seconds) { count in
+            (0..<count).count { _ in
+                flow = (flow + 1) % ports
+                words[0] = UInt16(30_000 + flow).bigEndian
+                return send(raw, words, 8 + size, 0) > 0
             }
         }
         print("{\"sent\": \(sent), \"seconds\": \(seconds)}")

@@ -29,12 +29,17 @@ enum EngineTunnel {
         let isFirst = own.number < other.number
         let session = session(suite, isFirst: isFirst)
         let key = StaticPublicKey(Bytes32(word0: isFirst ? 2 : 1, word1: 0, word2: 0, word3: 0))
+        let filter = try words.dropFirst(7).first.map {
+            BenchmarkPolicy.filter(rules: try Tools.number($0), own: own, other: other)
+        }
         plane.publish(
-            ForwardingSnapshot(peers: [
-                ForwardingPeer(
-                    key: key, endpoint: peer, prefixes: [IPPrefix(host: other)], sending: session,
-                    receiving: [session])
-            ]))
+            ForwardingSnapshot(
+                peers: [
+                    ForwardingPeer(
+                        key: key, endpoint: peer, prefixes: [IPPrefix(host: other)],
+                        sending: session,
+                        receiving: [session])
+                ], filter: filter))
         try plane.start()
         withExtendedLifetime(plane) { _ = pause() }
     }

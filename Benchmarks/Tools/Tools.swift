@@ -4,9 +4,9 @@ import NetAddress
 
 /// Helper commands for the benchmarks. Commands that count packets print JSON.
 ///
-///     benchmark-tools tunnel CIPHER INTERFACE PORT PEER:PORT OWN PEER   # OWN, PEER: inner IPv4
+///     benchmark-tools tunnel CIPHER INTERFACE PORT PEER:PORT OWN PEER [RULES]  # inner IPv4
 ///     benchmark-tools sink PORT
-///     benchmark-tools send ADDRESS:PORT PER-SECOND SECONDS
+///     benchmark-tools send ADDRESS:PORT PER-SECOND SECONDS [FLOWS]
 ///     benchmark-tools discard PORT
 ///     benchmark-tools initiations ADDRESS:PORT PER-SECOND SECONDS PUBLIC-KEY
 ///     benchmark-tools link INTERFACE MBIT BUFFER-MS DELAY-MS JITTER-MS LOSS-PPM SEED
@@ -26,12 +26,13 @@ enum Tools {
 
     private static func run(_ words: [String]) throws {
         switch (words.first, words.count) {
-        case ("tunnel", 7): try EngineTunnel.run(words)
+        case ("tunnel", 7...8): try EngineTunnel.run(words)
         case ("sink", 2): try DatagramSink.run(port: number(words[1]))
         case ("discard", 2): try discard(port: number(words[1]))
-        case ("send", 4):
+        case ("send", 4...5):
             try DatagramSource.run(
-                to: address(words[1]), perSecond: number(words[2]), seconds: number(words[3]))
+                to: address(words[1]), perSecond: number(words[2]), seconds: number(words[3]),
+                flows: words.count > 4 ? number(words[4]) : 1)
         case ("initiations", 5):
             try InitiationFlood.run(
                 to: address(words[1]), perSecond: number(words[2]), seconds: number(words[3]),
@@ -54,7 +55,7 @@ enum Tools {
         withExtendedLifetime(socket) { _ = pause() }
     }
 
-    private static func number(_ word: String) throws -> Int {
+    static func number(_ word: String) throws -> Int {
         guard let value = Int(word), value > 0 else {
             throw ToolUsageError(description: "\(word) is not a positive number")
         }

@@ -1,3 +1,4 @@
+import AccessFuzzing
 import DHTFuzzing
 import FuzzInput
 import MembersFuzzing
@@ -15,6 +16,7 @@ struct FoundInputsTests {
         "names": fuzzNames, "multicast": fuzzMulticast, "paths": fuzzPaths,
         "contacts": fuzzContacts, "dht": fuzzDHT, "pairing": fuzzPairing, "packets": fuzzPackets,
         "members": fuzzMembers, "histories": fuzzHistory, "cluster": fuzzCluster,
+        "access": fuzzAccess,
     ]
 
     @Test(

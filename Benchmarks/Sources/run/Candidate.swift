@@ -13,6 +13,8 @@ struct Candidate {
     var to = "b"
     var probes: Set<Probe> = Set(Probe.allCases)
     var handshakes: HandshakeTarget?
+    /// The number of source ports that the UDP packets rotate through.
+    var udpFlows = 1
 
     /// Pins all threads of b's end to another CPU.
     func pin(second processor: Int) throws {
@@ -46,9 +48,10 @@ extension Lab {
         return candidate
     }
 
-    private func engine(_ cipher: String, suite: String, device: String, network: Int) throws
-        -> Candidate
-    {
+    /// - Parameter rules: The size of the access policy, or `nil` for none.
+    func engine(
+        _ cipher: String, suite: String, device: String, network: Int, rules: Int? = nil
+    ) throws -> Candidate {
         var processes: [Int32] = []
         let port = 7100 + network
         for side in Side.allCases {
@@ -56,7 +59,8 @@ extension Lab {
                 tools, "tunnel", cipher, device, "\(port)", "\(side.other.outer):\(port)",
                 "10.211.\(network).\(side.number)", "10.211.\(network).\(side.other.number)",
             ]
-            processes.append(try start(inside(side, words), log: "\(device)-\(side.rawValue)"))
+            let command = inside(side, words + (rules.map { ["\($0)"] } ?? []))
+            processes.append(try start(command, log: "\(device)-\(side.rawValue)"))
         }
         for side in Side.allCases {
             try waitForDevice(device, side)

@@ -51,7 +51,10 @@ extension Lab {
         let source = try execute(
             inside(
                 candidate.from,
-                [tools, "send", "\(candidate.target):\(port)", "\(perSecond)", "\(seconds)"])
+                [
+                    tools, "send", "\(candidate.target):\(port)", "\(perSecond)", "\(seconds)",
+                    "\(candidate.udpFlows)",
+                ])
         ).output
         let sent = try JSONDecoder().decode(Sent.self, from: Data(source.utf8))
         let received = try JSONDecoder().decode(Received.self, from: sink.end())

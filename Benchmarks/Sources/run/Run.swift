@@ -14,8 +14,8 @@ import Foundation
 /// within one run; figures from different runs are not comparable. `--write` generates a page for
 /// this CPU kind and a column in the document.
 ///
-/// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, and ``LinksRun`` TCP on slow and
-/// lossy links.
+/// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, ``LinksRun`` TCP on slow and
+/// lossy links, and ``AccessRun`` the cost of an access policy.
 @main
 enum Run {
     static func main() {
@@ -25,6 +25,7 @@ enum Run {
             case "names": try DNSBenchmarkRun.run(Array(arguments.dropFirst()))
             case "pods": try PodsRun.run(Array(arguments.dropFirst()))
             case "links": try LinksRun.run(Array(arguments.dropFirst()))
+            case "access": try AccessRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }
         } catch {

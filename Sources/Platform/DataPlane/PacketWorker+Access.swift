@@ -12,7 +12,7 @@ struct AccessState: BitwiseCopyable {
     /// The last packet that was allowed. Its verdict holds for the rest of its round, so that a
     /// run of segments costs one lookup.
     var allowed = ParsedPacket()
-    var allowedDirection = PacketDirection.inbound
+    var allowedPath: (sender: Int32, receiver: Int32) = (0, 0)
     /// The time of that round, or 0 after a change of the table.
     var allowedAt: UInt64 = 0
     /// The last denial that was reported, and when.
@@ -54,7 +54,9 @@ extension PacketWorker {
         let direction: PacketDirection =
             sender < 0 ? .outbound : receiver < 0 ? .inbound : .forwarded
         let parsed = ParsedPacket(packet, count: count)
-        if access.allowedAt == now, access.allowedDirection == direction, access.allowed == parsed {
+        if access.allowedAt == now, access.allowedPath == (sender, receiver),
+            access.allowed == parsed
+        {
             return true
         }
         var passes = true
@@ -75,7 +77,8 @@ extension PacketWorker {
                 reject(packet, count: count, parsed)
             }
         } else if !parsed.isQuoted {
-            (access.allowed, access.allowedDirection, access.allowedAt) = (parsed, direction, now)
+            (access.allowed, access.allowedAt) = (parsed, now)
+            access.allowedPath = (sender, receiver)
         }
         return passes
     }
