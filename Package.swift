@@ -124,7 +124,7 @@ let package = Package(
         module(
             "Platform/HostNetwork",
             values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode"]),
-        module("Platform/ProcessSupport", ["Configuration", "LinuxIO", "Storage"]),
+        module("Platform/ProcessSupport", ["Configuration", "LinuxIO", "Storage", logging]),
 
         // Services: socket servers, each on its own thread
         module(
@@ -208,6 +208,12 @@ let package = Package(
                 "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
                 "Storage", "YAML",
             ]),
+        module(
+            "Tools/SupportReport",
+            [
+                "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+                "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage",
+            ]),
         module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
         module(
             "Tools/NodeClient",
@@ -222,7 +228,7 @@ let package = Package(
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
-                "Storage", "Tunnel", "YAML", arguments,
+                "Storage", "SupportReport", "Tunnel", "YAML", arguments,
             ], path: "Sources/Tools/edgevpn-swift", swiftSettings: settings),
 
         .executableTarget(
@@ -340,7 +346,8 @@ let package = Package(
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
                 "AdminLog", "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
-        tests("ProcessSupportTests", ["ProcessSupport"]),
+        tests("ProcessSupportTests", ["MeshBase", "ProcessSupport"]),
+        tests("SupportReportTests", ["MeshBase", "Pairing", "SupportReport"]),
         tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),
         tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),
         tests(

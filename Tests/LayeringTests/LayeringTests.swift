@@ -16,6 +16,7 @@ private let layers: [String: Int] = [
     "Runtime": 7, "Tunnel": 7,
     "Operations": 8,
     "Daemon": 10,
+    "SupportReport": 11,
     "EdgeVPN": 11,
     "Administration": 11, "Demo": 11, "Installer": 11, "NodeClient": 11, "SimulationRunner": 11,
     "Enrollment": 12,

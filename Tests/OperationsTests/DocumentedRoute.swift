@@ -27,7 +27,7 @@ extension DocumentedRoute {
             query: query)
     }
 
-    static var all: [DocumentedRoute] { node + cluster + network + ledger }
+    static var all: [DocumentedRoute] { node + cluster + network + ledger + edgevpn }
 
     private static var node: [DocumentedRoute] {
         [
@@ -36,6 +36,9 @@ extension DocumentedRoute {
                 RunDoctor.self, "getDoctor", "Diagnose the node and its machine",
                 "Each finding has a stable `code`. The probes can take several seconds, and "
                     + "concurrent requests share one run."),
+            Self(
+                ListLogs.self, "listLogs", "List recent log messages", "Requires full access.",
+                query: ["after": "List only the messages after this value of `last`."]),
             Self(ListPeers.self, "listPeers", "List peers"),
             Self(
                 PingMachine.self, "ping", "Ping a peer through the tunnel",
@@ -138,6 +141,31 @@ extension DocumentedRoute {
                 "`transport` is tcp or udp. `target` is the loopback port (default: `port`). "
                     + "`proxyProtocol` requires tcp."),
             Self(RemoveExposedPort.self, "removePort", "Stop exposing a port"),
+        ]
+    }
+
+    private static var edgevpn: [DocumentedRoute] {
+        typealias API = EdgevpnAPI
+        return [
+            Self(API.ShowSummary.self, "edgevpnSummary", "edgevpn: count machines and entries"),
+            Self(API.ListMachines.self, "edgevpnMachines", "edgevpn: list machines"),
+            Self(API.ListNodes.self, "edgevpnNodes", "edgevpn: list online nodes"),
+            Self(API.ListPeerstore.self, "edgevpnPeerstore", "edgevpn: list known nodes"),
+            Self(API.ListUsers.self, "edgevpnUsers", "edgevpn: list the bucket users"),
+            Self(API.ListServices.self, "edgevpnServices", "edgevpn: list services"),
+            Self(API.ListFiles.self, "edgevpnFiles", "edgevpn: list the bucket files"),
+            Self(API.ListDNS.self, "edgevpnDNS", "edgevpn: list DNS records"),
+            Self(
+                API.AnnounceDNS.self, "edgevpnAnnounceDNS", "edgevpn: set a pattern's DNS records",
+                request: API.DNSEntry.self),
+            Self(API.ShowLedger.self, "edgevpnLedger", "edgevpn: get all buckets"),
+            Self(
+                route: API.ShowBucket.route.description, id: "edgevpnBucket",
+                summary: "edgevpn: get a bucket", details: "An empty bucket is `null`.",
+                response: [String: String].self),
+            Self(API.ShowValue.self, "edgevpnValue", "edgevpn: get a value"),
+            Self(API.PutValue.self, "edgevpnPut", "edgevpn: write a value"),
+            Self(API.DeleteValues.self, "edgevpnDelete", "edgevpn: delete a bucket or a key"),
         ]
     }
 

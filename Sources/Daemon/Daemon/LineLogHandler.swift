@@ -2,8 +2,7 @@ import Logging
 import ProcessSupport
 import Synchronization
 
-/// Logs one line per message to standard error, with the level and the text. Timestamps are left to
-/// the log collector, such as systemd or a container runtime.
+/// Passes messages to ``ProcessLog``, or as lines of text to an application.
 package struct LineLogHandler: LogHandler {
     private final class SharedLevel: Sendable {
         let value: Mutex<Logger.Level> = Mutex(.info)
@@ -17,10 +16,10 @@ package struct LineLogHandler: LogHandler {
         set { level.value.withLock { $0 = newValue } }
     }
     package var metadata: Logger.Metadata = [:]
-    private let write: @Sendable (String) -> Void
+    private let write: (@Sendable (String) -> Void)?
 
     /// - Parameter write: receives the lines in place of standard error.
-    package init(write: @escaping @Sendable (String) -> Void = { printError($0) }) {
+    package init(write: (@Sendable (String) -> Void)? = nil) {
         self.write = write
     }
 
@@ -30,6 +29,7 @@ package struct LineLogHandler: LogHandler {
     }
 
     package func log(event: LogEvent) {
-        write("\(event.level): \(event.message)")
+        guard let write else { return ProcessLog.log(event.level, "\(event.message)") }
+        write("\(event.level): \(event.message)".printable)
     }
 }

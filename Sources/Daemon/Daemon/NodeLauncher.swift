@@ -14,6 +14,7 @@ package enum NodeLauncher {
     ) async throws {
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
         logger.logLevel = config.logLevel
+        ProcessLog.format = config.logFormat
         OpenFileLimit.raise()
         Heap.releaseLargeBlocks()
         // A reload must not terminate a node that is still starting.

@@ -15,6 +15,7 @@ extension Routes {
         ListEntries.self,
         ListExposedPorts.self,
         ListGuests.self,
+        ListLogs.self,
         ListNames.self,
         ListPeers.self,
         ListRecords.self,
@@ -49,6 +50,7 @@ extension Routes {
 
     /// The API of `node`: its operations and its metrics.
     package init(on node: RunningNode) {
-        self.init(Routes.nodeOperations.map { Endpoint($0, on: node) } + Endpoint.metrics(of: node))
+        let operations = Routes.nodeOperations + EdgevpnAPI.operations
+        self.init(operations.map { Endpoint($0, on: node) } + Endpoint.metrics(of: node))
     }
 }

@@ -73,6 +73,8 @@ package actor NodeRuntime {
     var hasFailed: String?
     /// `nil` once startup is complete.
     var startup: StartupProgress?
+    var clusterChanges: ClusterChanges = ClusterChanges()
+    var nextClusterCheck: BootInstant = .zero
     /// Configured peers whose hostnames do not resolve, as `HOST:PORT`.
     var unresolvedPeers: [String] = []
     /// Whether a failed write has been logged and has not recovered yet.
@@ -169,6 +171,7 @@ package actor NodeRuntime {
         deadline = earlier(deadline, pingDeadlines.values.min())
         deadline = earlier(deadline, ledgerWaiters.map(\.deadline).min())
         deadline = earlier(deadline, reportStartup())
+        deadline = earlier(deadline, logClusterChanges())
         return .some(earlier(deadline, mayStop ? stopAt : nil))
     }
 

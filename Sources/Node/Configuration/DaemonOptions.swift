@@ -63,6 +63,7 @@ package struct DaemonOptions: Hashable, Sendable {
     /// The path of the bootstrap log; `nil` disables it.
     package var foundingLog: String?
     package var logLevel = Logger.Level.info
+    package var logFormat: LogFormat = .text
 
     package static let defaultAPI = APIAddress.unix(path: "/run/edgevpn/api.sock")
 
@@ -195,6 +196,13 @@ package enum DNSIntegrationMode: String, Hashable, Sendable, CaseIterable {
     case resolvconf
     /// A file is mounted over /etc/resolv.conf while the node runs.
     case file
+}
+
+/// How the node writes its log.
+package enum LogFormat: String, Hashable, Sendable {
+    case text
+    /// One object per line.
+    case json
 }
 
 /// What manages the datastore's process.

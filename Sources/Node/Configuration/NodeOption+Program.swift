@@ -91,6 +91,12 @@ extension NodeOption {
             + "(default: info)",
         takes: "trace, debug, info, notice, warning, error or critical", loggerLevel
     ) { $0.logLevel = $1 }.withEdgevpnName("EDGEVPNLOGLEVEL")
+
+    package static let logFormat = NodeOption(
+        "log-format", nil,
+        "Write the log as text, or as json with one object per line. (default: text)",
+        takes: "text or json", LogFormat.init(rawValue:)
+    ) { $0.logFormat = $1 }
 }
 
 /// The API's address, or `nil` for `off`.

@@ -132,7 +132,7 @@ extension NodeOption: CaseIterable {
         openFirewall, route, acceptRoutes, routeMasquerade, routeDNS, offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, packetCipher, cluster, role,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
-        logLevel,
+        logLevel, logFormat,
     ]
 
     /// Whether a running node follows a change of this option.
@@ -150,7 +150,7 @@ extension NodeOption: CaseIterable {
 
     private static let settableWithRestart: Set<NodeOption> = [
         address, listen, dht, dhtAnnounce, dhtPlain, dnsZone, relayTLS, portMapping, openFirewall,
-        proxy, forward, serve, shards, packetCipher,
+        proxy, forward, serve, shards, packetCipher, logFormat,
     ]
 
     package init?(rawValue: String) {

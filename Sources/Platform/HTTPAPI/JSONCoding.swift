@@ -1,13 +1,13 @@
 import FoundationEssentials
 
-/// Encodes JSON with sorted keys, so that the output is deterministic.
+/// Encodes JSON with sorted keys, so that the output is deterministic. It is safe for a terminal.
 package func encodeJSON(_ value: some Encodable, pretty: Bool = false) throws -> [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting =
         pretty
         ? [.sortedKeys, .withoutEscapingSlashes, .prettyPrinted]
         : [.sortedKeys, .withoutEscapingSlashes]
-    return Array(try encoder.encode(value))
+    return escapingUnprintableCharacters(inJSON: Array(try encoder.encode(value)))
 }
 
 package func decodeJSON<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {

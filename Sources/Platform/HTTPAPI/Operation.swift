@@ -17,11 +17,16 @@ package protocol Operation: Sendable {
     /// The operation, encoded for a request.
     var arguments: Arguments { get throws }
 
+    /// Whether the response holds users' data, which must arrive unchanged. The strings in any other
+    /// response are made printable, because text from other members can reach all of them.
+    static var returnsData: Bool { get }
+
     func perform(on node: Node) async throws(APIError) -> Answer
 }
 
 extension Operation {
     package var arguments: Arguments { Arguments() }
+    package static var returnsData: Bool { false }
 }
 
 extension Operation where Self: Codable {

@@ -66,7 +66,9 @@ package struct Endpoint: Sendable {
     /// Performs an operation on `node`.
     package init<Action: Operation>(_ type: Action.Type, on node: Action.Node) {
         self.init(Action.route) { arguments throws(APIError) in
-            APIResponse(try await Action(arguments).perform(on: node))
+            var response = APIResponse(try await Action(arguments).perform(on: node))
+            if !Action.returnsData { response.body = withPrintableStrings(inJSON: response.body) }
+            return response
         }
     }
 }

@@ -56,6 +56,6 @@ package func exitProgram(_ status: CommandExit) -> Never {
 }
 
 package func exitProgram(_ failure: CommandFailure) -> Never {
-    printError(failure.description)
+    ProcessLog.print(.error, failure.description)
     exitProgram(failure.code)
 }

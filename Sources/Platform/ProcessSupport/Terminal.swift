@@ -1,10 +1,10 @@
 import Configuration
 import Glibc
+import MeshNode
 
-/// Writes one message to standard error.
+/// Writes one message to standard error, with control characters other than line feeds escaped.
 package func printError(_ message: String) {
-    write(
-        bytes: Array("\(wrappedForTerminal(message, on: STDERR_FILENO))\n".utf8), to: STDERR_FILENO)
+    ProcessLog.print(.notice, message)
 }
 
 /// Writes all bytes, even to a slow pipe. A closed pipe is not an error.
@@ -41,27 +41,6 @@ private func secondColumn(of line: Substring) -> Int {
     guard let gap = line.firstRange(of: "  ") else { return line.hasPrefix("- ") ? 2 : 0 }
     let text = line[gap.lowerBound...].drop { $0 == " " }
     return line.distance(from: line.startIndex, to: text.startIndex)
-}
-
-extension String {
-    /// The text, escaped for a terminal. Values from other machines could otherwise move the
-    /// cursor, inject lines or reverse the text direction.
-    package var printable: String {
-        var shown = ""
-        for scalar in unicodeScalars {
-            let isHarmless =
-                switch scalar.properties.generalCategory {
-                case .control, .lineSeparator, .paragraphSeparator: false
-                default: !scalar.properties.isBidiControl
-                }
-            if isHarmless {
-                shown.unicodeScalars.append(scalar)
-            } else {
-                shown += scalar.escaped(asASCII: true)
-            }
-        }
-        return shown
-    }
 }
 
 /// Lays `rows` out in columns under `header`; the last column keeps its own width. Control

@@ -27,19 +27,19 @@ package enum KairosProvider {
     /// means that the event was invalid.
     package static func run(_ arguments: [String]) -> CommandExit {
         guard arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) else {
-            printError("error: expected one argument, the name of a Kairos agent event")
+            ProcessLog.log(.error, "expected one argument, the name of a Kairos agent event")
             return .invalidUsage
         }
         // Enough for the config and its tokens; the agent accepts no larger files.
         guard let input = try? readFile("/dev/stdin", limit: 1 << 22),
             var event = ProviderEvent(json: input)
         else {
-            printError("error: standard input does not contain a Kairos agent event")
+            ProcessLog.log(.error, "standard input does not contain a Kairos agent event")
             return .invalidUsage
         }
         if let file = event.file {
             guard let data = try? readFile(file, limit: 1 << 22) else {
-                printError("error: cannot read \(file)")
+                ProcessLog.log(.error, "cannot read \(file)")
                 return .operatingFailure
             }
             event.data = String(decoding: data, as: UTF8.self)

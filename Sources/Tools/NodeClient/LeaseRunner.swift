@@ -109,7 +109,7 @@ package final class LeaseRunner {
                 command, environment: environment.map { "\($0.key)=\($0.value)" },
                 deadline: deadline)
         } catch {
-            printError("error: \(command[0]) cannot be started: \(error)")
+            ProcessLog.log(.error, "\(command[0]) cannot be started: \(error)")
         }
     }
 

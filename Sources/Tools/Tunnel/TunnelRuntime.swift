@@ -83,6 +83,15 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
     case hostWarning(HostFinding)
     case stopped
 
+    package var isProblem: Bool {
+        switch self {
+        case .listening, .handshakeCompleted, .stopped: false
+        case .unreachable, .unresolved, .endpointRoutedIntoTunnel, .dnsNotRegistered,
+            .controlSocketUnavailable, .hostWarning:
+            true
+        }
+    }
+
     package var description: String {
         switch self {
         case .listening(let interface, let port, let key):

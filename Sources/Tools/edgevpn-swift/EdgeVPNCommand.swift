@@ -44,7 +44,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Inspect",
                 subcommands: [
                     StatusCommand.self, PeersCommand.self, PingCommand.self, DoctorCommand.self,
-                    IdentityCommand.self,
+                    IdentityCommand.self, ReportCommand.self,
                 ]),
             CommandGroup(
                 name: "Network",
@@ -90,9 +90,10 @@ enum Program {
         }
         HostResolver.prepareProcess()
         let input = ProcessInput.current
+        ProcessLog.selectFormat(from: input)
         if input.hadTokenArgument {
-            printError(
-                "warning: other users can read a token on the command line; use --token-file")
+            ProcessLog.log(
+                .warning, "other users can read a token on the command line; use --token-file")
         }
         do {
             let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
@@ -110,7 +111,7 @@ enum Program {
         } catch {
             let isHelp = EdgeVPNCommand.exitCode(for: error).isSuccess
             let message = EdgeVPNCommand.fullMessage(for: error)
-            if isHelp { print(message) } else { printError(message) }
+            if isHelp { print(message) } else { ProcessLog.print(.error, message) }
             exitProgram(isHelp ? .done : .invalidUsage)
         }
     }

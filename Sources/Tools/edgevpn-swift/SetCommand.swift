@@ -89,22 +89,31 @@ struct ConfiguredNodeOptions: ParsableArguments {
 
     private var namesFiles: Bool { config != nil || stateDir != nil }
 
+    private var isExplicit: Bool {
+        running.api != nil || getenv("EDGEVPN_API").map { $0.pointee != 0 } == true
+    }
+
+    /// Returns a client for the selected address, or else for the configured one.
+    func client(timeout: Duration) throws -> APIClient {
+        var api = running
+        if !isExplicit { api.api = loader.apiAddress.map { "\($0)" } }
+        return try api.client(timeout: timeout)
+    }
+
+    /// Whether the default socket belongs to a node with other files.
+    func isAnotherNode(_ client: APIClient) async throws(APIClientError) -> Bool {
+        guard namesFiles, !isExplicit else { return false }
+        return !loader.sharesStateDirectory(with: try await client.ask(ShowConfig()))
+    }
+
     /// Runs an operation on the running node.
     ///
     /// - Returns: `nil` if the node is not running, and ``loader`` reads its files.
     func askIfRunning<Action: Operation>(_ operation: Action) async throws -> Action.Answer? {
         let configured = loader.apiAddress
-        let isExplicit = running.api != nil || getenv("EDGEVPN_API").map { $0.pointee != 0 } == true
-        var api = running
-        if !isExplicit { api.api = configured.map { "\($0)" } }
-        let client = try api.client(timeout: Self.timeout)
+        let client = try client(timeout: Self.timeout)
         do {
-            // The default socket may belong to another node.
-            if namesFiles, !isExplicit,
-                !loader.sharesStateDirectory(with: try await client.ask(ShowConfig()))
-            {
-                return nil
-            }
+            if try await isAnotherNode(client) { return nil }
             return try await client.ask(operation)
         } catch {
             guard case .unreachable(let address) = error else { throw error }
@@ -146,6 +155,6 @@ extension OutputOptions {
 
     /// Prints notes that JSON output has as a field.
     func warn(_ notes: [String]) {
-        for note in notes where !json { printError("warning: \(note.printable)") }
+        for note in notes where !json { ProcessLog.log(.warning, note) }
     }
 }

@@ -40,6 +40,7 @@ struct SettableOptions: ParsableArguments {
     @Option(.shards) var shards: Setting?
     @Option(.packetCipher) var packetCipher: Setting?
     @Option(.logLevel) var logLevel: Setting?
+    @Option(.logFormat) var logFormat: Setting?
 
     var flags: [NodeOption: [String]] {
         var result = passedSettings

@@ -75,7 +75,7 @@ struct TunnelCommand: ParsableCommand {
             try TunnelRuntime.run(
                 configuration: configuration, interfaceName: interface, shards: shards
             ) {
-                printError("\($0)")
+                ProcessLog.print($0.isProblem ? .warning : .info, "\($0)")
                 if case .listening = $0 { manager?.ready() }
             }
         } catch {

@@ -163,6 +163,12 @@ extension ClusterLab {
     /// return.
     fileprivate func majorityDies(leaving last: ClusterNode) async throws {
         let dead = nodes.filter { $0 !== last }
+        let earlierLog = last.log.count
+        func expectLogged(_ lines: [String]) async throws {
+            try await eventually("the log has \(lines)", within: .seconds(60)) {
+                lines.allSatisfy { last.log.dropFirst(earlierLog).contains($0) }
+            }
+        }
         for node in dead { node.killAllProcesses() }
         for node in dead { try await node.daemon?.end(within: .seconds(5)) }
         try await expectOutageReported(on: last, about: dead)
@@ -171,7 +177,13 @@ extension ClusterLab {
             #expect(["ready", "joined"].contains(cluster.phase))
             return cluster.reason?.contains("is not responding") ?? false
         }
+        try await expectLogged(
+            ["error: the datastore has no quorum: 1 of 3"]
+                + dead.map { "warning: server \($0.name) is down" })
         for node in dead { try node.start() }
+        try await expectLogged(
+            ["notice: the datastore has a quorum again"]
+                + dead.map { "notice: server \($0.name) is healthy" })
         try await eventually("the datastore serves again", within: .seconds(60)) {
             try await last.canUse([try await address(last)], key: "together again")
         }

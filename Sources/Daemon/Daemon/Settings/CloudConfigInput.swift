@@ -83,7 +83,7 @@ package struct CloudConfigInput: Sendable {
             if status.st_mode & S_IFMT == S_IFDIR { return files(in: path, depth: depth + 1) }
             guard path.hasSuffix(".yaml") || path.hasSuffix(".yml") else { return [] }
             guard let file = try? read(path), file.isMarked else {
-                printError("warning: skipping \(path): it does not begin with #cloud-config")
+                ProcessLog.log(.warning, "skipping \(path): it does not begin with #cloud-config")
                 return []
             }
             return [file]
@@ -113,10 +113,11 @@ extension CloudConfigInput {
 
     /// Warns about settings that have no effect with `up --cloud-config`.
     package func warn() {
-        for warning in settings.warnings { printError("warning: \(warning)") }
+        for warning in settings.warnings { ProcessLog.log(.warning, "\(warning)") }
         guard settings.plainK3s != nil || settings.plainK0s != nil else { return }
-        printError(
-            "warning: the cloud-config enables Kubernetes without mesh coordination, so `up` "
+        ProcessLog.log(
+            .warning,
+            "the cloud-config enables Kubernetes without mesh coordination, so `up` "
                 + "does not start it; start it yourself, or use the Kairos provider")
     }
 
@@ -140,8 +141,9 @@ extension CloudConfigInput {
         let setup = DatastoreSetup(
             config: config, stateDirectory: nil, apiNames: { _ in [] }, gate: [])
         guard Datastore.k3s.k3s?(setup).keeper == .supervise else { return }
-        printError(
-            "warning: k3s.env and k3s-agent.env have no effect, because K3s does not run as a service "
+        ProcessLog.log(
+            .warning,
+            "k3s.env and k3s-agent.env have no effect, because K3s does not run as a service "
                 + "here; install K3s with its installer")
     }
 
@@ -181,8 +183,9 @@ extension CloudConfigInput {
         config.clusterRole = .none
         config.stateDirectory = Self.liveBootStateDirectory
         let what = boot == .recovery ? "in recovery mode" : "from live media or the network"
-        printError(
-            "notice: this machine booted \(what): the node joins the mesh but not the cluster, "
+        ProcessLog.log(
+            .notice,
+            "this machine booted \(what): the node joins the mesh but not the cluster, "
                 + "and never votes")
     }
 }

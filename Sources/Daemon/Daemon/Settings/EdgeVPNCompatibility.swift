@@ -28,8 +28,9 @@ package enum EdgeVPNCompatibility {
     /// Prints one warning for all edgevpn settings that have no effect.
     package static func warn(aboutIgnored names: [String]) {
         guard !names.isEmpty else { return }
-        printError(
-            "warning: edgevpn's \(names.joined(separator: ", ")) "
+        ProcessLog.log(
+            .warning,
+            "edgevpn's \(names.joined(separator: ", ")) "
                 + "\(names.count == 1 ? "has" : "have") no effect in edgevpn-swift")
     }
 

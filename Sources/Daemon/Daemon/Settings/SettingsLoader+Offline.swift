@@ -110,6 +110,11 @@ extension SettingsLoader {
         return APIAddress(text)
     }
 
+    /// The options as they are written, even if some are invalid.
+    package var uncheckedSettings: [NodeOption: [String]] {
+        (try? readFiles())?.sources.settings.mapValues(\.values) ?? [:]
+    }
+
     /// Whether a running node with this configuration uses this loader's state directory.
     package func sharesStateDirectory(with config: ConfigModel) -> Bool {
         guard

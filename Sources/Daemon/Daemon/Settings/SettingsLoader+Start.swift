@@ -19,6 +19,7 @@ extension SettingsLoader {
     /// disk is not mounted yet, because it holds the stored values.
     package func prepareStart() async throws -> StartSettings {
         var inputs = try readFiles()
+        ProcessLog.selectFormat(from: inputs.sources)
         warnAboutIgnoredVariables()
         let location = try stateLocation(inputs)
         try await waitUntilMounted(location)
@@ -33,6 +34,7 @@ extension SettingsLoader {
             }
             throw error
         }
+        ProcessLog.selectFormat(from: inputs.sources)
         let resolved = try resolve(inputs.sources)
         var config = resolved.options
         var token = try readToken(config)
@@ -59,7 +61,7 @@ extension SettingsLoader {
             config.proxy.login = RedactedText(
                 text.split(whereSeparator: \.isNewline).first.map(String.init) ?? "")
         }
-        for note in notes(inputs, resolved) { printError("warning: \(note)") }
+        for note in notes(inputs, resolved) { ProcessLog.log(.warning, "\(note)") }
         return StartSettings(
             config: config, token: token, loader: self, inputs: inputs, resolved: resolved)
     }
@@ -73,7 +75,7 @@ extension SettingsLoader {
     private func waitUntilMounted(_ location: StateLocation) async throws {
         guard let marker = location.marker, (try? location.exists()) == false else { return }
         let problem = StorageError.notMountedYet(path: location.path, marker: marker)
-        printError("warning: \(problem); waiting")
+        ProcessLog.log(.warning, "\(problem); waiting")
         while (try? location.exists()) == false { try await Task.sleep(for: .seconds(1)) }
     }
 }

@@ -8,6 +8,7 @@ import Runtime
 /// of one key.
 package struct ListEntries: NodeOperation {
     package static let route: Route = "GET /v1/ledger[/BUCKET[/KEY]]"
+    package static let returnsData: Bool = true
 
     /// The optional bucket and key.
     private let path: [String]

@@ -6,6 +6,7 @@ import MeshNode
 /// Writes this node's entry for a bucket and key, and persists it before responding.
 package struct PutEntry: NodeOperation {
     package static let route: Route = "PUT /v1/ledger/BUCKET/KEY"
+    package static let returnsData: Bool = true
 
     let bucket: String
     let key: String

@@ -3,6 +3,7 @@ import HTTPAPI
 /// Waits for the ledger to change, then lists the entries of a bucket and key.
 package struct WatchEntries: NodeOperation {
     package static let route: Route = "GET /v1/watch[/BUCKET[/KEY]]"
+    package static let returnsData: Bool = true
 
     /// The optional bucket and key.
     private let path: [String]

@@ -143,7 +143,7 @@ extension Members {
         let certificate = keyClaimants.remove(at: index)
         if let holder = nodesByKey[certificate.staticKey] {
             context.log(
-                .warning, "member \(holder.short) presented the tunnel key of \(rival.short)")
+                .warning, "member \(label(of: holder)) presented the tunnel key of \(rival.short)")
             forget(holder, &context)
         }
         context.emit(.keyClaimProven(certificate))
@@ -162,7 +162,7 @@ extension Members {
             let status = rules.status(of: found.certificate)
             guard !rules.accepts(found.certificate) else { continue }
             let change = status == .revoked ? "was revoked with the admin key" : "is pending"
-            if status != .member { context.log(.notice, "member \(member.short) \(change)") }
+            if status != .member { context.log(.notice, "member \(label(of: member)) \(change)") }
             forget(member, &context)
             let address = found.endpoint.flatMap { $0.isVirtual ? nil : $0 }
             context.emit(.nodeRejected(found.certificate, at: address ?? found.candidates.first))

@@ -57,8 +57,7 @@ extension Members {
         guard let former = known[member]?.state, former != state else { return }
         known[member]?.state = state
         known[member]?.lastPresent = context.now.boot
-        let change = state == .left ? "left the mesh" : "is \(state)"
-        context.log(.info, "member \(label(of: member)) \(change)")
+        logState(of: member, after: former, &context)
         context.emit(.presenceChanged(member, state))
         switch state {
         case .alive:
@@ -78,13 +77,44 @@ extension Members {
         }
     }
 
+    private func logState(
+        of member: NodeID, after former: MemberState, _ context: inout StepContext
+    ) {
+        guard let found = known[member] else { return }
+        let level: LogLevel =
+            switch found.state {
+            // Without a hostname yet, the member is logged when its record arrives.
+            case .alive where found.record == nil: .debug
+            case .alive: former == .suspect ? .info : .notice
+            case .suspect, .unknown: .info
+            // Only a machine that was running has failed, and an ephemeral one is expected to go.
+            case .dead where former == .unknown || former == .left: .info
+            case .dead: found.facts.isEphemeral ? .notice : .warning
+            case .left: former == .unknown ? .info : .notice
+            }
+        let change = found.state == .left ? "left the mesh" : "is \(found.state)"
+        context.log(level, "member \(label(of: member)) \(change)")
+    }
+
+    /// Logs a member whose hostname has become known or has changed.
+    func logHostname(of member: NodeID, after former: String?, _ context: inout StepContext) {
+        guard let found = known[member], let name = found.record?.hostname, name != former else {
+            return
+        }
+        if let former {
+            context.log(.notice, "member \(label(of: member)) was renamed from \(former)")
+        } else if found.state == .alive || found.state == .suspect {
+            logState(of: member, after: .unknown, &context)
+        }
+    }
+
     // MARK: - Connections
 
     /// Marks a member as connected for the ledger and bootstrap protocols, if it has a session.
     mutating func connect(_ member: NodeID, _ context: inout StepContext) {
         guard let found = known[member], !found.isConnected, found.sending != nil else { return }
         known[member]?.isConnected = true
-        context.log(.debug, "established a session with member \(member.short)")
+        context.log(.debug, "established a session with member \(label(of: member))")
         context.act(.persist(.peerCache(peerCache)))
         searchPathMTU(of: member, &context)
         context.emit(.memberConnected(member))

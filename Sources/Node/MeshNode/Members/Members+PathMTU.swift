@@ -58,7 +58,7 @@ extension Members {
                 context.emit(.sendUnfragmented(probe.datagram, to: probe.endpoint))
             case .limitChanged(let limit):
                 context.act(.forwardingChanged)
-                context.log(.info, "path MTU to member \(member.short) is \(limit) bytes")
+                context.log(.info, "path MTU to member \(label(of: member)) is \(limit) bytes")
             }
         }
         pathMTUDeadline = earlier(pathMTUDeadline, known[member]?.pathMTU?.deadline)

@@ -48,7 +48,9 @@ extension Members {
     mutating func recordChanged(
         of member: NodeID, _ record: MachineRecord?, _ context: inout StepContext
     ) {
+        let former = known[member]?.record?.hostname
         known[member]?.record = record
+        logHostname(of: member, after: former, &context)
         if known[member]?.sending == nil, wantsSession(with: member) {
             context.emit(.memberMissing(member))
         }

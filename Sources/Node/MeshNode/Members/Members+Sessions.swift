@@ -117,7 +117,7 @@ extension Members {
         case .unreachable(let key):
             guard let member = nodesByKey[key] else { return }
             known[member]?.waiting.removeAll()
-            context.log(.info, "member \(member.short) does not respond to handshakes")
+            context.log(.info, "member \(label(of: member)) does not respond to handshakes")
             disconnect(member, &context)
             context.emit(.memberMissing(member, isForced: true))
         case .reserveTimestamp, .send, .dropped:

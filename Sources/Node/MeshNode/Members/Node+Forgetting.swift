@@ -93,7 +93,7 @@ extension Node {
     }
 
     private mutating func forget(_ machine: NodeID, _ cause: ForgetCause, isLogged: Bool) {
-        if isLogged { context.log(.info, "forgot member \(membership.label(of: machine))") }
+        if isLogged { context.log(.notice, "forgot member \(membership.label(of: machine))") }
         // After a partition, its multicast DNS records may be unchanged and still cached.
         let addresses = members[machine]?.candidates ?? []
         reachability.localDiscovery?.rediscover(at: addresses)

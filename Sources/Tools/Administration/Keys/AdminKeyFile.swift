@@ -47,7 +47,7 @@ package enum AdminKeyFile {
 }
 
 /// Durably creates a file with mode 0600. Never overwrites one, and leaves none after an error.
-func createFile(_ path: String, contents: [UInt8]) throws(CommandFailure) {
+package func createFile(_ path: String, contents: [UInt8]) throws(CommandFailure) {
     let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else {
         throw .operating(

@@ -1,0 +1,172 @@
+import ClusterPlan
+import MeshBase
+
+/// Turns successive views of the cluster into log messages: machines that join and leave the
+/// datastore, problems that begin or change, and recoveries.
+package struct ClusterChanges: Sendable {
+    package struct Message: Hashable, Sendable {
+        package var level: LogLevel
+        package var text: String
+    }
+
+    /// A state that lasts for a shorter time is part of a handover, not news.
+    package static let settlingTime: Duration = .seconds(2)
+    /// The same until the cluster has worked once, because every start passes through problems.
+    package static let startupSettlingTime: Duration = .seconds(30)
+    /// The number of machines that one message names.
+    private static let nameLimit: Int = 8
+
+    /// What a finding is about. A new finding about the same subject is not a recovery.
+    private enum Subject: Hashable, Comparable {
+        case quorum
+        case size
+        case machine(NodeID)
+        case unknownMember(String)
+
+        init(_ finding: ClusterFinding) {
+            self =
+                switch finding.issue {
+                case .quorumLost: .quorum
+                case .serversMissing: .size
+                default: finding.machine.map(Subject.machine) ?? .unknownMember(finding.name)
+                }
+        }
+    }
+
+    /// The last problem logged for each subject that has not recovered.
+    private var logged: [Subject: ClusterFinding.Issue] = [:]
+    /// Since when a subject has differed from ``logged``.
+    private var changedAt: [Subject: BootInstant] = [:]
+    /// Hostnames by datastore name; `nil` until the members are known.
+    private var roster: (servers: [String: String], agents: [String: String])?
+    private var hasWorked: Bool = false
+
+    package init() {}
+
+    /// Whether a change waits to be logged, so that the caller must observe again soon.
+    package var isSettling: Bool { !changedAt.isEmpty }
+
+    /// - Parameter view: must include the findings.
+    /// - Parameter names: hostnames by node ID.
+    package mutating func observe(
+        _ view: ClusterView, names: [NodeID: String], at now: BootInstant
+    ) -> [Message] {
+        if !view.members.isEmpty, !view.findings.contains(where: { $0.level == .outage }) {
+            hasWorked = true
+        }
+        return membershipChanges(view, names) + healthChanges(view, names, at: now)
+    }
+
+    // MARK: - Membership
+
+    private mutating func membershipChanges(
+        _ view: ClusterView, _ names: [NodeID: String]
+    ) -> [Message] {
+        var (servers, agents): ([String: String], [String: String]) = ([:], [:])
+        for member in view.members where member.isVoter && member.isStarted {
+            servers[member.name] = member.node.flatMap { names[$0] } ?? member.name
+        }
+        for agent in view.agents where servers[agent.name] == nil {
+            agents[agent.name] = names[agent.node] ?? agent.name
+        }
+        guard !servers.isEmpty else { return [] }
+        defer { roster = (servers, agents) }
+        let current = "servers: \(Self.list(servers)); agents: \(agents.count)"
+        guard let roster else { return [Message(level: .notice, text: "cluster \(current)")] }
+        return [
+            (servers, roster.servers, "joined the cluster's servers"),
+            (roster.servers, servers, "left the cluster's servers"),
+            (agents, roster.agents, "joined the cluster's agents"),
+            (roster.agents, agents, "left the cluster's agents"),
+        ].compactMap { present, absent, change in
+            let changed = present.filter { absent[$0.key] == nil }
+            guard !changed.isEmpty else { return nil }
+            return Message(level: .notice, text: "\(Self.list(changed)) \(change) (\(current))")
+        }
+    }
+
+    private static func list(_ machines: [String: String]) -> String {
+        let shown = machines.values.sorted().prefix(nameLimit)
+        let more = machines.count > shown.count ? " and \(machines.count - shown.count) more" : ""
+        return shown.joined(separator: ", ") + more
+    }
+
+    // MARK: - Health
+
+    private mutating func healthChanges(
+        _ view: ClusterView, _ names: [NodeID: String], at now: BootInstant
+    ) -> [Message] {
+        // The most severe finding comes first.
+        let current = Dictionary(view.findings.map { (Subject($0), $0) }) { first, _ in first }
+        let changed = Set(current.keys).union(logged.keys).filter { subject in
+            guard let finding = current[subject] else { return !Self.hides(subject, view) }
+            return finding.issue != logged[subject]
+        }
+        changedAt = Dictionary(uniqueKeysWithValues: changed.map { ($0, changedAt[$0] ?? now) })
+        var messages: [Message] = []
+        for (subject, since) in changedAt.sorted(by: { $0.key < $1.key }) {
+            let finding = current[subject]
+            // A cluster that is still growing lacks servers.
+            let isUsual = finding != nil && (!hasWorked || subject == .size)
+            guard now - since >= (isUsual ? Self.startupSettlingTime : Self.settlingTime) else {
+                continue
+            }
+            changedAt[subject] = nil
+            logged[subject] = finding?.issue
+            if let finding {
+                let text = [finding.text, finding.remedy].filter { !$0.isEmpty }
+                messages.append(
+                    Message(level: Self.level(of: finding), text: text.joined(separator: "; ")))
+            } else if let text = Self.recovery(of: subject, view, names) {
+                messages.append(Message(level: .notice, text: text))
+            }
+        }
+        return messages
+    }
+
+    /// Whether the absence of a finding proves nothing: no server is evaluated without a quorum, and
+    /// the quorum is not evaluated while the local datastore starts.
+    private static func hides(_ subject: Subject, _ view: ClusterView) -> Bool {
+        view.findings.contains { finding in
+            subject == .quorum ? finding.issue == .starting : Subject(finding) == .quorum
+        }
+    }
+
+    private static func level(of finding: ClusterFinding) -> LogLevel {
+        if [.leaving, .joinFails(.becomesServer)].contains(finding.issue) { return .notice }
+        if finding.issue == .starting { return .warning }
+        return switch finding.level {
+        case .note: .notice
+        case .problem: .warning
+        case .outage: .error
+        }
+    }
+
+    /// `nil` if the problem ended because its subject left the cluster.
+    private static func recovery(
+        of subject: Subject, _ view: ClusterView, _ names: [NodeID: String]
+    ) -> String? {
+        guard !view.members.isEmpty else { return nil }
+        switch subject {
+        case .quorum: return "the datastore has a quorum again"
+        case .size: return "the cluster has enough servers"
+        case .unknownMember: return nil
+        case .machine(let id):
+            let name = names[id] ?? id.short
+            if view.members.contains(where: { $0.node == id }) {
+                return "server \(name) is healthy"
+            }
+            return view.agents.contains { $0.node == id } ? "agent \(name) is healthy" : nil
+        }
+    }
+}
+
+extension ClusterChanges {
+    /// Observes the cluster as `node` sees it.
+    package mutating func observe(_ node: Node, at now: BootInstant) -> [Message] {
+        var view = node.cluster.coordinator.view
+        view.findings = node.clusterFindings(at: now)
+        guard !view.members.isEmpty || !view.findings.isEmpty || isSettling else { return [] }
+        return observe(view, names: node.hostnames, at: now)
+    }
+}

@@ -1,0 +1,59 @@
+import Consensus
+import MeshBase
+import MeshNode
+import Simulator
+import Testing
+
+@Suite("Logging changes of the cluster")
+struct ClusterChangesTests {
+    /// Runs the simulation and collects each machine's messages, as its runtime does.
+    private func messages(
+        _ observers: inout [ClusterChanges], in world: Simulation, seconds: Int
+    ) -> [[String]] {
+        var logs: [[String]] = observers.map { _ in [] }
+        for _ in 0..<seconds {
+            world.run(until: world.now + .seconds(1))
+            for index in observers.indices {
+                guard let node = world.node(of: index) else { continue }
+                logs[index] += observers[index].observe(node, at: world.clock(of: index).boot)
+                    .map { "\($0.level): \($0.text)" }
+            }
+        }
+        return logs
+    }
+
+    @Test("A server and an agent each log a lost quorum and its return once, and a start is quiet")
+    func outageAndRecovery() throws {
+        let world = Simulation(
+            options: SimulationOptions(seed: 11, machines: 4, policy: GenesisPolicy(voterLimit: 3)))
+        var observers = [ClusterChanges](repeating: ClusterChanges(), count: 4)
+        for log in messages(&observers, in: world, seconds: 120) {
+            #expect(log.allSatisfy { $0.hasPrefix("notice: ") }, "\(log)")
+            #expect(log.last?.contains("agents: 1") == true, "\(log)")
+        }
+        #expect(messages(&observers, in: world, seconds: 30).joined().isEmpty)
+
+        let statuses = try (0..<4).map {
+            try #require(world.node(of: $0)).status(at: world.clock(of: $0).boot)
+        }
+        let lost = Array(statuses.indices.filter { statuses[$0].cluster.role == .server }.prefix(2))
+        let survivors = statuses.indices.filter { !lost.contains($0) }
+        try #require(survivors.count == 2)
+        for index in lost { world.crash(index, downTime: .seconds(61)) }
+        let outage = messages(&observers, in: world, seconds: 60)
+        let recovery = messages(&observers, in: world, seconds: 90)
+        for survivor in survivors {
+            let (down, up) = (outage[survivor], recovery[survivor])
+            #expect(
+                down.count { $0.hasPrefix("error: the datastore has no quorum: 1 of 3") } == 1,
+                "\(down)")
+            #expect(!down.contains { $0.hasPrefix("notice: ") }, "\(down)")
+            #expect(up.count { $0 == "notice: the datastore has a quorum again" } == 1, "\(up)")
+            for name in lost.map({ statuses[$0].hostname }) {
+                #expect(
+                    down.count { $0.hasPrefix("warning: server \(name) is down") } == 1, "\(down)")
+                #expect(up.count { $0 == "notice: server \(name) is healthy" } == 1, "\(up)")
+            }
+        }
+    }
+}
