@@ -120,11 +120,13 @@ let package = Package(
         module("Platform/DataPlane", values + ["CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
         module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
         module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
-        module("Platform/HTTPAPI", ["Configuration", "NetAddress"] + nio),
+        module("Platform/HTTPAPI", ["Configuration", "MeshNode", "NetAddress"] + nio),
         module(
             "Platform/HostNetwork",
             values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode"]),
-        module("Platform/ProcessSupport", ["Configuration", "LinuxIO", "Storage", logging]),
+        module(
+            "Platform/ProcessSupport",
+            ["Configuration", "LinuxIO", "MeshBase", "MeshNode", "Storage", logging]),
 
         // Services: socket servers, each on its own thread
         module(

@@ -14,6 +14,7 @@ struct MaskerTests {
                 "at 203.0.113.5:4000 and [2001:db8::5]:4000 or 2001:DB8:0::5: down",
                 "at <public4:1.1>:4000 and [<public6:1.1>]:4000 or <public6:1.1>: down"
             ),
+            ("member db (0a1b2c3d) at 2001:db::1", "member <name1> (0a1b2c3d) at <public6:1.1>"),
             ("fe80::1%eth0 ether 02:42:ac:11:00:02", "<link6:1.1>%eth0 ether <mac1>"),
             ("::ffff:192.168.1.4 to:192.168.1.4:80", "<private4:1.1> to:<private4:1.1>:80"),
             ("Web-1 is web-1-1a2b3c, not web-12", "<name1> is <name1>-1a2b3c, not web-12"),

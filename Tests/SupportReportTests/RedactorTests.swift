@@ -14,6 +14,7 @@ struct RedactorTests {
             ),
             ("HTTPS_PROXY=http://me:hun@ter2@proxy:3128", "HTTPS_PROXY=http://#@proxy:3128"),
             ("dial k3s:hunter2@tcp(db:3306)/k", "dial #@tcp(db:3306)/k"),
+            (#"invalid value "http://me:hunt..." for"#, ##"invalid value "http://#..." for"##),
             ("k3s agent --token hunter2 --debug", "k3s agent --token # --debug"),
             (#"["--etcd-s3-secret-key", "hunter2"]"#, ##"["--etcd-s3-secret-key", "#"]"##),
             ("AWS_SECRET_ACCESS_KEY=hunter2", "AWS_SECRET_ACCESS_KEY=#"),

@@ -1,3 +1,5 @@
+import MeshNode
+
 /// An API error with a human-readable message.
 package struct APIError: Error, Hashable, Sendable {
     /// The category of the error, which determines the HTTP status and the exit code.
@@ -34,8 +36,8 @@ package struct ErrorModel: Codable, Hashable, Sendable {
     package var kind: APIError.Kind
 
     package init(_ failure: APIError) {
-        error = failure.message
-        fix = failure.fix
+        error = failure.message.printableLines.joined(separator: "\n")
+        fix = failure.fix.printable
         kind = failure.kind
     }
 }

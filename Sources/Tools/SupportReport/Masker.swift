@@ -33,9 +33,9 @@ package struct Masker {
             names.formUnion(found.compactMap { $0?.lowercased() })
         }
         names.subtract(Self.commonNames)
-        // Names come first, because the labels of addresses contain dots.
-        return text.replacingRuns(of: Self.domainCharacters) { maskNames(in: $0) }
-            .replacingRuns(of: Self.addressCharacters) { maskAddresses(in: $0) }
+        // Addresses come first, because a name such as `db` can also be a part of one.
+        return text.replacingRuns(of: Self.addressCharacters) { maskAddresses(in: $0) }
+            .replacingRuns(of: Self.domainCharacters) { maskNames(in: $0) }
     }
 
     private mutating func number(of value: String, in group: String) -> Int {

@@ -115,7 +115,9 @@ package struct Redactor {
     {
         // `SCHEME://USER:PASSWORD@HOST`, `SCHEME://TOKEN@HOST` and `USER:PASSWORD@tcp(HOST)`.
         let line = line.replacingRuns(of: wordCharacters) { word in
-            guard let end = word.lastIndex(of: "@") else { return word }
+            // An error message may have truncated the URL before its `@`.
+            let cut = word.contains("://") ? word.firstRange(of: "...\"")?.lowerBound : nil
+            guard let end = word.lastIndex(of: "@") ?? cut else { return word }
             let start = word[..<end].firstRange(of: "://")?.upperBound
             guard start != nil || word[..<end].dropLast().contains(":") else { return word }
             let first = start ?? word.startIndex

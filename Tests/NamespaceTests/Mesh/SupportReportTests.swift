@@ -9,18 +9,26 @@ extension MeshTests {
             "sh", "-c", #"exec 2>>"$0"; JOURNAL_STREAM=$(stat -c %d:%i "$0") exec "$@""#,
         ]
 
+        private static let datastoreSettings: [String] = [
+            "K3S_TOKEN=plain-join-word", "AWS_SECRET_ACCESS_KEY=plain-storage-word",
+            "K3S_DATASTORE_ENDPOINT=postgres://k3s:plain-database-word@db/k3s",
+            "HTTPS_PROXY=http://user:plain-proxy-word@proxy:3128",
+        ]
+
         @Test("Two nodes log with priorities, serve edgevpn's paths and report without secrets")
         func twoNodes() async throws {
             try await withMesh { mesh in
-                let machines = try await mesh.lan(["anna", "bert"])
-                let (anna, bert) = (machines[0], machines[1])
+                let token = try await MeshLab.newToken(
+                    mesh.lab,
+                    policy: ["--no-bootstrap", "--admin-key", "\(mesh.lab.directory)/admin.key"])
+                let anna = try await mesh.machine("anna", token: token)
+                let bert = try await mesh.machine("bert", token: token)
+                _ = try await mesh.connect([anna, bert])
                 let journal = try mesh.lab.file("journal", "")
                 let logged = { Lab.contents(of: journal) ?? "" }
                 let k3s = "\(anna.state)-k3s"
                 defer { try? FileManager.default.removeItem(atPath: k3s) }
-                let options = [
-                    "--log-format", "json", "--api-socket-mode", "0666", "--k3s-config-dir", k3s,
-                ]
+                let options = ["--log-format", "json", "--api-socket-mode", "0666"]
                 let start = Self.underJournal + [journal] + (try anna.upCommand) + options
 
                 #expect(try await anna.host.attempt(start + ["--relay", "maybe"]).status == 2)
@@ -31,7 +39,7 @@ extension MeshTests {
                 try await anna.reaches(bert)
                 try await expectEdgevpnPaths(on: anna, bert)
 
-                let secrets = try await plantSecrets(on: anna, mesh, k3sDirectory: k3s)
+                let secrets = try await plantSecrets(on: anna, token: token, k3sDirectory: k3s)
                 let status = try await anna.status()
                 peer.send(SIGKILL)
                 try await eventually("the loss is a warning", within: .seconds(60)) {
@@ -56,7 +64,10 @@ extension MeshTests {
                 #expect(try await anna.ask(["report", "-o", journal]).status == 1)
                 process.send(SIGTERM)
                 try await process.end(within: waitLimit)
-                let files = try mesh.lab.file("config.yaml", "k3s-config-dir: \(k3s)\n")
+                let files = try mesh.lab.file(
+                    "config.yaml",
+                    "k3s-config-dir: \(k3s)\ntoken: \(token)\npeer: http://a:plain-proxy-word@b\n"
+                )
                 let stopped = try await report(
                     on: anna, ["--state-dir", anna.state, "--config", files])
                 #expect(stopped.contains("node: not responding") && stopped.contains("lookup main"))
@@ -102,15 +113,14 @@ extension MeshTests {
 
         /// Creates every kind of secret, and writes each to the datastore's log in every encoding.
         private func plantSecrets(
-            on machine: MeshMachine, _ mesh: MeshLab, k3sDirectory: String
+            on machine: MeshMachine, token: String, k3sDirectory: String
         ) async throws -> [Data] {
             let program = try Lab.binary()
             let (adminKey, guest) = ("\(machine.directory)/admin.key", "\(machine.directory)/guest")
-            try await machine.host.run([
-                program, "token", "new", "--no-found", "--admin-key", adminKey,
-            ])
             let edgevpnToken = try await machine.host.run([program, "-g", "-b"])
-            let invitation = try await machine.ask(["invite", "--token-file", machine.tokenPath])
+            let invitation = try await machine.ask([
+                "invite", "--token-file", machine.tokenPath, "--admin-key", adminKey,
+            ])
             #expect(try await machine.ask(["guest", "add", "phone", "--file", guest]).status == 0)
             func find(_ pattern: String, in text: String?) throws -> String {
                 let match = try #require(try text?.firstMatch(of: Regex(pattern)), "\(pattern)")
@@ -121,7 +131,7 @@ extension MeshTests {
                 .write(toFile: "\(machine.state)/api-token", atomically: true, encoding: .utf8)
             let hash = String(repeating: "5f3a", count: 16)
             let texts = [
-                mesh.token, try find(#"evpn1\S+"#, in: invitation.output),
+                token, try find(#"evpn1\S+"#, in: invitation.output),
                 try find(#"b3RwO\S+"#, in: edgevpnToken),
                 try find(#"\S+"#, in: Lab.contents(of: adminKey)),
                 try find(#"PrivateKey = (\S+)"#, in: Lab.contents(of: guest)),
@@ -133,12 +143,8 @@ extension MeshTests {
                 FileManager.default.contents(atPath: "\(machine.state)/identity"))
             let secrets = texts.map { Data($0.utf8) } + [identity[52..<84], identity[84..<116]]
             try await machine.host.run(["mkdir", "-p", k3sDirectory, "\(machine.state)/cluster"])
-            try """
-            token: plain-join-word
-            datastore-endpoint: postgres://k3s:plain-database-word@db/k3s
-            etcd-s3-secret-key: "plain-storage-word"
-            HTTPS_PROXY=http://user:plain-proxy-word@proxy:3128
-            """.write(toFile: "\(k3sDirectory)/config.yaml", atomically: true, encoding: .utf8)
+            try Self.datastoreSettings.joined(separator: "\n").write(
+                toFile: "\(k3sDirectory)/k3s.env", atomically: true, encoding: .utf8)
             // These appear in no file, so only their context or their form gives them away.
             let unlisted = [
                 ("--datastore-endpoint=mysql://k3s:", "only-in-argument", "@tcp(db)/k3s"),
@@ -163,7 +169,10 @@ extension MeshTests {
 
         private func report(on machine: MeshMachine, _ options: [String]) async throws -> String {
             let path = "\(machine.directory)/report-\(options.count)"
-            let answer = try await machine.ask(["report", "--output", path] + options)
+            // With --config, the command finds these settings in a file.
+            let variables = options.contains("--config") ? [] : Self.datastoreSettings
+            let command = [try Lab.binary(), "report", "--api", machine.api, "--output", path]
+            let answer = try await machine.host.attempt(["env"] + variables + command + options)
             #expect(answer.status == 0, "\(answer.output)")
             #expect(try await machine.host.run(["stat", "-c", "%a", path]).hasPrefix("600"))
             return try #require(Lab.contents(of: path))

@@ -124,12 +124,16 @@ package struct ClusterChanges: Sendable {
         return messages
     }
 
-    /// Whether the absence of a finding proves nothing: no server is evaluated without a quorum, and
-    /// the quorum is not evaluated while the local datastore starts.
+    /// Whether the absence of a finding is no proof of a recovery.
     private static func hides(_ subject: Subject, _ view: ClusterView) -> Bool {
-        view.findings.contains { finding in
-            subject == .quorum ? finding.issue == .starting : Subject(finding) == .quorum
+        // The reachable servers are not evaluated without a quorum.
+        guard subject == .quorum else { return view.findings.contains { Subject($0) == .quorum } }
+        // The quorum is not evaluated while the local datastore starts, or may have been restored.
+        let absent = view.findings.count {
+            if case .serverAbsent = $0.issue { true } else { false }
         }
+        return view.findings.contains { $0.issue == .starting }
+            || absent > 0 && absent * 2 >= view.members.count
     }
 
     private static func level(of finding: ClusterFinding) -> LogLevel {
