@@ -40,6 +40,7 @@ package struct ClusterChanges: Sendable {
     /// Hostnames by datastore name; `nil` until the members are known.
     private var roster: (servers: [String: String], agents: [String: String])?
     private var hasWorked: Bool = false
+    private var quorumReturnedAt: BootInstant?
 
     package init() {}
 
@@ -106,13 +107,13 @@ package struct ClusterChanges: Sendable {
         var messages: [Message] = []
         for (subject, since) in changedAt.sorted(by: { $0.key < $1.key }) {
             let finding = current[subject]
-            // A cluster that is still growing lacks servers.
-            let isUsual = finding != nil && (!hasWorked || subject == .size)
+            let isUsual = finding.map { isUsuallyBrief($0, at: now) } ?? false
             guard now - since >= (isUsual ? Self.startupSettlingTime : Self.settlingTime) else {
                 continue
             }
             changedAt[subject] = nil
             logged[subject] = finding?.issue
+            if subject == .quorum, finding == nil { quorumReturnedAt = now }
             if let finding {
                 let text = [finding.text, finding.remedy].filter { !$0.isEmpty }
                 messages.append(
@@ -122,6 +123,13 @@ package struct ClusterChanges: Sendable {
             }
         }
         return messages
+    }
+
+    /// A growing cluster lacks servers, and datastores need a moment after the quorum returns.
+    private func isUsuallyBrief(_ finding: ClusterFinding, at now: BootInstant) -> Bool {
+        let isRecovering = quorumReturnedAt.map { now - $0 < Self.startupSettlingTime } ?? false
+        return !hasWorked || Subject(finding) == .size
+            || isRecovering && [.serverFails, .agentFails].contains(finding.issue)
     }
 
     /// Whether the absence of a finding is no proof of a recovery.
