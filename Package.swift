@@ -127,11 +127,13 @@ let package = Package(
             values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
         module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
         module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
-        module("Platform/HTTPAPI", ["Configuration", "NetAddress"] + nio),
+        module("Platform/HTTPAPI", ["Configuration", "MeshNode", "NetAddress"] + nio),
         module(
             "Platform/HostNetwork",
             values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode"]),
-        module("Platform/ProcessSupport", ["Configuration", "LinuxIO", "Storage"]),
+        module(
+            "Platform/ProcessSupport",
+            ["Configuration", "LinuxIO", "MeshBase", "MeshNode", "Storage", logging]),
 
         // Services: socket servers, each on its own thread
         module(
@@ -219,6 +221,12 @@ let package = Package(
                 "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
                 "Storage", "YAML",
             ]),
+        module(
+            "Tools/SupportReport",
+            [
+                "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+                "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage",
+            ]),
         module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
         module(
             "Tools/NodeClient",
@@ -233,7 +241,7 @@ let package = Package(
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
-                "Storage", "Tunnel", "YAML", arguments,
+                "Storage", "SupportReport", "Tunnel", "YAML", arguments,
             ], path: "Sources/Tools/edgevpn-swift", swiftSettings: settings),
 
         .executableTarget(
@@ -367,7 +375,8 @@ let package = Package(
         tests(
             "WebPageTests", ["Configuration", "HTTPAPI", "MeshBase", "NetAddress", "WebPage"],
             exclude: ["Browser"]),
-        tests("ProcessSupportTests", ["ProcessSupport"]),
+        tests("ProcessSupportTests", ["MeshBase", "ProcessSupport"]),
+        tests("SupportReportTests", ["MeshBase", "Pairing", "SupportReport"]),
         tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),
         tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),
         tests(
