@@ -47,7 +47,7 @@ let arguments = Target.Dependency.product(
 
 let cores: [Target.Dependency] = [
     "WireGuard", "Kademlia", "PathDiscovery", "DNS", "Membership", "Ledger", "Consensus",
-    "ClusterPlan", "AdminLog",
+    "ClusterPlan", "AdminLog", "AccessPolicy",
 ]
 
 let package = Package(
@@ -90,6 +90,7 @@ let package = Package(
             name: "CLwIPSystem", path: "Sources/C/CLwIPSystem", pkgConfig: "lwip",
             providers: [.apt(["liblwip-dev"])]),
         .target(name: "CLwIP", dependencies: ["CLwIPSystem"], path: "Sources/C/CLwIP"),
+        .target(name: "CWebAssets", path: "Sources/C/CWebAssets"),
         .target(name: "CChecksum", path: "Sources/C/CChecksum"),
         .target(
             name: "CPacketCipher", dependencies: ["CSodium"], path: "Sources/C/CPacketCipher",
@@ -107,6 +108,7 @@ let package = Package(
         module("Protocols/DNS", ["MeshBase", "NetAddress"]),
         module("Protocols/Membership", values),
         module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
+        module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),
         module("Protocols/Ledger", values),
         module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
         module("Protocols/ClusterPlan", values),
@@ -119,18 +121,25 @@ let package = Package(
         module("Node/Configuration", values + ["ClusterPlan", "MeshNode", logging]),
         // Yams is here for libyaml, which it contains.
         module("Node/YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
+        module(
+            "Node/PolicyFile",
+            values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
         module("Node/Kairos", ["Configuration", "Consensus", "MeshNode", "YAML"]),
 
         // Platform: Linux
         module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
-        module("Platform/DataPlane", values + ["CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
+        module(
+            "Platform/DataPlane",
+            values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
         module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
         module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
-        module("Platform/HTTPAPI", ["Configuration", "NetAddress"] + nio),
+        module("Platform/HTTPAPI", ["Configuration", "MeshNode", "NetAddress"] + nio),
         module(
             "Platform/HostNetwork",
             values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode"]),
-        module("Platform/ProcessSupport", ["Configuration", "LinuxIO", "Storage"]),
+        module(
+            "Platform/ProcessSupport",
+            ["Configuration", "LinuxIO", "MeshBase", "MeshNode", "Storage", logging]),
 
         // Services: socket servers, each on its own thread
         module(
@@ -145,6 +154,10 @@ let package = Package(
         module(
             "Services/BridgedSockets",
             ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Transport", logging]),
+        .target(
+            name: "WebPage",
+            dependencies: values + ["CWebAssets", "Configuration", "HTTPAPI", "LinuxIO"],
+            path: "Sources/Services/WebPage", exclude: ["Assets"], swiftSettings: settings),
 
         // Cluster: the datastore drivers
         module(
@@ -162,14 +175,14 @@ let package = Package(
             "Daemon/Operations",
             values + cores + [
                 "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
-                "PortForwarding", "ProcessSupport", "Runtime", logging,
+                "PolicyFile", "PortForwarding", "ProcessSupport", "Runtime", "WebPage", logging,
             ]),
         module(
             "Daemon/Daemon",
             values + cores + [
                 "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork", "Kairos",
                 "LinuxIO", "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime",
-                "Storage", "YAML",
+                "Storage", "WebPage", "YAML",
                 boringSSL, logging,
             ]),
         module(
@@ -209,7 +222,7 @@ let package = Package(
             "Tools/Administration",
             [
                 "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
-                "LinuxIO",
+                "AccessPolicy", "LinuxIO", "NetAddress", "PolicyFile",
                 "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
             ]),
         module(
@@ -221,6 +234,12 @@ let package = Package(
                 "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
                 "Storage", "YAML",
             ]),
+        module(
+            "Tools/SupportReport",
+            [
+                "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+                "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage",
+            ]),
         module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
         module(
             "Tools/NodeClient",
@@ -231,22 +250,25 @@ let package = Package(
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "Administration",
+                "Administration", "PolicyFile",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
                 "Simulator",
-                "Storage", "Tunnel", "YAML", arguments,
+                "Storage", "SupportReport", "Tunnel", "YAML", arguments,
             ], path: "Sources/Tools/edgevpn-swift", swiftSettings: settings),
 
         .executableTarget(
             name: "packet-benchmarks",
-            dependencies: values + ["DataPlane", "WireGuard", "LinuxIO", boringSSL],
+            dependencies: values + [
+                "AccessPolicy", "DataPlane", "WireGuard", "LinuxIO", boringSSL,
+            ],
             path: "Benchmarks/Micro", swiftSettings: settings),
         .executableTarget(
             name: "benchmark-tools",
             dependencies: values + [
-                "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux", boringSSL,
+                "AccessPolicy", "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux",
+                boringSSL,
             ],
             path: "Benchmarks/Tools", swiftSettings: settings),
         .executableTarget(
@@ -271,6 +293,7 @@ let package = Package(
         fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
         fuzzing("Pairing", values + ["Pairing"]),
         fuzzing("AdminLog", values + ["AdminLog", "MeshNode"]),
+        fuzzing("Access", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"]),
         fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
         fuzzing(
             "Daemon",
@@ -285,14 +308,20 @@ let package = Package(
             "FuzzTests",
             [
                 "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
-                "PacketsFuzzing", "AdminLogFuzzing", "FuzzInput",
+                "PacketsFuzzing", "AdminLogFuzzing", "AccessFuzzing", "FuzzInput",
             ],
             exclude: [
                 "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
-                "Replay", "Corpus", "Found", "isolated", "AdminLog",
+                "Replay", "Corpus", "Found", "isolated", "AdminLog", "Access",
             ]),
         tests("MembershipTests", values + ["Membership"]),
         tests("AdminLogTests", ["AdminLog", "Cryptography", "MeshBase"]),
+        .target(
+            name: "AccessFixtures", dependencies: ["AccessPolicy", "MeshBase", "NetAddress"],
+            path: "Tests/AccessPolicyTests/Fixtures", swiftSettings: settings),
+        tests(
+            "AccessPolicyTests", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"],
+            exclude: ["Fixtures"]),
         tests("PairingTests", values + ["Pairing"]),
         tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
         tests("LedgerTests", values + ["Ledger"]),
@@ -328,6 +357,9 @@ let package = Package(
                 "Configuration", "Daemon", "HTTPAPI", "Operations", "ProcessSupport", "Storage",
                 logging,
             ]),
+        tests(
+            "PolicyFileTests",
+            values + ["AccessPolicy", "Configuration", "MeshNode", "PolicyFile"]),
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",
@@ -345,7 +377,7 @@ let package = Package(
             "DataPlaneTests",
             values + [
                 "DataPlane", "WireGuard", "LinuxIO", "CLinux", "CAllocationCounter",
-                "CRefusingDevice",
+                "CRefusingDevice", "AccessFixtures", "AccessPolicy",
             ],
             exclude: ["CAllocationCounter", "CRefusingDevice"], isOptimized: true),
         tests(
@@ -354,7 +386,11 @@ let package = Package(
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
                 "AdminLog", "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
-        tests("ProcessSupportTests", ["ProcessSupport"]),
+        tests(
+            "WebPageTests", ["Configuration", "HTTPAPI", "MeshBase", "NetAddress", "WebPage"],
+            exclude: ["Browser"]),
+        tests("ProcessSupportTests", ["MeshBase", "ProcessSupport"]),
+        tests("SupportReportTests", ["MeshBase", "Pairing", "SupportReport"]),
         tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),
         tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),
         tests(
@@ -380,7 +416,10 @@ let package = Package(
         tests("NodeClientTests", ["NodeClient", "Operations", "ProcessSupport"]),
         tests(
             "AdministrationTests",
-            ["Administration", "Cryptography", "MeshBase", "Operations", "ProcessSupport"]),
+            [
+                "Administration", "Cryptography", "MeshBase", "Operations", "PolicyFile",
+                "ProcessSupport",
+            ]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",
@@ -396,7 +435,7 @@ let package = Package(
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
-                "mesh-client", logging,
+                "mesh-client", "AccessFixtures", "AccessPolicy", logging,
             ], exclude: ["HostileMember"]),
         tests(
             "SandboxTests",

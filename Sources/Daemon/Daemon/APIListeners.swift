@@ -2,8 +2,11 @@ import Configuration
 import Glibc
 import HTTPAPI
 import Logging
+import Membership
+import MeshNode
 import ProcessSupport
 import Runtime
+import WebPage
 
 /// Where the API of a node listens.
 package struct APIListeners {
@@ -21,7 +24,7 @@ package struct APIListeners {
     /// the node without `--api`.
     ///
     /// Failing to bind that socket is only a warning, because the requested address works.
-    func bind() async throws -> [APIListener] {
+    func bind(token: NetworkToken) async throws -> [APIListener] {
         guard let address = config.api else { return [] }
         let permissions: SocketPermissions
         do throws(ConfigError) {
@@ -31,7 +34,8 @@ package struct APIListeners {
         }
         let chosen: APIListener
         do {
-            chosen = try await bind(address, permissions)
+            chosen = try await bind(
+                address, permissions, isAssignedLater: Self.isInMesh(address, token))
         } catch let failure as APIListenError {
             throw CommandFailure.operating(failure.message, fix: failure.fix)
         }
@@ -49,7 +53,7 @@ package struct APIListeners {
     }
 
     private func bind(
-        _ address: APIAddress, _ permissions: SocketPermissions
+        _ address: APIAddress, _ permissions: SocketPermissions, isAssignedLater: Bool = false
     ) async throws -> APIListener {
         var socket: Int32?
         if case .unix(let path) = address {
@@ -57,7 +61,8 @@ package struct APIListeners {
             if socket == nil { socket = try await Self.bindSocket(at: path, permissions, logger) }
         }
         return APIListener(
-            server: try await APIServer.bind(to: address, bound: socket), sandbox: sandbox)
+            server: try await APIServer.bind(
+                to: address, isAssignedLater: isAssignedLater, bound: socket), sandbox: sandbox)
     }
 
     /// Creates the unix socket at `path`.
@@ -67,6 +72,14 @@ package struct APIListeners {
         let socket = try await APIServer.bindSocket(at: path, permissions: permissions)
         openDirectory(of: path, permissions, logger)
         return socket
+    }
+
+    /// The node assigns its mesh addresses only after the API is bound.
+    private static func isInMesh(_ address: APIAddress, _ token: NetworkToken) -> Bool {
+        guard case .tcp(let socket) = address else { return false }
+        let ranges =
+            MeshAddressRanges(token).candidates + [MeshAddressing.prefix(meshID: token.meshID)]
+        return ranges.contains { $0.contains(socket.ip) }
     }
 
     /// Looks the group up in /etc/group, because a static binary cannot load NSS modules.
@@ -136,4 +149,11 @@ struct APIService: Service {
         defer { listener.removeSocket() }
         try await listener.server.run(routes)
     }
+}
+
+/// Closes the web page's listeners when the node stops.
+struct WebPageService: Service {
+    let server: WebPageServer
+
+    func run() async { await server.run() }
 }

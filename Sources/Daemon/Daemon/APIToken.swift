@@ -7,12 +7,16 @@ import Storage
 /// state directory, with mode 0600.
 package enum APIToken {
     private static let fileName = "api-token"
+    /// The file of a second token, which allows only GET requests.
+    private static let readOnlyFileName = "api-token-read-only"
     /// 32 random bytes in hexadecimal digits.
     private static let length = 64
 
     /// Returns the node's token, and generates one if it is missing or damaged.
-    package static func forNode(stateDirectory: String) throws(CommandFailure) -> String {
-        let path = "\(stateDirectory)/\(fileName)"
+    package static func forNode(
+        stateDirectory: String, isReadOnly: Bool
+    ) throws(CommandFailure) -> String {
+        let path = "\(stateDirectory)/\(isReadOnly ? readOnlyFileName : fileName)"
         if let known = read(path) { return known }
         var generator = SystemRandomNumberGenerator()
         let digits = (0..<length).map { _ in

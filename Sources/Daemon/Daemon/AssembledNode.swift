@@ -43,7 +43,7 @@ package struct AssembledNode: Sendable {
         // A sandbox has checked this before it dropped its privileges.
         if sandbox == nil { try launch.check() }
         // Report an address conflict before the node changes anything.
-        let servers = try await APIListeners(config, sandbox, logger).bind()
+        let servers = try await APIListeners(config, sandbox, logger).bind(token: token)
         let service: NodeService
         var config = config
         let slot = DatastoreSlot()
@@ -63,9 +63,13 @@ package struct AssembledNode: Sendable {
         for line in MeshProxy.introduction(config) where !isEmbedded { logger.notice("\(line)") }
         for server in servers.map(\.server) {
             guard case .tcp = server.address else { continue }
-            server.admit(
-                bearer: try sandbox?.apiToken()
-                    ?? APIToken.forNode(stateDirectory: service.stateDirectory.path))
+            let bearer = { (isReadOnly: Bool) in
+                try sandbox?.apiToken(isReadOnly: isReadOnly)
+                    ?? APIToken.forNode(
+                        stateDirectory: service.stateDirectory.path, isReadOnly: isReadOnly)
+            }
+            server.admit(bearer: try bearer(false))
+            server.admit(readOnlyBearer: try bearer(true))
         }
         var node = RunningNode(service.runtime, zone: launch.mesh.zone, version: productVersion)
         node.sandbox = sandboxModel
@@ -94,6 +98,7 @@ package struct AssembledNode: Sendable {
         }
         node.settings = self.settings
         let routes = Routes(on: node)
+        services.append(WebPageService(server: node.webPage))
         services += servers.map { APIService(listener: $0, routes: routes) }
         self.service = service
         self.renewal = renewal

@@ -16,7 +16,7 @@ package protocol NodeSandbox: NodePrivileges, ConfigReader, Service {
     /// - Throws: ``APIListenError``.
     func bindAPISocket(at path: String) throws -> Int32
     func removeAPISocket(at path: String)
-    func apiToken() throws(CommandFailure) -> String
+    func apiToken(isReadOnly: Bool) throws(CommandFailure) -> String
     /// Has the helper run ``IdentityRenewal/setAside(at:runner:)``.
     func setAsideCopy() throws(NodeServiceError) -> String
     /// Has the helper run ``DatastoreLaunch/start(in:key:logger:report:)``.

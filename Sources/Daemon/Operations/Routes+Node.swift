@@ -7,14 +7,19 @@ extension Routes {
         BypassExit.self,
         ChangeConfig.self,
         CheckConfig.self,
+        CloseWebPage.self,
         CommandFounding.self,
+        CreateLogin.self,
+        CreateReadOnlyLogin.self,
         DeleteEntry.self,
+        ExplainAccess.self,
         ExposePort.self,
         ImportAdminLog.self,
         LeaveCluster.self,
         ListEntries.self,
         ListExposedPorts.self,
         ListGuests.self,
+        ListLogs.self,
         ListNames.self,
         ListPeers.self,
         ListRecords.self,
@@ -30,6 +35,7 @@ extension Routes {
         RestoreCluster.self,
         RevokeMembership.self,
         RunDoctor.self,
+        ShowAccess.self,
         ShowAdminLog.self,
         ShowCluster.self,
         ShowConfig.self,
@@ -49,6 +55,7 @@ extension Routes {
 
     /// The API of `node`: its operations and its metrics.
     package init(on node: RunningNode) {
-        self.init(Routes.nodeOperations.map { Endpoint($0, on: node) } + Endpoint.metrics(of: node))
+        let operations = Routes.nodeOperations + EdgevpnAPI.operations
+        self.init(operations.map { Endpoint($0, on: node) } + Endpoint.metrics(of: node))
     }
 }

@@ -1,3 +1,4 @@
+import AccessPolicy
 import BridgedSockets
 import ClusterPlan
 import Configuration
@@ -57,6 +58,8 @@ package actor NodeRuntime {
     let logger: Logger
     private var foundingLog: FoundingLogFile
     private var forwardingIsDirty = true
+    /// The published filter; `nil` without an access policy.
+    private var filter: PacketFilter?
     /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
     /// it can arrive.
     private var deferredSends: [NodeAction] = []
@@ -74,6 +77,8 @@ package actor NodeRuntime {
     var hasFailed: String?
     /// `nil` once startup is complete.
     var startup: StartupProgress?
+    var clusterChanges: ClusterChanges = ClusterChanges()
+    var nextClusterCheck: BootInstant = .zero
     /// Configured peers whose hostnames do not resolve, as `HOST:PORT`.
     var unresolvedPeers: [String] = []
     /// Whether a failed write has been logged and has not recovered yet.
@@ -171,6 +176,7 @@ package actor NodeRuntime {
         deadline = earlier(deadline, pingDeadlines.values.min())
         deadline = earlier(deadline, ledgerWaiters.map(\.deadline).min())
         deadline = earlier(deadline, reportStartup())
+        deadline = earlier(deadline, logClusterChanges())
         return .some(earlier(deadline, mayStop ? stopAt : nil))
     }
 
@@ -199,6 +205,8 @@ package actor NodeRuntime {
                 step(.sessionConfirmed(localIndex: index))
             case .endpointMoved(let peer, let address):
                 step(.endpointMoved(peer, to: address))
+            case .denied(let denial):
+                step(.denied(denial))
             }
         }
     }
@@ -349,20 +357,24 @@ package actor NodeRuntime {
     func publish() {
         if forwardingIsDirty {
             forwardingIsDirty = false
-            dataPlane.publish(
-                ForwardingSnapshot(
-                    node.forwarding, relaying: node.relaying, budget: node.configuration.relay))
+            var snapshot = ForwardingSnapshot(
+                node.forwarding, relaying: node.relaying, budget: node.configuration.relay)
+            snapshot.filter = node.packetFilter(reusing: filter)
+            if snapshot.filter !== filter { (filter, namesAreDirty) = (snapshot.filter, true) }
+            dataPlane.publish(snapshot)
             updateHost()
             for held in deferredSends { transmit(held) }
             deferredSends = []
         }
         if namesAreDirty {
             namesAreDirty = false
-            nameServer?.publish(node.names)
-            proxy?.publish(node.names)
+            nameServer?.publish(visibleNames)
+            proxy?.publish(visibleNames)
             if nameServer?.setAdvertisedRoutes(node.nameRoutes) == true { updateSystemResolver() }
         }
     }
+
+    var visibleNames: NameTable { node.names(filteredBy: filter) }
 
     // MARK: - For the API
 

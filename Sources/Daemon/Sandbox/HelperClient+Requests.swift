@@ -63,9 +63,11 @@ extension HelperClient: NodeSandbox, KernelBroker {
         return socket
     }
 
-    func apiToken() throws(CommandFailure) -> String {
+    func apiToken(isReadOnly: Bool) throws(CommandFailure) -> String {
         do throws(HelperFailure) {
-            guard let token: String = try call(.apiToken).value() else { throw .rejected }
+            guard let token: String = try call(.apiToken(isReadOnly: isReadOnly)).value() else {
+                throw .rejected
+            }
             return token
         } catch {
             throw .operating(error.message, fix: error.fix)

@@ -19,7 +19,7 @@ package enum HelperRequest: Codable, Sendable {
 
     case readConfiguration
     case readAddressRange
-    case apiToken
+    case apiToken(isReadOnly: Bool)
     case bindAPISocket
     case removeAPISocket
     case createFoundingLog

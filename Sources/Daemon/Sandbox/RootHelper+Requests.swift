@@ -42,9 +42,10 @@ extension RootHelper {
                 })
         case .readConfiguration: return value(try setup.loader.readFiles(after: setup.inputs))
         case .readAddressRange: return value(try readAddressRange())
-        case .apiToken:
+        case .apiToken(let isReadOnly):
             guard case .tcp? = options.api else { throw rejection("a request for the API token") }
-            return value(try APIToken.forNode(stateDirectory: setup.statePath))
+            return value(
+                try APIToken.forNode(stateDirectory: setup.statePath, isReadOnly: isReadOnly))
         case .bindAPISocket:
             let (path, permissions) = (try apiSocket(), try APIListeners.permissions(options))
             let socket = try wait { [logger] in

@@ -52,6 +52,7 @@ package final class RootHelper: Sendable {
             exitProgram(
                 .usageError(argument, "only a node runs this", fix: "run `edgevpn-swift up`"))
         }
+        ProcessLog.format = options.logFormat
         let helper = RootHelper(setup, options, channel)
         channel.send(HelperChannel.Message(call: 0, true))
         while let message = channel.receive() { helper.accept(message) }

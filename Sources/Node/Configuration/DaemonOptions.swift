@@ -65,6 +65,7 @@ package struct DaemonOptions: Hashable, Sendable {
     /// The path of the bootstrap log; `nil` disables it.
     package var foundingLog: String?
     package var logLevel = Logger.Level.info
+    package var logFormat: LogFormat = .text
 
     package static let defaultAPI = APIAddress.unix(path: "/run/edgevpn/api.sock")
 
@@ -197,6 +198,13 @@ package enum DNSIntegrationMode: String, Codable, Hashable, Sendable, CaseIterab
     case resolvconf
     /// A file is mounted over /etc/resolv.conf while the node runs.
     case file
+}
+
+/// How the node writes its log.
+package enum LogFormat: String, Hashable, Sendable {
+    case text
+    /// One object per line.
+    case json
 }
 
 /// What manages the datastore's process.

@@ -11,10 +11,13 @@ package struct APIListenError: Error, Hashable, Sendable, CustomStringConvertibl
     package var message: String
     /// How to fix it, in one sentence.
     package var fix: String
+    /// The reason alone, if the system rejected the address.
+    package var cause: String?
 
-    package init(message: String, fix: String) {
+    package init(message: String, fix: String, cause: String? = nil) {
         self.message = message
         self.fix = fix
+        self.cause = cause
     }
 
     package var description: String { "\(message); \(fix)" }
@@ -39,14 +42,15 @@ package struct APIServer: Sendable {
     ///
     /// A missing directory of a unix socket is created, and a stale socket file is replaced.
     ///
+    /// - Parameter isAssignedLater: whether to accept a TCP address that no interface has yet.
     /// - Parameter bound: the result of ``bindSocket(at:permissions:)``, if that was called already.
     package static func bind(
         to address: APIAddress, permissions: SocketPermissions = SocketPermissions(),
-        bound: CInt? = nil
+        isAssignedLater: Bool = false, bound: CInt? = nil
     ) async throws -> APIServer {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
-            return try await APIServer(address, permissions, bound, group)
+            return try await APIServer(address, permissions, isAssignedLater, bound, group)
         } catch {
             try? await group.shutdownGracefully()
             throw error
@@ -64,7 +68,8 @@ package struct APIServer: Sendable {
     }
 
     private init(
-        _ address: APIAddress, _ permissions: SocketPermissions, _ bound: CInt?,
+        _ address: APIAddress, _ permissions: SocketPermissions, _ isAssignedLater: Bool,
+        _ bound: CInt?,
         _ group: MultiThreadedEventLoopGroup
     ) async throws {
         let connections = APIConnections()
@@ -83,6 +88,10 @@ package struct APIServer: Sendable {
             }
             self.address = address
         case .tcp(let socket):
+            // IP_FREEBIND of ip(7), which also applies to IPv6 sockets.
+            let freeBind = ChannelOptions.Types.SocketOption(level: .ip, name: .init(rawValue: 15))
+            let bootstrap =
+                isAssignedLater ? bootstrap.serverChannelOption(freeBind, value: 1) : bootstrap
             listener = try await mappingBindError(address) {
                 try await bootstrap.bind(host: "\(socket.ip)", port: Int(socket.port)).get()
             }
@@ -95,7 +104,12 @@ package struct APIServer: Sendable {
 
     /// Sets the bearer token for TCP. Until then, all TCP requests are rejected.
     package func admit(bearer: String) {
-        access.setBearer(bearer)
+        access.setBearer(bearer, for: .everything)
+    }
+
+    /// Sets the bearer token that allows only GET requests over TCP.
+    package func admit(readOnlyBearer: String) {
+        access.setBearer(readOnlyBearer, for: .reading)
     }
 
     private static func configure(
@@ -113,9 +127,24 @@ package struct APIServer: Sendable {
 
     /// Serves until the task is cancelled, then closes.
     package func run(_ routes: Routes) async throws {
+        try await serve { await answer($0, routes) }
+    }
+
+    /// Serves like ``run(_:)``, but leaves authorization to `respond`.
+    package func run(authorizingIn respond: @escaping @Sendable (APIRequest) async -> APIResponse)
+        async throws
+    {
+        try await serve { await respond($0.request) }
+    }
+
+    private func serve(_ respond: @escaping @Sendable (APIExchange) async -> APIResponse)
+        async throws
+    {
         await withDiscardingTaskGroup { tasks in
             for await exchange in connections.requests {
-                tasks.addTask { await answer(exchange, routes) }
+                tasks.addTask {
+                    exchange.connection.respond(await respond(exchange), to: exchange.head)
+                }
             }
             listener.close(promise: nil)
         }
@@ -129,43 +158,32 @@ package struct APIServer: Sendable {
         try await group.shutdownGracefully()
     }
 
-    private func answer(_ exchange: APIExchange, _ routes: Routes) async {
-        let connection = exchange.connection
+    private func answer(_ exchange: APIExchange, _ routes: Routes) async -> APIResponse {
         let user: UInt32? =
-            if case .unix = address { await connection.channel.peerUser() } else { nil }
-        let head = exchange.head
-        let response: APIResponse
-        if let refusal = refusal(of: head, user: user) {
-            response = refusal
-        } else {
-            response = await routes.respond(
-                to: APIRequest(method: method(of: head), target: head.uri, body: exchange.body))
-        }
-        connection.respond(response, to: head)
+            if case .unix = address { await exchange.connection.channel.peerUser() } else { nil }
+        let request = exchange.request
+        let isRead = routes.allowsReadOnlyClients(request)
+        if let refusal = refusal(of: exchange.head, user: user, isRead: isRead) { return refusal }
+        return await routes.respond(to: request)
     }
 
     /// - Parameter user: the UID of a unix socket's client.
     /// - Returns: `nil` if the request is allowed.
-    private func refusal(of head: HTTPRequestHead, user: UInt32?) -> APIResponse? {
+    private func refusal(of head: HTTPRequestHead, user: UInt32?, isRead: Bool) -> APIResponse? {
         let level =
             user.map { APIAccess.level(ofUser: $0) }
             ?? access.level(ofHeaders: head.headers["authorization"])
         if case .tcp(let listening) = address {
             let problem = OriginCheck.problem(
                 host: head.headers["host"], origin: head.headers["origin"], listening: listening,
-                hasToken: level == .everything)
+                hasToken: level != .nothing)
             if let problem {
                 return APIResponse(ErrorModel(problem), status: 403)
             }
         }
-        return APIAccess.problem(level, method: method(of: head)).map {
-            APIResponse(ErrorModel($0), status: user == nil ? 401 : 403)
+        return APIAccess.problem(level, isRead: isRead).map {
+            APIResponse(ErrorModel($0), status: level == .nothing ? 401 : 403)
         }
-    }
-
-    /// HEAD is handled as GET, without the body.
-    private func method(of head: HTTPRequestHead) -> String {
-        head.method == .HEAD ? "GET" : head.method.rawValue
     }
 }
 
@@ -216,7 +234,7 @@ private func mappingBindError<Result: Sendable>(
         throw APIListenError(
             message: "the API cannot listen on \(address): \(describe(error))",
             fix: "choose another address with --api unix:PATH or --api ADDRESS:PORT, or "
-                + "pass --api off")
+                + "pass --api off", cause: describe(error))
     }
 }
 

@@ -11,17 +11,25 @@ package protocol Operation: Sendable {
     associatedtype Answer: Codable & Sendable
 
     static var route: Route { get }
+    /// Whether read-only access is enough, although the method is not GET.
+    static var allowsReadOnlyClients: Bool { get }
 
     /// Decodes the operation from a request.
     init(_ arguments: Arguments) throws(APIError)
     /// The operation, encoded for a request.
     var arguments: Arguments { get throws }
 
+    /// Whether the response holds users' data, which must arrive unchanged. The strings in any other
+    /// response are made printable, because text from other members can reach all of them.
+    static var returnsData: Bool { get }
+
     func perform(on node: Node) async throws(APIError) -> Answer
 }
 
 extension Operation {
+    package static var allowsReadOnlyClients: Bool { false }
     package var arguments: Arguments { Arguments() }
+    package static var returnsData: Bool { false }
 }
 
 extension Operation where Self: Codable {

@@ -45,12 +45,13 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Inspect",
                 subcommands: [
                     StatusCommand.self, PeersCommand.self, PingCommand.self, DoctorCommand.self,
-                    IdentityCommand.self,
+                    UICommand.self, IdentityCommand.self, ReportCommand.self,
                 ]),
             CommandGroup(
                 name: "Network",
                 subcommands: [
                     DNSCommand.self, ExposeCommand.self, ExitCommand.self, GuestCommand.self,
+                    AccessCommand.self,
                 ]),
             CommandGroup(
                 name: "Membership",
@@ -92,9 +93,10 @@ enum Program {
         HostResolver.prepareProcess()
         if CommandLine.arguments.dropFirst().first == RootHelper.argument { RootHelper.run() }
         let input = ProcessInput.current
+        ProcessLog.selectFormat(from: input)
         if input.hadTokenArgument {
-            printError(
-                "warning: other users can read a token on the command line; use --token-file")
+            ProcessLog.log(
+                .warning, "other users can read a token on the command line; use --token-file")
         }
         do {
             let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
@@ -112,7 +114,7 @@ enum Program {
         } catch {
             let isHelp = EdgeVPNCommand.exitCode(for: error).isSuccess
             let message = EdgeVPNCommand.fullMessage(for: error)
-            if isHelp { print(message) } else { printError(message) }
+            if isHelp { print(message) } else { ProcessLog.print(.error, message) }
             exitProgram(isHelp ? .done : .invalidUsage)
         }
     }

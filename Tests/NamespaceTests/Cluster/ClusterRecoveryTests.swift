@@ -159,19 +159,47 @@ extension ClusterLab {
         #expect(try await last.ask(["wait-for", "cluster", "--timeout", "1"]).status == 1)
     }
 
+    /// Scrapes a node until it counts this many responding servers.
+    private func metrics(of node: ClusterNode, responding: Int) async throws -> String {
+        var text = ""
+        try await eventually("\(responding) servers respond", within: .seconds(60)) {
+            text = try await node.host.run([
+                "curl", "--silent", "--unix-socket", "\(node.directory)/api", "http://node/metrics",
+            ])
+            return text.contains("\nedgevpn_cluster_servers_responding \(responding)\n")
+        }
+        return text.hasSuffix("\n") ? text : text + "\n"
+    }
+
     /// The survivor reports the outage, does not bootstrap again, and recovers when the others
     /// return.
     fileprivate func majorityDies(leaving last: ClusterNode) async throws {
         let dead = nodes.filter { $0 !== last }
+        let promtool = Promtool(lab: lab)
+        try await promtool.expect([], from: try await metrics(of: last, responding: 3))
+        let earlierLog = last.log.count
+        func expectLogged(_ lines: [String]) async throws {
+            try await eventually("the log has \(lines)", within: .seconds(60)) {
+                lines.allSatisfy { last.log.dropFirst(earlierLog).contains($0) }
+            }
+        }
         for node in dead { node.killAllProcesses() }
         for node in dead { try await node.daemon?.end(within: .seconds(5)) }
         try await expectOutageReported(on: last, about: dead)
+        try await promtool.expect(
+            ["EdgeVPNQuorumLost"], from: try await metrics(of: last, responding: 1))
         try await eventually("the last one says so", within: .seconds(90)) {
             let cluster = try #require(try await last.status()).cluster
             #expect(["ready", "joined"].contains(cluster.phase))
             return cluster.reason?.contains("is not responding") ?? false
         }
+        try await expectLogged(
+            ["error: the datastore has no quorum: 1 of 3"]
+                + dead.map { "warning: server \($0.name) is down" })
         for node in dead { try node.start() }
+        try await expectLogged(
+            ["notice: the datastore has a quorum again"]
+                + dead.map { "notice: server \($0.name) is healthy" })
         try await eventually("the datastore serves again", within: .seconds(60)) {
             try await last.canUse([try await address(last)], key: "together again")
         }

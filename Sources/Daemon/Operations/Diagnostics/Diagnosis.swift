@@ -30,11 +30,15 @@ package struct Diagnosis: Sendable {
     package var details: NodeDetails?
     /// `nil` for a node of an earlier release.
     package var trust: TrustModel?
+    /// `nil` for a node of an earlier release.
+    package var access: AccessModel?
     package var names: [NameModel] = []
     /// `nil` if the node's DNS server is not running.
     package var dnsUpstreams: [String]?
     package var hasOtherEtcd: Bool = false
     package var probes = HostProbes()
+    /// Without probes, the findings about DNS are unknown.
+    var hasProbes = true
 
     package init(status: StatusModel, details: NodeDetails?) {
         self.status = status
@@ -46,7 +50,7 @@ package struct Diagnosis: Sendable {
             pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, etcdFindings, trustFindings,
-            sandboxFindings,
+            policyFindings, sandboxFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.
         let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
