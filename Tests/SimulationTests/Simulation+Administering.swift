@@ -20,14 +20,14 @@ extension Simulation {
             sourceLocation: sourceLocation)
     }
 
-    /// Signs a command with the root key and submits it on the first machine.
-    func administer(_ sign: (AdminSigner) throws -> AdminCommand) throws {
-        let first = try #require(node(of: 0))
+    /// Signs a command with the root key and submits it on one machine.
+    func administer(on index: Int = 0, _ sign: (AdminSigner) throws -> AdminCommand) throws {
+        let first = try #require(node(of: index))
         let command = try sign(
             AdminSigner(
                 key: rootKey, meshID: first.configuration.token.meshID,
-                state: first.adminLog.state, now: clock(of: 0).wall))
-        let result = perform(on: 0) { $0.submit(command, at: $1, into: &$2) }
+                state: first.adminLog.state, now: clock(of: index).wall))
+        let result = perform(on: index) { $0.submit(command, at: $1, into: &$2) }
         try #require(result?.rejected.isEmpty == true)
     }
 

@@ -44,7 +44,9 @@ package struct PolicyFile: Sendable {
             ])
         }
         let explainer = AccessExplainer(AccessEvaluator(content: content), roster: reader.roster)
-        try Self.require(reader.tests.flatMap { $0.failures(explainer) })
+        let failures = reader.tests.flatMap { $0.failures(explainer) }
+        // A warning, such as one about a misspelled name, often explains the failure.
+        try Self.require(failures.isEmpty ? [] : failures + reader.warnings)
         self.explainer = explainer
         passedTests = reader.tests.reduce(0) { $0 + $1.allow.count + $1.deny.count }
         warnings = Array(reader.warnings.prefix(Self.problemLimit))
@@ -61,7 +63,10 @@ package struct PolicyFile: Sendable {
             throw ConfigError(
                 path: path, message: "the file is larger than 1 MiB", fix: "specify a policy file")
         }
+        // Text that was pasted from a Markdown page may include its code fences.
         let text = String(decoding: normalizedText(bytes), as: UTF8.self)
+            .split(separator: "\n", omittingEmptySubsequences: false)
+            .map { $0.hasPrefix("```") ? "" : $0 }.joined(separator: "\n")
         let documents = try readYAMLDocuments(text, file: path).filter { $0.content != .null }
         if let second = documents.dropFirst().first {
             throw second.place.problem(
