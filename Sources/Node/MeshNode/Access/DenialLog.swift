@@ -42,7 +42,7 @@ struct DenialLog: Sendable {
         if sameSource.count >= Self.sourceLimit, let oldest = sameSource.first {
             recent.remove(at: oldest)
         }
-        recent = recent.suffix(Self.capacity - 1) + [entry]
+        recent = (recent + [entry]).suffix(Self.capacity)
         return isLogged
     }
 }

@@ -24,7 +24,7 @@ extension AdminSession {
         }
         try prompt.confirm("Apply this policy to every member?", isPermanent: false)
         let entries = try await submit { signer, _ in try signer.setPolicy(file.content) }
-        let version = (state.policy?.version ?? 0) + 1
+        let version = (state.policy?.version ?? 0) &+ 1
         var outcome = try await outcome(
             "applied access policy version \(version)", entries: entries)
         outcome.changes = review.changes
