@@ -405,7 +405,7 @@ let package = Package(
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
                 "mesh-client", "AccessFixtures", "AccessPolicy", logging,
-            ], exclude: ["HostileMember"]),
+            ], exclude: ["HostileMember", "Routing/access_probe.py"]),
         tests("LayeringTests", []),
     ]
 )
