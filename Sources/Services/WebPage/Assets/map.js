@@ -139,6 +139,7 @@ function marker(machine, point, layout, isTabStop, isMatch) {
     onpointerleave: () => select(""),
     onfocus: () => { tabStopID = id; select(id); },
     onblur: () => select(""),
+    onclick: () => select(""),
   },
   svg("circle", { class: "halo", r: radius + (isLarge ? 6 : 3) }),
   svg("circle", { class: "disc", r: radius }),
