@@ -24,8 +24,8 @@ extension MeshTests {
                     [
                         "/usr/bin/python3", "-B",
                         checkout.appending(path: "Tests/WebPageTests/Browser/\(script)").path,
-                        try Lab.binary(), alpha.api, screenshots ?? "\(gamma.identifier)",
-                    ], within: .seconds(600))
+                        try Lab.binary(), alpha.api, "\(gamma.identifier)",
+                    ] + [screenshots].compactMap { $0 }, within: .seconds(600))
                 print(output)
             }
         }

@@ -28,6 +28,7 @@ class Browser:
         self.driver = driver
         self.binary = binary
         self.api = api
+        self.simulation = None
 
     def command(self, *words):
         """Runs a command against the node, and returns its JSON."""
@@ -99,7 +100,9 @@ class Browser:
     def simulate_machines(self, count, first_name):
         """Adds machines to the node's status, after the next login."""
         script = (Path(__file__).parent / "simulated-machines.js").read_text()
-        self.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {
+        if self.simulation:
+            self.driver.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", self.simulation)
+        self.simulation = self.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {
             "source": f"{script}\nsimulateMachines({count}, {json.dumps(first_name)});"})
 
     def errors(self):

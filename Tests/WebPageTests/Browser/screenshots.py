@@ -1,11 +1,15 @@
-"""Saves a screenshot of every view: screenshots.py BINARY API DIRECTORY"""
+"""Saves a screenshot of every view: screenshots.py BINARY API PID_OF_GAMMA DIRECTORY"""
 
+import os
+import signal
 import sys
 import time
 
+from selenium.webdriver.common.keys import Keys
+
 from browser import VIEWS, open_browser
 
-binary, api, directory = sys.argv[1:]
+binary, api, gamma, directory = sys.argv[1:]
 with open_browser(binary, api) as page:
     def save(name):
         time.sleep(0.3)
@@ -13,8 +17,8 @@ with open_browser(binary, api) as page:
 
     page.log_in()
     # The charts need some history.
-    time.sleep(45)
-    for style, scheme, size in [("light", "light", (1280, 860)), ("dark", "dark", (1280, 860)),
+    time.sleep(54)
+    for style, scheme, size in [("light", "light", (1280, 797)), ("dark", "dark", (1280, 860)),
                                 ("phone", "light", (360, 1300))]:
         page.prefer(scheme)
         page.resize(*size)
@@ -32,12 +36,21 @@ with open_browser(binary, api) as page:
     save("what-if")
     page.show("guests")
     page.click("Add guest")
-    page.press(f"tablet-{int(time.time()) % 100}")
+    page.press("tablet")
     save("add-guest")
     page.click("Add guest")
     page.find(".qr")
     save("qr-code")
 
+    page.press(Keys.ESCAPE)
+    page.show("")
+    os.kill(int(gamma), signal.SIGKILL)
+    page.expect(".statistics", "Degraded")
+    save("server-down")
+
+    page.simulate_machines(32, "ams-worker-0")
+    page.log_in()
+    save("32-machines")
     page.simulate_machines(500, "ams-worker-0")
     page.log_in()
     time.sleep(11)

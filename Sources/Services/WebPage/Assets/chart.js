@@ -17,7 +17,7 @@ export function chart(samples, series, format, factor = 1) {
   const minutes = Math.max(1, Math.ceil((latest.time - samples[0].time) / 60000));
   const peak = Math.max(0, ...series.flatMap(({ field }) => samples.map((sample) => sample[field] ?? 0)));
   const power = 10 ** Math.floor(Math.log10(peak * factor || 1));
-  const top = ([2, 4, 6, 10].find((step) => step * power > 1.1 * peak * factor) ?? 20) * power / factor;
+  const top = ([2, 4, 6, 10].find((step) => step * power >= peak * factor) ?? 10) * power / factor;
   const lines = series.map(({ field }, index) => {
     /** @type {string[][]} a missing value leaves a gap */
     const runs = [[]];

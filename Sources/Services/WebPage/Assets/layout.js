@@ -30,19 +30,21 @@ export function layOut(count, width) {
  * @param {number} count @param {number} width @param {number} height @returns {Layout}
  */
 function lattice(count, width, height) {
-  for (let spacing = 90; ; spacing *= 0.97) {
-    const hasLabels = spacing > 60;
+  for (let spacing = 150; ; spacing *= 0.97) {
+    const hasLabels = spacing > labelWidth;
+    // Names need wide columns.
+    const rowHeight = spacing * (hasLabels ? 0.5 : 0.866);
     const rx = Math.max(width / 2 - spacing / 2 - 4, 60);
     const ry = height / 2 - (hasLabels ? 34 : 16);
     /** @param {Point} point */
     const distance = ({ x, y }) => Math.hypot(x / rx, y / ry);
     const points = [];
-    const rows = Math.floor(ry / (spacing * 0.866));
+    const rows = Math.floor(ry / rowHeight);
     const columns = Math.ceil(rx / spacing);
     for (let row = -rows; row <= rows; row += 1) {
       for (let column = -columns; column <= columns; column += 1) {
-        const point = { x: (column + (row & 1) / 2) * spacing, y: row * spacing * 0.866 };
-        if (distance(point) <= 1 && Math.hypot(point.x, point.y) > 56) points.push(point);
+        const point = { x: (column + (row & 1) / 2) * spacing, y: row * rowHeight };
+        if (distance(point) <= 1 && Math.hypot(point.x, point.y) > (hasLabels ? 72 : 56)) points.push(point);
       }
     }
     if (points.length < count) continue;
@@ -55,4 +57,17 @@ function lattice(count, width, height) {
         .sort((a, b) => Math.atan2(-a.x, a.y) - Math.atan2(-b.x, b.y)),
     };
   }
+}
+
+/**
+ * Returns the control point of a curve between two machines of a ring. The curve bends inward, past
+ * the machines in between, but keeps its distance from the center.
+ * @param {Point} start @param {Point} end @returns {Point}
+ */
+export function bend(start, end) {
+  const middle = { x: (start.x + end.x) / 2, y: (start.y + end.y) / 2 };
+  const distance = Math.hypot(middle.x, middle.y);
+  const direction = distance > 1 ? middle : { x: -start.y, y: start.x };
+  const scale = Math.max(0.6 * distance, 150 - distance) / Math.hypot(direction.x, direction.y);
+  return { x: direction.x * scale, y: direction.y * scale };
 }

@@ -4,7 +4,7 @@
 import { html, redraw, svg } from "./dom.js";
 import { iconPath, machineURL } from "./components.js";
 import { rate } from "./format.js";
-import { layOut } from "./layout.js";
+import { bend, layOut } from "./layout.js";
 import { isReachable, latencyText, matches, stateStyles, traffic } from "./mesh.js";
 
 /** @typedef {import("./mesh.js").Machine} Machine */
@@ -88,9 +88,7 @@ function summary(machine) {
 function link(machine, end, relay, isRing, isWide) {
   const isRelayed = machine.path === "relay" && relay !== undefined;
   const start = isRelayed ? relay : { x: 0, y: 0 };
-  // The hop from a relay bends toward the center, away from the machines in between.
-  const bend = isRelayed ? 0.3 : 0.5;
-  const control = { x: (start.x + end.x) * bend, y: (start.y + end.y) * bend };
+  const control = isRelayed ? bend(start, end) : { x: end.x / 2, y: end.y / 2 };
   // In a ring, the relay's own path shows the first hop. In a lattice, paths start at the center's edge.
   const first = isRelayed ? relay : end;
   const edge = 22 / Math.hypot(first.x, first.y);

@@ -83,6 +83,5 @@ interface Access {
 
 interface Policy {
   version: number; readable: boolean; groups: Record<string, string[]>; yaml: string;
-  servers: string[]; agents: string[]; exits: string[];
   rules: { line: number; from: string[]; to: string[]; allow: string[] }[];
 }

@@ -1,8 +1,8 @@
 import { request, Resource } from "../api.js";
-import { badge, button, card, facts, finding, heading, literal, loaded } from "../components.js";
+import { badge, button, card, finding, heading, literal, loaded } from "../components.js";
 import { field, openDialog, textInput, valueOf } from "../dialog.js";
 import { html } from "../dom.js";
-import { ago, listed } from "../format.js";
+import { ago, compareNames, listed } from "../format.js";
 import { table } from "../table.js";
 
 /** @type {Resource<Access>} */
@@ -52,13 +52,9 @@ function policyCards({ machines, guests, denials }, policy) {
     html("div", { class: "columns" },
       card("Groups", table("Groups", Object.keys(policy.groups), (group) => group, [
         { title: "Group", cell: (group) => group },
-        { title: "Members", cell: (group) => listed(members(group), 12) },
+        { title: "Members", cell: (group) => listed(members(group).sort(compareNames), 12) },
       ], "The policy has no groups.")),
-      card("Policy file", [
-        facts([["Servers", listed(policy.servers)], ["Agents", listed(policy.agents)],
-          ["Exit nodes", listed(policy.exits)]]),
-        html("pre", {}, policy.yaml),
-      ])),
+      card("Policy file", html("pre", {}, policy.yaml))),
   ];
 }
 
