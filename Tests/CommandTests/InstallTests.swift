@@ -132,6 +132,74 @@ struct InstallTests {
         }
     }
 
+    /// Maps each file and link to its inode, which a rewrite changes.
+    private func inodes(below root: String) throws -> [String: Int?] {
+        try Dictionary(
+            uniqueKeysWithValues: files(below: root).map {
+                let attributes = try FileManager.default.attributesOfItem(atPath: "\(root)/\($0)")
+                return ($0, attributes[.systemFileNumber] as? Int)
+            })
+    }
+
+    @Test("A repeated install writes only the files that differ, and does not enable the service")
+    func repeatedInstall() throws {
+        try Program.withDirectory { directory in
+            let (root, token) = try makeRoot(directory)
+            let images = URL(fileURLWithPath: "\(directory)/images.tar")
+            try Data(count: 100_000).write(to: images)
+            let words = [
+                "install", "--root", root, "--token-file", token, "--k3s-images", images.path,
+            ]
+            try #require(try Program.run(words).code == 0)
+            let link = "\(root)/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service"
+            try FileManager.default.removeItem(atPath: link)
+            let before = try inodes(below: root)
+            #expect(!before.values.contains(nil))
+            #expect(try Program.run(words).output == "already installed; nothing changed\n")
+            #expect(try inodes(below: root) == before)
+
+            // The size stays the same, and only the last byte differs.
+            try (Data(count: 99_999) + [1]).write(to: images)
+            chmod("\(root)/usr/local/bin/edgevpn-swift", 0o700)
+            let changed = [
+                "usr/local/bin/edgevpn-swift", "var/lib/rancher/k3s/agent/images/images.tar",
+            ]
+            let output = try Program.run(words).output
+            #expect(output == changed.map { "updated \(root)/\($0)\n" }.joined())
+            #expect(try inodes(below: root).filter { before[$0] != $1 }.keys.sorted() == changed)
+        }
+    }
+
+    @Test("uninstall disables the services that have a start gate, and no others")
+    func gatedServicesAreDisabled() throws {
+        try Program.withDirectory { root in
+            let gate = """
+                # edgevpn-swift: begin (changes here are lost)
+                gate # edgevpn-swift: start gate
+                # edgevpn-swift: end
+
+                """
+            let wants = "etc/systemd/system/multi-user.target.wants"
+            let gated = ["\(wants)/k3s.service", "etc/runlevels/default/k3s-agent"]
+            let others = ["\(wants)/k0sworker.service", "etc/runlevels/default/sshd"]
+            let gates = [
+                "etc/systemd/system/k3s.service.d/90-edgevpn.conf", "etc/rancher/k3s/k3s-agent.env",
+                "etc/systemd/system/k0sworker.service.d/override.conf",
+            ]
+            for path in gated + others + gates + ["etc/init.d/k3s-agent", "etc/init.d/sshd"] {
+                let url = URL(fileURLWithPath: "\(root)/\(path)")
+                try FileManager.default.createDirectory(
+                    at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
+                try Data(gate.utf8).write(to: url)
+            }
+            let removed = try Program.run(["uninstall", "--as-package", "--root", root])
+            #expect(removed.code == 0)
+            #expect(removed.output.contains("disabled k3s,"))
+            #expect(removed.output.contains("disabled k3s-agent,"))
+            #expect(files(below: root).intersection(gated + others) == Set(others))
+        }
+    }
+
     @Test(
         "install changes nothing after a usage error",
         arguments: [["--cluster", "nonsense"], ["--listen", "high"], []])

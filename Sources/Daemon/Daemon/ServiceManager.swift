@@ -25,6 +25,24 @@ package enum ServiceManager {
         }
     }
 
+    /// Whether a service is running, or is about to be started again after a crash.
+    package func isStarted(_ name: String) -> Bool {
+        switch self {
+        case .systemd:
+            guard let program = ChildCommand.find("systemctl") else { return false }
+            let query = [program, "show", "--property=ActiveState", "--value", name]
+            let state = ChildCommand.output(of: query, limit: 4_096) ?? ""
+            return ["active", "activating", "reloading"].contains(where: state.hasPrefix)
+        case .openRC:
+            return access("/run/openrc/started/\(name)", F_OK) == 0
+        }
+    }
+
+    /// The command with which an operator starts a service.
+    package func startCommand(_ name: String) -> String {
+        self == .systemd ? "systemctl start \(name)" : "rc-service \(name) start"
+    }
+
     /// Stops a service if it exists. The manager prints any error to standard error.
     package func stop(_ name: String) {
         switch self {

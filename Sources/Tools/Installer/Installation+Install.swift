@@ -26,29 +26,47 @@ extension Installation {
         return path
     }
 
-    /// Installs the binary and the service, starts the service on the running system, and prints what it did.
+    /// Installs the binary and the service, and prints what it did. On the running system, it starts a
+    /// new service, and restarts a running one if a file has changed.
     ///
     /// - Parameter flags: the options of `up` from the command line.
     /// - Parameter configFile: the value of `--config`.
     package func install(flags: [NodeOption: [String]], configFile: String?, k3s: K3sFiles) throws {
         try k3s.check()
         guard layout == .local else {
-            return try write(options: ServiceConfigFile.text([:]), token: nil)
+            _ = try write(options: ServiceConfigFile.text([:]), token: nil)
+            return
         }
         try checkPackage()
         let config = try SettingsLoader(flags: flags, configFile: configFile).resolve()
         let token = try newToken(config)
         let options = try newOptions(flags, configFile: configFile)
         let copies = k3s.copies(dataDirectory: config.k3sDataDirectory)
-        try write(options: options, token: token, copies: copies)
-        print("installed \(root)\(program)")
-        for copy in copies { print("installed \(root)\(copy.path)") }
-        guard root.isEmpty else { return }
-        try ServiceManager.present?.start(InstalledService.name)
-        print(
-            ServiceManager.present == nil
-                ? "no service manager is running; start the node with: \(startCommand)"
-                : "the service is running and starts at boot; check it with `edgevpn-swift status`")
+        let (isUpgrade, hadService) = (isPresent, hasService)
+        let written = try write(options: options, token: token, copies: copies)
+        let mainFiles = [program] + copies.map(\.path)
+        if written.isEmpty { print("already installed; nothing changed") }
+        for path in written where isUpgrade || mainFiles.contains(path) {
+            print("\(isUpgrade ? "updated" : "installed") \(root)\(path)")
+        }
+        if root.isEmpty { try updateService(isNew: !hadService, hasChanged: !written.isEmpty) }
+    }
+
+    private func updateService(isNew: Bool, hasChanged: Bool) throws(CommandFailure) {
+        let name = InstalledService.name
+        guard let manager = ServiceManager.present else {
+            return print("no service manager is running; start the node with: \(startCommand)")
+        }
+        if isNew {
+            try manager.start(name)
+            print("the service is running and starts at boot; check it with `edgevpn-swift status`")
+        } else if !manager.isStarted(name) {
+            if hasChanged { manager.reload() }
+            print("the service is stopped; to start it, run `\(manager.startCommand(name))`")
+        } else if hasChanged {
+            try manager.start(name)
+            print("restarted the service; check it with `edgevpn-swift status`")
+        }
     }
 
     /// Returns the given token, or `nil` to keep the installed one.

@@ -58,8 +58,17 @@ extension Installation {
         return !result.cleaned.isEmpty
     }
 
-    /// Stops a datastore that outlived the node, and removes K3s' dependency on the node.
+    /// Stops and disables the datastore, and removes its dependency on the node.
     private func release() {
+        let manager = root.isEmpty ? ServiceManager.present : nil
+        // Before the gates are removed, so that no interruption leaves an enabled service without one.
+        for service in gatedServices(root: root) {
+            let wasEnabled = disableService(service, root: root)
+            manager?.stop(service)
+            if wasEnabled {
+                print("disabled \(service), which could start a separate cluster without the mesh")
+            }
+        }
         if root.isEmpty,
             stopDatastore(stateDirectory: stateDirectory)
         {

@@ -19,6 +19,8 @@ package struct Installation {
     private static let list = "/etc/edgevpn/installed-files"
     private static let packageUnits = "/usr/lib/systemd/system"
     private static let packageUnit = "\(packageUnits)/edgevpn-swift.service"
+    private static let localUnit = "/etc/systemd/system/edgevpn-swift.service"
+    private static let script = "/etc/init.d/edgevpn-swift"
     /// The directory in which the Kairos agent looks for providers.
     private static let providers = "/system/providers"
     private static let provider = "\(providers)/\(KairosProvider.prefix)edgevpn-swift"
@@ -94,10 +96,12 @@ package struct Installation {
 
     // MARK: - Writing
 
-    /// Writes all files. `nil` keeps the existing options or token.
+    /// Writes the files that differ. `nil` keeps the existing options or token.
+    ///
+    /// - Returns: the paths that were written.
     func write(
         options: String?, token: String?, copies: [K3sFiles.Copy] = []
-    ) throws(CommandFailure) {
+    ) throws(CommandFailure) -> [String] {
         let k3sParts = copies.map { Part($0.path, .copy(of: $0.file, mode: $0.mode)) }
         let parts = try parts(options: options, token: token) + k3sParts
         let known = recorded()
@@ -110,8 +114,13 @@ package struct Installation {
             }
         }
         if layout == .local { try record(parts) }
-        for part in parts { try write(part) }
+        var written: [String] = []
+        for part in parts where try write(part) { written.append(part.path) }
+        return written
     }
+
+    /// Whether the unit or the OpenRC script of a manual installation exists.
+    var hasService: Bool { exists(Installation.localUnit) || exists(Installation.script) }
 
     private func parts(options: String?, token: String?) throws(CommandFailure) -> [Part] {
         var parts = [Part(ConfigFiles.installedDropIns + "/", .later)]
@@ -143,19 +152,21 @@ package struct Installation {
         }
         var parts: [Part] = []
         if exists("/usr/lib/systemd/systemd") || exists("/lib/systemd/systemd") {
-            let unit = "/etc/systemd/system/edgevpn-swift.service"
-            parts.append(Part(unit, systemdUnit))
-            parts.append(
-                Part(
-                    "/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service",
-                    .link(to: unit)))
+            parts += enabling(
+                Part(Installation.localUnit, systemdUnit),
+                by: "/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service")
         }
         if hasOpenRC {
-            parts.append(script)
-            parts.append(Part("/etc/runlevels/default/edgevpn-swift", .link(to: script.path)))
+            parts += enabling(script, by: "/etc/runlevels/default/edgevpn-swift")
             parts.append(Part(InstalledService.logFile, .later))
         }
         return parts
+    }
+
+    /// Enables only a new service, so that an upgrade leaves a disabled one disabled. The link comes
+    /// first, so that an interrupted installation cannot look like a disabled one.
+    private func enabling(_ service: Part, by link: String) -> [Part] {
+        exists(service.path) ? [service] : [Part(link, .link(to: service.path)), service]
     }
 
     /// Adds the parts and their missing parent directories to the manifest.
@@ -170,7 +181,7 @@ package struct Installation {
             }
             for entry in above + [path] where !paths.contains(entry) { paths.append(entry) }
         }
-        try write(Part(Installation.list, paths.map { $0 + "\n" }.joined(), mode: 0o600))
+        _ = try write(Part(Installation.list, paths.map { $0 + "\n" }.joined(), mode: 0o600))
     }
 
     private func recorded() -> [String] {
@@ -178,14 +189,26 @@ package struct Installation {
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
     }
 
-    private func write(_ part: Part) throws(CommandFailure) {
+    private func isCurrent(_ part: Part) -> Bool {
+        let path = root + part.path
+        return switch part.content {
+        case .later: true
+        case .link(let target): FileComparison.isLink(path, to: target)
+        case .bytes(let bytes, let mode): FileComparison.isFile(path, with: bytes, mode: mode)
+        case .copy(let source, let mode): FileComparison.isFile(path, copyOf: source, mode: mode)
+        }
+    }
+
+    /// Returns `false` if the file is already up to date.
+    private func write(_ part: Part) throws(CommandFailure) -> Bool {
         let path = root + part.path
         try makeDirectory(parent(of: part.path))
+        guard !isCurrent(part) else { return false }
         let draft = path + ".new"
         unlink(draft)
         var isWritten = true
         switch part.content {
-        case .later: return
+        case .later: return false
         case .link(let target): isWritten = symlink(target, draft) == 0
         case .bytes(let bytes, let mode):
             let file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
@@ -201,6 +224,7 @@ package struct Installation {
             throw .operating(
                 "cannot write \(path): \(reason)", fix: "fix that error, then try again")
         }
+        return true
     }
 
     private func makeDirectory(_ path: String) throws(CommandFailure) {

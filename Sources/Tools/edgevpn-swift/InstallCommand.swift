@@ -9,8 +9,9 @@ struct InstallCommand: ParsableCommand {
         discussion: """
             Accepts the same options as `up` and saves them to /etc/edgevpn/config.yaml. Also \
             saves the token to /etc/edgevpn/token, copies the binary to /usr/local/bin, and \
-            creates a systemd or OpenRC service. Running `install` again replaces the binary and \
-            keeps the token and the options. Run `uninstall` to remove these files.
+            creates a systemd or OpenRC service. Running `install` again keeps the token and the \
+            options, writes only the files that differ, and restarts the service only if it is \
+            running and a file has changed. Run `uninstall` to remove these files.
             """)
 
     @OptionGroup var root: RootOptions
@@ -42,8 +43,9 @@ struct UninstallCommand: ParsableCommand {
         abstract: "Stop the service and remove the files that `install` created.",
         discussion: """
             Also removes the routes and firewall rules that a crashed node left behind, including \
-            the kill switch. Keeps the state directory, which holds the node's identity and the \
-            datastore's data. To remove this machine from the cluster, run `cluster leave` first.
+            the kill switch. Stops and disables the datastore's service, such as K3s. Keeps the \
+            state directory, which holds the node's identity and the datastore's data. To \
+            remove this machine from the cluster, run `cluster leave` first.
             """)
 
     @OptionGroup var root: RootOptions

@@ -1,6 +1,36 @@
 import ClusterPlan
 import Glibc
 
+/// Returns the names of the systemd units and OpenRC services that have a start gate.
+///
+/// - Parameter root: the system's root without a trailing slash; empty for the running system.
+package func gatedServices(root: String) -> [String] {
+    let units = root + "/etc/systemd/system"
+    let suffix = ".service.d"
+    let bySystemd = directoryEntries(units)
+        .filter { $0.hasSuffix(suffix) && fileExists("\(units)/\($0)/90-edgevpn.conf") }
+        .map { String($0.dropLast(suffix.count)) }
+    let byOpenRC = directoryEntries(root + "/etc/init.d").filter { name in
+        ["/etc/conf.d/\(name)", OpenRCFiles.environmentFile(name)].contains {
+            (try? readText(root + $0))?.contains(OpenRCFiles.gateMark) ?? false
+        }
+    }
+    return Set(bySystemd + byOpenRC).sorted()
+}
+
+/// Removes the links that start a service at boot, which also works in an offline system.
+///
+/// - Returns: whether the service was enabled.
+package func disableService(_ name: String, root: String) -> Bool {
+    let units = root + "/etc/systemd/system"
+    let runlevels = root + "/etc/runlevels"
+    let links =
+        directoryEntries(units).filter { $0.hasSuffix(".wants") }
+        .map { "\(units)/\($0)/\(name).service" }
+        + directoryEntries(runlevels).map { "\(runlevels)/\($0)/\(name)" }
+    return links.count { unlink($0) == 0 } > 0
+}
+
 /// Removes the start gates that nodes installed. Without the binary, a gated K3s would never start
 /// again.
 ///
