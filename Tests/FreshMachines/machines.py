@@ -310,6 +310,11 @@ def run(*words):
     subprocess.run(words, check=True)
 
 
+def check(what, is_true):
+    if not is_true:
+        raise SystemExit("not true: " + what)
+
+
 def wait(what, condition, limit=60):
     """Until the condition gives something true, which is returned."""
     end = time.monotonic() + limit
