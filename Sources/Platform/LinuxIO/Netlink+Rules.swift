@@ -86,7 +86,7 @@ extension Netlink {
         }
         if rule.ignoresDefaultRoute { attributes.append((.suppressedLength, bytes(0))) }
         let family = UInt8(rule.isIPv4 ? AF_INET : AF_INET6)
-        let payload =
+        let payload: [UInt8] =
             [family, 0, 0, 0, 0, 0, 0, Self.lookupAction]
             + bytes(rule.isInverted ? Self.invertFlag : 0)
             + attributes.flatMap { NetlinkAttributes.encode($0.rawValue, $1) }
