@@ -69,7 +69,7 @@ struct PolicyReviewTests {
         access.machines[2].invitedGroups = ["kiosks"]
         let warnings = try review("groups: {admins: [beta]}\nrules: []").warnings
         let parts = [
-            "no group lists alpha,", "groups that beta got", "group kiosks", "upgrade alpha:",
+            "by-token: alpha", "groups that beta got", "group kiosks", "upgrade alpha:",
         ]
         #expect(
             warnings.count == parts.count && zip(warnings, parts).allSatisfy { $0.contains($1) },

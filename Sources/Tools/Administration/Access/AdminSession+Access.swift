@@ -28,6 +28,7 @@ extension AdminSession {
         var outcome = try await outcome(
             "applied access policy version \(version)", entries: entries)
         outcome.changes = review.changes
+        outcome.warnings = review.warnings + review.lockouts
         return outcome
     }
 

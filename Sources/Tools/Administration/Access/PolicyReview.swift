@@ -71,7 +71,7 @@ package struct PolicyReview: Encodable {
         let unlisted = access.machines.filter { !listed.contains($0.id) }
         let byToken = unlisted.filter(\.invitedGroups.isEmpty)
         if !byToken.isEmpty {
-            warnings.append("no group lists \(names(byToken)), so their only group is by-token")
+            warnings.append("these machines are only in the group by-token: \(names(byToken))")
         }
         let overridden = access.machines.filter { machine in
             listed.contains(machine.id)

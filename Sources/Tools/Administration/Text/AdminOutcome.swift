@@ -32,6 +32,8 @@ package struct AdminOutcome: Encodable {
     var keyFile: String?
     /// What a new access policy removes and adds.
     var changes: [String]?
+    /// The warnings that were shown before the policy was applied.
+    var warnings: [String]?
     var notes: [String] = []
 
     init(_ summary: String, entries: [String] = [], trust: TrustModel? = nil) {
