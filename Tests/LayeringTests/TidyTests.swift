@@ -97,7 +97,10 @@ struct TidyTests {
     @Test(
         "ESLint and the type checker find no problem in the web page",
         arguments: [
-            ["eslint", "Sources/Services/WebPage/Assets", "Tests/WebPageTests/Browser"],
+            [
+                "eslint", "-f", "unix", "Sources/Services/WebPage/Assets",
+                "Tests/WebPageTests/Browser",
+            ],
             ["tsc", "--project", "Sources/Services/WebPage/Assets/jsconfig.json"],
         ])
     func javaScriptIsChecked(_ command: [String]) throws {

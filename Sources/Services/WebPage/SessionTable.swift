@@ -71,12 +71,13 @@ package struct SessionTable: Sendable {
 
     /// At the limit, replaces the least recently used grant of the same access level.
     private static func add(_ grant: Grant, for secret: String, to grants: inout [Bytes32: Grant]) {
-        let others = grants.filter {
-            $0.value.access == grant.access && $0.value.isValid(at: grant.lastUse)
+        grants = grants.filter { $0.value.isValid(at: grant.lastUse) }
+        let others = grants.filter { $0.value.access == grant.access }
+        if others.count >= limit,
+            let oldest = others.min(by: { $0.value.lastUse < $1.value.lastUse })
+        {
+            grants[oldest.key] = nil
         }
-        let kept = others.sorted { $0.value.lastUse > $1.value.lastUse }.prefix(limit - 1)
-        grants = grants.filter { $0.value.access != grant.access }
-        for (key, other) in kept { grants[key] = other }
         grants[key(secret)] = grant
     }
 

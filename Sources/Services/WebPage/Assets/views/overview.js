@@ -74,7 +74,8 @@ function attention(mesh) {
   return card("Needs attention",
     html("ul", { class: "rows" }, machines.slice(0, listLimit).map((machine) =>
       html("li", { "data-key": machine.id }, machineLink(machine),
-        machine.state === "up" ? badge(`Relayed by ${machine.peer.relay ?? "a peer"}`, "warning") : stateBadge(machine)))),
+        machine.state === "up" ? badge(`Relayed by ${machine.peer.relay ?? "a peer"}`, "warning")
+          : stateBadge(machine)))),
     machines.length > listLimit && html("a", { href: "#/machines" }, `All ${machines.length}`));
 }
 
