@@ -132,6 +132,7 @@ struct TrapTests {
             Place("AdminLog/AdminLogFile.swift", clamped, times: 4),
             Place("AdminLog/AdminLogMessage.swift", clamped, times: 4),
             Place("AdminLog/AdminLogPull.swift", key),
+            Place("Sandbox/HelperChannel.swift", compared),
             Place("AdminLog/AdminReplica.swift", key),
             Place("AdminLog/AdminSigner.swift", compared, times: 2),
             Place("AdminLog/AdminState+Queries.swift", clamped),
