@@ -83,7 +83,7 @@ package struct AdminSigner: Sendable {
         let held = state.invitations.values.filter { invitation in
             nodes.keys.contains { invitation.terms.sponsors[$0] != nil || invitation.hasJoined($0) }
         }
-        let closed = Set([.token] + nodes.values + held.map(\.credential))
+        let closed = Set(nodes.values).union(held.map(\.credential)).union([.token])
         let kept = members.filter { nodes[$0.key] == nil }
         return try command(
             [.revoke(Set(nodes.keys), closing: closings(closed, keeping: kept))], secret: secret)
