@@ -98,6 +98,8 @@ package final class RootHelper: Sendable {
             response = HelperChannel.Message(call: 0, HelperFailure(converting: error))
             response.isFailure = true
         }
+        // The node may bind a socket's port again as soon as it has the response.
+        for descriptor in message.descriptors { close(descriptor) }
         response.call = message.call
         if message.call != 0, !channel.send(response) {
             // The node must not wait forever for a response that is too large.
@@ -105,7 +107,7 @@ package final class RootHelper: Sendable {
             failure.isFailure = true
             channel.send(failure)
         }
-        for descriptor in message.descriptors + response.descriptors { close(descriptor) }
+        for descriptor in response.descriptors { close(descriptor) }
     }
 
     /// Logs and returns the failure for a request that a working node never sends.
