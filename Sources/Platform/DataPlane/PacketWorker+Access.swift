@@ -71,11 +71,7 @@ extension PacketWorker {
         case .deny, .unknownAddress: passes = false
         }
         if !passes {
-            recordDenial(parsed, direction)
-            // An established connection must survive a temporarily unknown address.
-            if direction == .outbound, verdict == .deny || parsed.kind != .requestOrResponse {
-                reject(packet, count: count, parsed)
-            }
+            deny(packet, count: count, parsed, direction, verdict)
         } else if !parsed.isQuoted {
             (access.allowed, access.allowedAt) = (parsed, now)
             access.allowedPath = (sender, receiver)
@@ -113,6 +109,17 @@ extension PacketWorker {
     }
 
     @inline(never)
+    private mutating func deny(
+        _ packet: UnsafePointer<UInt8>, count: Int, _ parsed: ParsedPacket,
+        _ direction: PacketDirection, _ verdict: PacketVerdict
+    ) {
+        recordDenial(parsed, direction)
+        // An established connection must survive a temporarily unknown address.
+        if direction == .outbound, verdict == .deny || parsed.kind != .requestOrResponse {
+            reject(packet, count: count, parsed)
+        }
+    }
+
     private mutating func recordDenial(_ parsed: ParsedPacket, _ direction: PacketDirection) {
         drop(direction == .outbound ? .deniedOutbound : .deniedInbound)
         let isRepeated = access.reported == parsed && now &- access.reportedAt < 1_000_000_000

@@ -75,6 +75,7 @@ extension PacketWorker {
 
     /// Sends the ICMP error that a router on the path would send (RFC 1191 section 4, RFC 4443
     /// section 3.2).
+    @inline(never)
     private mutating func sendTooBigError(_ packet: UnsafePointer<UInt8>, count: Int, limit: Int) {
         guard lastTooBigErrorAt == 0 || now &- lastTooBigErrorAt >= PacketWorker.tooBigErrorInterval
         else {

@@ -50,8 +50,9 @@ extension StorageError: CustomStringConvertible {
         case .system(let error) where error.code == 30:
             "choose a writable directory with --state-dir"
         case .system(let error) where error.isOutOfSpace:
-            "free up disk space: `du -xah \(diskRoot(of: error.path)) | sort -h | tail` lists the "
-                + "largest files"
+            // A node in the sandbox cannot find the mount point itself.
+            "free up disk space: `du -xah $(stat -Lc %m \(parent(of: error.path))) | sort -h | tail` "
+                + "lists the largest files"
         case .system: "check the disk and the permissions of that path"
         case .corrupt(let path, _):
             "restore the file from a backup, or start with a new identity after running "
@@ -69,19 +70,6 @@ extension StorageError: CustomStringConvertible {
         case .alreadyExists(let path): "move or rename \(path) first"
         }
     }
-}
-
-/// Returns the mount point of the file system that holds `path`.
-private func diskRoot(of path: String) -> String {
-    let device = { (path: String) in (try? LinuxFileSystem().status(of: path))??.device }
-    var root = path
-    // The file itself may not exist.
-    while root != "/", parent(of: root) != root,
-        device(root) == nil || device(parent(of: root)) == device(root)
-    {
-        root = parent(of: root)
-    }
-    return root
 }
 
 private func octal(_ mode: UInt32) -> String {

@@ -48,6 +48,16 @@ package struct ParsedPacket: Equatable, Sendable, BitwiseCopyable {
         self = quoted
     }
 
+    /// Another module would reach a synthesized `==` through a witness table.
+    package static func == (first: ParsedPacket, second: ParsedPacket) -> Bool {
+        first.source == second.source && first.destination == second.destination
+            && first.sourcePort == second.sourcePort
+            && first.destinationPort == second.destinationPort
+            && first.transportOffset == second.transportOffset
+            && first.transport == second.transport && first.kind == second.kind
+            && first.isIPv6 == second.isIPv6 && first.isQuoted == second.isQuoted
+    }
+
     /// Leaves ``kind`` malformed unless the headers are valid.
     ///
     /// - Returns: The offset of the quoted packet, if this is an ICMP error.

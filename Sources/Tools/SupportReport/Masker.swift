@@ -27,7 +27,7 @@ package struct Masker {
     package mutating func mask(_ text: String) -> String {
         // The log of a stopped node names machines that the caller cannot list.
         let mentions =
-            #/member ([A-Za-z0-9-]+) \([0-9a-f]{8}\)|starting (\S+) in the mesh (\S+)|/home/([\w-]+)|renamed from ([A-Za-z0-9-]+)|hostname from (\S+) to ([A-Za-z0-9-]+)/#
+            #/member ([A-Za-z0-9-]+) \([0-9a-f]{8}\)|starting (\S+) in the mesh (\S+)|/(?:home|media)/([\w-]+)|renamed from ([A-Za-z0-9-]+)|hostname from (\S+) to ([A-Za-z0-9-]+)/#
         for match in text.matches(of: mentions) {
             let found = [match.1, match.2, match.3, match.4, match.5, match.6, match.7]
             names.formUnion(found.compactMap { $0?.lowercased() })

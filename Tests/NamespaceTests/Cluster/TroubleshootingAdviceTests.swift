@@ -120,12 +120,12 @@ struct TroubleshootingAdviceTests {
             user.commandPrefix = ["setpriv", "--reuid", "65534", "--clear-groups"]
             // The tests' user is root already.
             try mesh.lab.program("sudo", "exec \"$@\"")
-            for command in ["peers", "doctor"] {
+            for (command, expected) in [("peers", "anna"), ("doctor", "bert is healthy")] {
                 let refused = try await user.reads("\(place) \(command)")
                 #expect(refused.status == 1)
                 let told = try operators[1].command(
                     "sudo edgevpn-swift \(command)", in: refused.words)
-                #expect(try await operators[1].types(told).contains("anna"))
+                #expect(try await operators[1].types(told).contains(expected))
             }
         }
     }
@@ -252,7 +252,7 @@ struct TroubleshootingAdviceTests {
             let file = try #require(
                 largest.split(separator: "\n").compactMap { $0.split(separator: "\t").last }
                     .last { !disk.hasPrefix($0) })
-            #expect(file.hasSuffix("/old-logs"), "\(largest)")
+            try #require(file == "\(disk)/old-logs", "\(largest)")
             try await bert.types("rm \(file)")
             try await bert.waitUntilHealthy(beside: "anna")
         }

@@ -42,7 +42,7 @@ struct ConfigCommandTests {
             }
             func waitForStatus(_ text: String) async throws {
                 try await eventually("status shows \(text)") {
-                    try await ask("status").output.contains(text)
+                    try await ask("status --verbose").output.contains(text)
                 }
             }
 

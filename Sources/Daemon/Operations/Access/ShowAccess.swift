@@ -10,6 +10,8 @@ import Runtime
 /// Shows the access policy, each machine's groups, and the flows that this node recently denied.
 package struct ShowAccess: NodeOperation {
     package static let route: Route = "GET /v1/access"
+    /// The policy's text has several lines. Every name in the response has been validated.
+    package static let returnsData: Bool = true
 
     package init(_ arguments: Arguments = Arguments()) {}
 
