@@ -58,7 +58,7 @@ extension MeshTests {
                     nft list tables | sort | while read -r table; do nft list $table; done
                     sysctl -a 2>/dev/null | grep -E '[.](forwarding|accept_ra|src_valid_mark) =' | sort
                     cat /etc/resolv.conf
-                    ps -o args= --ppid \(node.identifier) | grep guard | sort
+                    ps -o args= --ppid $(pgrep -d, -P \(node.identifier)) | grep guard | sort
                     ss -Hltune | grep -o 'fwmark:[^ ]*'
                     """)
                 return text.split(separator: "\n")
