@@ -71,7 +71,7 @@ struct EndpointTests {
         }
     }
 
-    @Test("An exit node cannot stand in for a network that has routers, but can for others")
+    @Test("An exit node carries traffic only for networks that have no subnet router")
     func publicNetworks() throws {
         var policy = ExampleSite.policy
         policy.networks["plant"]?.ranges = ExampleSite.prefixes("198.51.100.0/24")

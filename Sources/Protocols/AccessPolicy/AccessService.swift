@@ -5,7 +5,7 @@ package enum AccessService: Hashable, Sendable {
     case ping
     case tcp(ClosedRange<UInt16>)
     case udp(ClosedRange<UInt16>)
-    /// Every packet of an IP protocol. ICMP (1) and ICMPv6 (58) each stand for both.
+    /// Every packet of an IP protocol. Numbers 1 and 58 both match ICMP and ICMPv6.
     case ipProtocol(UInt8)
 
     /// The service as a range of lookup keys.
@@ -20,7 +20,7 @@ package enum AccessService: Hashable, Sendable {
         }
     }
 
-    /// Stands in for both ports of an echo request or reply, so that they match like TCP.
+    /// The port number assigned to echo requests and replies, so that they match like TCP.
     static var echoPort: UInt16 { 8 }
 
     @inline(__always)

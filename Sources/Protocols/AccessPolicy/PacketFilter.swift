@@ -93,7 +93,7 @@ private struct FilterCompiler {
         case .endpoint(let endpoint): return endpoint
         case .router: return evaluator.host(at: address)
         case .exitNode:
-            // An exit node must not stand in for a network that it may not advertise.
+            // An exit node must not carry the traffic of a network that it may not advertise.
             let host = evaluator.host(at: address)
             return host.selectors.contains(.internet) && !reserved.contain(address)
                 ? host : .unknown
