@@ -36,7 +36,7 @@ struct KairosImageTests {
                 mkdir new work root
                 mount -t overlay overlay -o lowerdir=/,upperdir=new,workdir=work root
                 mount -t proc proc root/proc
-                rm -rf root/etc/edgevpn
+                rm -rf root/etc/edgevpn root/run/edgevpn
                 mkdir -p root/system/providers
                 mkdir -p root/etc/rancher/k3s
                 touch root/system/providers/agent-provider-kairos root/etc/rancher/k3s/k3s.env
