@@ -162,7 +162,7 @@ import Testing
             }
         }
         // The rejected requests did not change the membership.
-        guard case .observed(let observation) = server.ask(.probe) else {
+        guard case .observed(let observation) = server.ask(.probe()) else {
             throw Problem(text: "no observation")
         }
         #expect(observation.members.map { $0.name } == [server.identity.name])

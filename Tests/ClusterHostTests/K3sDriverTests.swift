@@ -184,14 +184,14 @@ import Testing
             return
         }
         machine.daemon.execute(.release(cluster))
-        let healthy = machine.ask(.probe)
+        let healthy = machine.ask(.probe())
         guard case .observed = healthy else {
             Issue.record("\(String(describing: healthy))")
             return
         }
         write(machine.scratch.path + "/data/server/db/etcd/tombstone", "")
         #expect(
-            machine.ask(.probe) == .exited(reason: "this member was removed from the cluster"))
+            machine.ask(.probe()) == .exited(reason: "this member was removed from the cluster"))
         let again = machine.ask(.restartExisting())
         #expect(
             again == .startFailed(.removed, reason: "this member was removed from the cluster"))
@@ -355,7 +355,7 @@ import Testing
             machine.scratch.path + "/nodes",
             own + "n2-222222 6d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.2 true True Unknown "
                 + "2026-12-18T17:00:00Z <none>\n")
-        guard case .observed(let seen) = machine.ask(.probe) else {
+        guard case .observed(let seen) = machine.ask(.probe()) else {
             Issue.record("it does not answer")
             return
         }

@@ -20,7 +20,9 @@ import Testing
         }
     }
 
-    @Test("An agent that can read only its own Node is healthy", arguments: Kind.allCases)
+    @Test(
+        "An agent that can read only its own Node is healthy and learns the servers from the mesh",
+        arguments: Kind.allCases)
     func anAgentThatSeesOnlyItselfIsHealthy(_ kind: Kind) {
         let scratch = ScratchDirectory()
         run(["/bin/mkdir", "-p", scratch.path + "/cluster", scratch.path + "/data/agent"])
@@ -69,13 +71,15 @@ import Testing
             Issue.record("\(String(describing: started))")
             return
         }
-        daemon.execute(.probe)
+        daemon.execute(.probe(servers: [.v4(0x7F00_0003)]))
         let seen = box.next()
         guard case .observed(let observation) = seen else {
             Issue.record("\(String(describing: seen))")
             return
         }
         #expect(observation.clients.map(\.name) == ["n1-111111"])
+        let record = run(["/bin/cat", scratch.path + "/cluster/record"]).output
+        #expect(record.contains("endpoints=127.0.0.3\n"), "\(record)")
         daemon.execute(.stop(reason: "the test ends"))
         daemon.shutDown()
     }

@@ -66,7 +66,7 @@ struct LyingMemberTests {
         say(.leave(nonce: nonce), as: liar, in: &mesh)
         say(.request(request), as: liar, in: &mesh)
         mesh.run(for: .seconds(60)) { _ in false }
-        #expect(count(in: mesh) { $0 != .probe } == 0)
+        #expect(count(in: mesh) { !$0.isProbe } == 0)
         #expect(mesh.isComplete(servers: 3, agents: 1))
     }
 
@@ -123,7 +123,7 @@ struct LyingMemberTests {
             mesh.run(for: .milliseconds(10)) { _ in false }
         }
         #expect(count(in: mesh) { if case .expel = $0 { true } else { false } } <= 64 + 24)
-        #expect(count(in: mesh) { $0 == .probe } >= 9)
+        #expect(count(in: mesh) { $0.isProbe } >= 9)
         #expect(mesh.store.agents.count == 2)
     }
 

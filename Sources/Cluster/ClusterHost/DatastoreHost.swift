@@ -33,7 +33,7 @@ protocol DatastoreHost: AnyObject {
     func startAgent(_ delivery: GrantDelivery)
     /// - Parameter servers: the machines that advertise themselves as ready servers.
     func restartExisting(servers: [IPAddress])
-    func probe()
+    func probe(servers: [IPAddress])
     /// Removes a member that never became a voter. Does nothing if it has become one since.
     func evict(_ memberID: UInt64)
     /// Removes a server or an agent by name or address. Succeeds if it is already gone.
@@ -95,9 +95,9 @@ extension DatastoreHost {
                 }
                 stopDatastore()
                 report(.startFailed(.dataLost, reason: RollbackDetector.reason))
-            case .probe:
+            case .probe(let servers):
                 // Some datastores restart their etcd themselves and never exit.
-                guard rollback.isProven(by: recentOutput) else { return probe() }
+                guard rollback.isProven(by: recentOutput) else { return probe(servers: servers) }
                 stopDatastore()
                 report(.exited(reason: RollbackDetector.reason))
             case .evict(let memberID): evict(memberID)

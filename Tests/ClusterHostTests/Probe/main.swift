@@ -52,7 +52,7 @@ let started = ClusterExecutor(settings: settings) { report in
         guard releases else { return say("founded") }
         executor?.execute(.release(cluster))
         // Commands run in order, so the probe's report means that the release is complete.
-        executor?.execute(.probe)
+        executor?.execute(.probe())
     case .observed: say("released")
     default: say("unexpected \(report)")
     }

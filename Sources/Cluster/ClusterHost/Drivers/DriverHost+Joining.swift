@@ -135,7 +135,7 @@ extension DriverHost {
 
     /// Reports health, members and agents. Also saves the servers' addresses for the next start,
     /// and points this machine's configuration at a live server.
-    func probe() {
+    func probe(servers: [IPAddress]) {
         do throws(HostFailure) {
             var record = try loadRecord()
             guard service.isRunning else {
@@ -157,10 +157,12 @@ extension DriverHost {
             let voters = nodes.filter(\.isVoter)
             let addresses = voters.compactMap(\.ipv4).sorted()
             let known = record
-            if !addresses.isEmpty { record.endpoints = addresses }
+            // An agent that can list only itself learns the servers from the mesh.
+            if let current = [addresses, servers].first(where: { !$0.isEmpty }) {
+                record.endpoints = current
+            }
             if record.role == .server { record.renewed = driver.rotatedCAHash(record) }
             if record != known { try store(record) }
-            // An agent that can list only itself keeps the servers that it learned from the mesh.
             let living =
                 voters.isEmpty
                 ? record.endpoints : voters.filter(\.isReady).compactMap(\.ipv4).sorted()

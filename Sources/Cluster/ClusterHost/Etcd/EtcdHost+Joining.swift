@@ -202,7 +202,7 @@ extension EtcdHost {
     }
 
     /// Reports health, members and agents, and saves the members' addresses for the next start.
-    func probe() {
+    func probe(servers: [IPAddress]) {
         do throws(HostFailure) {
             var record = try loadRecord()
             let endpoints = record.phase == .agent ? record.endpoints : [record.address]

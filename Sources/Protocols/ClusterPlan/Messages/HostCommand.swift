@@ -135,8 +135,9 @@ package enum HostCommand: Codable, Hashable, Sendable {
     /// Adopts the running datastore, or starts it with its existing data. `servers` are the servers
     /// that report ready. Reports `running` or `startFailed`.
     case restartExisting(servers: [IPAddress] = [])
-    /// Queries health, members and agents. Reports `observed` or `unobservable`.
-    case probe
+    /// Queries health, members and agents. `servers` are the servers that report ready. Reports
+    /// `observed` or `unobservable`.
+    case probe(servers: [IPAddress] = [])
     /// Removes a member that never came up, unless it has become a voter. Reports `evicted`.
     case evict(memberID: UInt64)
     /// Removes a departing member or agent by name or address, and logs `reason`. Reports
@@ -322,4 +323,10 @@ package enum HostReport: Codable, Hashable, Sendable {
     case failed(reason: String)
     /// The datastore process exited unexpectedly.
     case exited(reason: String)
+}
+
+extension HostCommand {
+    package var isProbe: Bool {
+        if case .probe = self { true } else { false }
+    }
 }

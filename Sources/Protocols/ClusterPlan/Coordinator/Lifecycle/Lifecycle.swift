@@ -29,7 +29,7 @@ struct Lifecycle: Sendable {
 
     /// Whether the local datastore responded recently.
     func isResponsive(at now: BootInstant) -> Bool {
-        observed.isResponsive(isProbing: pending?.command == .probe, at: now)
+        observed.isResponsive(isProbing: pending?.command.isProbe == true, at: now)
     }
 
     /// Call when a new generation begins, because this node may be its founder.
@@ -185,7 +185,7 @@ struct Lifecycle: Sendable {
 
     private mutating func probe(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
         shareSecret(mesh: mesh, into: &actions)
-        order(.probe, at: now, into: &actions)
+        order(.probe(servers: members(in: mesh).serverAddresses), at: now, into: &actions)
     }
 
     /// Stops the datastore and moves its data to a backup directory.
