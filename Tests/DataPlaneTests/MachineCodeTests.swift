@@ -29,7 +29,7 @@ struct MachineCodeTests {
         "9WireGuard12ReplayWindowV6accept", "7LinuxIO8TunQueueV", "7LinuxIO11UDPEndpointV",
         "12AccessPolicy12ParsedPacketV", "12AccessPolicy16PacketClassifierV7verdict",
         "12AccessPolicy15PacketDirectionO", "12AccessPolicy13PacketVerdictO",
-        "9DataPlane12UDPFlowTableV",
+        "9DataPlane12UDPFlowTableV", "9DataPlane17QueueDelayControlV",
         "checksum_add_words", "memcpy", "memset", "memmove", "__stack_chk_fail",
     ]
 

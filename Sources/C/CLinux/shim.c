@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/if_tun.h>
+#include <linux/net_tstamp.h>
 #include <net/if.h>
 #include <netinet/in.h>
 #include <netinet/udp.h>
@@ -20,6 +21,7 @@
 #include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 #ifndef UDP_SEGMENT
@@ -214,9 +216,9 @@ int clinux_udp_share_port(int fd) {
     return setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) < 0 ? -errno : 0;
 }
 
-// Room for UDP_SEGMENT, and for IP_TOS or IPV6_TCLASS.
+// Room for UDP_SEGMENT, SO_TIMESTAMPING, and IP_TOS or IPV6_TCLASS.
 union send_control {
-    char bytes[CMSG_SPACE(sizeof(uint16_t)) + CMSG_SPACE(sizeof(int))];
+    char bytes[CMSG_SPACE(sizeof(uint16_t)) + 2 * CMSG_SPACE(sizeof(int))];
     struct cmsghdr header;
 };
 
@@ -260,9 +262,37 @@ int clinux_udp_send(int fd, int family, const struct clinux_outgoing *messages, 
                 header, &controls[i], v4 ? IPPROTO_IP : IPPROTO_IPV6, v4 ? IP_TOS : IPV6_TCLASS,
                 &field, sizeof field);
         }
+        if (messages[i].is_timed) {
+            uint32_t flags = SOF_TIMESTAMPING_TX_SOFTWARE;
+            add_control(header, &controls[i], SOL_SOCKET, SO_TIMESTAMPING, &flags, sizeof flags);
+        }
     }
     int sent = sendmmsg(fd, headers, (unsigned)count, MSG_DONTWAIT);
     return sent < 0 ? -errno : sent;
+}
+
+int clinux_udp_enable_departures(int fd) {
+    int flags = SOF_TIMESTAMPING_SOFTWARE | SOF_TIMESTAMPING_OPT_TSONLY;
+    return setsockopt(fd, SOL_SOCKET, SO_TIMESTAMPING, &flags, sizeof flags) < 0 ? -errno : 0;
+}
+
+uint64_t clinux_udp_take_departure(int fd) {
+    uint64_t departure = 0;
+    for (;;) {
+        union {
+            char bytes[256];
+            struct cmsghdr header;
+        } space;
+        struct msghdr header = {.msg_control = &space, .msg_controllen = sizeof space.bytes};
+        if (recvmsg(fd, &header, MSG_ERRQUEUE | MSG_DONTWAIT) < 0) return departure;
+        for (struct cmsghdr *control = CMSG_FIRSTHDR(&header); control != NULL;
+             control = CMSG_NXTHDR(&header, control)) {
+            if (control->cmsg_level != SOL_SOCKET || control->cmsg_type != SO_TIMESTAMPING) continue;
+            struct timespec time;
+            memcpy(&time, CMSG_DATA(control), sizeof time);
+            departure = (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
+        }
+    }
 }
 
 int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *message, int hops) {
@@ -290,9 +320,10 @@ int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *mess
     return sendmsg(fd, &header, MSG_DONTWAIT) < 0 ? -errno : 1;
 }
 
-// Room for UDP_GRO, and for IP_TOS or IPV6_TCLASS.
+// Room for UDP_GRO, IP_TOS or IPV6_TCLASS, and the timestamps that the kernel adds while any
+// process on the machine requests them.
 union receive_control {
-    char bytes[2 * CMSG_SPACE(sizeof(int))];
+    char bytes[2 * CMSG_SPACE(sizeof(int)) + CMSG_SPACE(3 * sizeof(struct timespec))];
     struct cmsghdr header;
 };
 

@@ -73,8 +73,8 @@ package enum PacketDropReason: Int, Hashable, Sendable, CaseIterable {
     case malformedPayload
     /// The second of a packet's two fragments never arrived.
     case pieceWithoutOther
-    /// The outer header was marked CE, and the inner packet is not ECN-capable (RFC 6040 section
-    /// 4.2).
+    /// The packet is not ECN-capable, and its outer header was marked CE (RFC 6040 section 4.2) or
+    /// it would have joined a standing queue in this machine.
     case congested
     /// The rate limit for relayed traffic was exceeded.
     case relayBudgetSpent

@@ -11,6 +11,7 @@ extension PacketWorker {
         let count = socket.receive(incoming, count: PacketWorker.receivedPerRound)
         if count <= 0 { return false }
         pieces.batch &+= 1
+        moderation.count(packets: count)
         var index = 0
         while index < count {
             receiveMessage(index)

@@ -6,6 +6,7 @@ import LinuxIO
 extension PacketWorker {
     @inline(never)
     mutating func flushOutgoing() {
+        if now >= departure.dueAt, outgoing.messageCount > 0 { sampleQueueDelay() }
         var position = 0
         while position < outgoing.messageCount {
             // Send everything up to the next message that cannot use GSO in one call.
@@ -101,6 +102,7 @@ extension PacketWorker {
                 single.pointee.bytes = message.pointee.bytes + Int(offset)
                 single.pointee.count = min(segment, total &- offset)
                 single.pointee.segment = 0
+                if offset > 0 { single.pointee.is_timed = 0 }
                 offset &+= single.pointee.count
                 count &+= 1
             }

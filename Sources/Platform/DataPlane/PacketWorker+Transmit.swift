@@ -9,7 +9,8 @@ extension PacketWorker {
     @inline(never)
     mutating func drainDevice() -> Bool {
         var reads = 0
-        while reads < PacketWorker.readsPerRound {
+        var bytes = 0
+        while reads < PacketWorker.readsPerRound, bytes < PacketWorker.bytesPerRound {
             let count = queue.read(into: readBuffer, capacity: PacketWorker.readCapacity)
             if count <= 0 {
                 // The interface was deleted. Stop polling it, but keep handling control traffic.
@@ -17,8 +18,10 @@ extension PacketWorker {
                 break
             }
             reads &+= 1
+            bytes &+= count
             transmit(count)
         }
+        moderation.count(packets: reads)
         if reads > 0 { flushOutgoing() }
         return reads > 0
     }
@@ -71,6 +74,9 @@ extension PacketWorker {
                 return
             }
         }
+        if isCongestionSignalDue(count: count, to: slot), dropsForCongestion(packet, to: slot) {
+            return
+        }
         guard count <= limit else {
             transmitLarge(packet, count: count, to: slot)
             return
@@ -111,6 +117,10 @@ extension PacketWorker {
         var bytes = 0
         while index < packets {
             let (start, length) = segmentation.write(index)
+            defer { index &+= 1 }
+            if isCongestionSignalDue(count: length, to: slot), dropsForCongestion(start, to: slot) {
+                continue
+            }
             if length <= limit {
                 let counter = first &+ UInt64(truncatingIfNeeded: index)
                 bytes &+= seal(
@@ -119,7 +129,6 @@ extension PacketWorker {
             } else {
                 transmitLarge(start, count: length, to: slot)
             }
-            index &+= 1
         }
         recordSent(session, slot, packets: UInt64(packets), bytes: UInt64(bytes))
     }

@@ -7,11 +7,11 @@ import WireGuard
 /// The state and main loop of one packet thread.
 ///
 /// 1. Adopt the latest table from the control thread.
-/// 2. Read the interface until it is empty, at most 16 times: route, filter, segment, encrypt,
+/// 2. Read the interface until it is empty, at most 64 times: route, filter, segment, encrypt,
 ///    batch, send.
 /// 3. Receive once from the socket: decrypt, reject replays, validate the inner source, filter,
 ///    coalesce flows, write to the interface.
-/// 4. Block only if both were idle.
+/// 4. Block only if both were idle, or pause while small packets arrive in a fast stream.
 ///
 /// All memory is allocated at startup, and the loop does no reference counting.
 package struct PacketWorker: ~Copyable {
@@ -69,9 +69,13 @@ package struct PacketWorker: ~Copyable {
     /// When the last ICMP "packet too big" error was sent.
     var lastTooBigErrorAt: UInt64 = 0
     var access = AccessState()
+    var departure: DepartureSample
+    var moderation = WakeModeration()
 
     /// Interface reads per round. Bounds the delay of inbound packets.
-    static let readsPerRound = 16
+    static let readsPerRound = 64
+    /// Reading also stops after this many bytes, or four super-packets.
+    static let bytesPerRound = 262_144
     /// Messages received per round, 64 KiB each.
     static let receivedPerRound = 4
     static let messageCapacity = 65_536
@@ -91,6 +95,7 @@ package struct PacketWorker: ~Copyable {
         offloadsUDP = shared.device?.offloadsUDP ?? false
         rejectsCoalesced = shared.device?.acceptsCoalescedPackets == false
         socket = shared.socket.endpoint
+        departure = DepartureSample(dueAt: shared.socket.endpoint.enableDepartures() ? 0 : .max)
         mtu = shared.mtu
         roamsEndpoints = shared.roamsEndpoints
         drops = shared.drops
@@ -132,7 +137,8 @@ package struct PacketWorker: ~Copyable {
     /// Runs until the control thread stops the worker.
     mutating func run() {
         while !shared.isStopping {
-            if !round() { wait() }
+            if round() { continue }
+            if moderation.shouldPause(at: now) { pause() } else { wait() }
         }
     }
 
@@ -153,8 +159,13 @@ package struct PacketWorker: ~Copyable {
         return hasSent || hasReceived
     }
 
+    private func pause() {
+        var time = timespec(tv_sec: 0, tv_nsec: WakeModeration.pause)
+        nanosleep(&time, nil)
+    }
+
     /// Blocks until the interface or the socket is readable, or the control thread signals.
-    private func wait() {
+    private mutating func wait() {
         var entries = (
             pollfd(fd: shared.bell.descriptor, events: Int16(POLLIN), revents: 0),
             pollfd(fd: socket.descriptor, events: Int16(POLLIN), revents: 0),
@@ -166,6 +177,7 @@ package struct PacketWorker: ~Copyable {
             }
         }
         if entries.0.revents != 0 { shared.bell.answer() }
+        if entries.1.revents & Int16(POLLERR) != 0 { collectDeparture() }
     }
 
     private static func bytes(_ count: Int) -> UnsafeMutablePointer<UInt8> {
@@ -248,6 +260,7 @@ struct PeerState: BitwiseCopyable {
     var peerSendsECN = false
     var confirmedIndex: UInt32 = 0
     var confirmedAt: UInt64 = 0
+    var queueDelay = QueueDelayControl()
 
     init() {}
 

@@ -74,6 +74,7 @@ struct TransmitBatch: ~Copyable {
         message.pointee.count = UInt32(truncatingIfNeeded: count)
         message.pointee.segment = UInt32(truncatingIfNeeded: count)
         message.pointee.ecn = mark
+        message.pointee.is_timed = 0
         message.pointee.to = endpoint.pointee
         slots[messageCount] = slot
         messageCount &+= 1

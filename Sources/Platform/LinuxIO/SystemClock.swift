@@ -19,6 +19,13 @@ package enum SystemClock {
         return UInt64(time.tv_sec) &* 1_000_000_000 &+ UInt64(time.tv_nsec)
     }
 
+    /// Nanoseconds since 1970 (`CLOCK_REALTIME`), the clock of the kernel's packet timestamps.
+    package static func wallNanoseconds() -> UInt64 {
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        return UInt64(truncatingIfNeeded: time.tv_sec) &* 1_000_000_000 &+ UInt64(time.tv_nsec)
+    }
+
     package static func boot() -> BootInstant {
         BootInstant(nanoseconds: bootNanoseconds())
     }

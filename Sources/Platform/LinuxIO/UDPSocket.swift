@@ -133,6 +133,17 @@ package struct UDPEndpoint: Sendable, BitwiseCopyable {
         Int(clinux_udp_receive(descriptor, messages, Int32(truncatingIfNeeded: count)))
     }
 
+    /// Enables ``takeDeparture()``. Returns whether the kernel supports it.
+    package func enableDepartures() -> Bool {
+        clinux_udp_enable_departures(descriptor) == 0
+    }
+
+    /// Returns the wall clock nanoseconds at which the latest message with `is_timed` left the
+    /// machine, or 0 if none has left since the previous call.
+    package func takeDeparture() -> UInt64 {
+        clinux_udp_take_departure(descriptor)
+    }
+
     /// Waits up to `milliseconds` for the socket to become writable.
     package func waitUntilWritable(milliseconds: Int32) {
         var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)

@@ -86,6 +86,8 @@ struct clinux_outgoing {
     uint32_t segment;
     // The two ECN bits. Not sent on a connected socket.
     uint8_t ecn;
+    // Whether to report when the message leaves the machine. See clinux_udp_take_departure.
+    uint8_t is_timed;
     // The destination. Port 0 selects the address that the socket is connected to.
     struct clinux_address to;
 };
@@ -94,6 +96,13 @@ enum { CLINUX_SEND_LIMIT = 64 };
 
 // Sends up to CLINUX_SEND_LIMIT messages. Returns the number that the kernel accepted.
 int clinux_udp_send(int fd, int family, const struct clinux_outgoing *messages, int count);
+
+// Enables transmit timestamps for the messages that request one.
+int clinux_udp_enable_departures(int fd);
+
+// Returns the CLOCK_REALTIME nanoseconds at which a network driver accepted the latest timed
+// message, or 0 if none has left since the previous call. poll(2) reports POLLERR while one waits.
+uint64_t clinux_udp_take_departure(int fd);
 
 // Sends one datagram with the given TTL or hop limit.
 int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *message, int hops);
