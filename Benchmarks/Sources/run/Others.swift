@@ -3,9 +3,11 @@ import Foundation
 // Other VPNs, if installed. Each uses its usual settings, MTU 1420 and newly generated keys.
 extension Lab {
     /// The name, binary and start function of each VPN.
-    static var others: [(name: String, program: String, start: (Lab) throws -> Candidate)] {
+    static func others(nebula: String) -> [(
+        name: String, program: String, start: (Lab) throws -> Candidate
+    )] {
         [
-            ("nebula", "nebula", { try $0.nebula() }),
+            ("nebula", nebula, { try $0.nebula(binary: nebula) }),
             ("openvpn", "openvpn", { try $0.openvpn() }),
             ("fastd", "fastd", { try $0.fastd() }),
             ("tinc", "tincd", { try $0.tinc() }),
@@ -49,20 +51,22 @@ extension Lab {
             processes: processes, probes: [.datagrams, .pings])
     }
 
-    private func nebula() throws -> Candidate {
-        let version = try execute(["nebula", "-version"]).output.firstLine
+    /// `nebula-cert` must be in the same directory as `binary`.
+    func nebula(binary: String) throws -> Candidate {
+        let version = try execute([binary, "-version"]).output.firstLine
             .split(separator: " ").last.map(String.init)
         let base = "\(directory)/nebula"
         try FileManager.default.createDirectory(atPath: base, withIntermediateDirectories: true)
         try execute([
-            "nebula-cert", "ca", "-name", "benchmark", "-out-crt", "\(base)/ca.crt", "-out-key",
+            binary + "-cert", "ca", "-name", "benchmark", "-out-crt", "\(base)/ca.crt", "-out-key",
             "\(base)/ca.key",
         ])
         var processes: [Int32] = []
         for side in Side.allCases {
             let own = "\(base)/\(side.rawValue)"
             try execute([
-                "nebula-cert", "sign", "-name", side.rawValue, "-ip", "10.211.6.\(side.number)/24",
+                binary + "-cert", "sign", "-name", side.rawValue, "-ip",
+                "10.211.6.\(side.number)/24",
                 "-ca-crt", "\(base)/ca.crt", "-ca-key", "\(base)/ca.key", "-out-crt", "\(own).crt",
                 "-out-key", "\(own).key",
             ])
@@ -82,7 +86,7 @@ extension Lab {
             try write(text, to: "\(own).yml")
             processes.append(
                 try start(
-                    inside(side, ["nebula", "-config", "\(own).yml"]),
+                    inside(side, [binary, "-config", "\(own).yml"]),
                     log: "nebula-\(side.rawValue)"))
         }
         return other("nebula", version ?? "", "aes-256-gcm", 6, processes)

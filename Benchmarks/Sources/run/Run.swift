@@ -5,8 +5,8 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run
 ///         [--binary .build/release/edgevpn-swift] [--wireguard-go wireguard-go]
-///         [--edgevpn FILE] [--rounds 5] [--seconds 2] [--all-cpus] [--without-avx]
-///         [--write docs/reference/benchmarks.md]
+///         [--nebula nebula] [--edgevpn FILE] [--rounds 5] [--seconds 2] [--all-cpus]
+///         [--without-avx] [--write docs/reference/benchmarks.md]
 ///
 /// benchmark-tools and packet-benchmarks must be in the binary's directory. Candidates take turns
 /// within each round, so that noise affects them equally. A sample with more than 5% CPU steal is
@@ -15,7 +15,7 @@ import Foundation
 /// this CPU kind and a column in the document.
 ///
 /// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, ``LinksRun`` TCP on slow and
-/// lossy links, and ``AccessRun`` the cost of an access policy.
+/// lossy links, ``AccessRun`` the cost of an access policy, and ``OverloadRun`` the highest rates.
 @main
 enum Run {
     static func main() {
@@ -26,6 +26,7 @@ enum Run {
             case "pods": try PodsRun.run(Array(arguments.dropFirst()))
             case "links": try LinksRun.run(Array(arguments.dropFirst()))
             case "access": try AccessRun.run(Array(arguments.dropFirst()))
+            case "overload": try OverloadRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }
         } catch {
@@ -39,7 +40,7 @@ enum Run {
             arguments,
             defaults: [
                 "--wireguard-go": "wireguard-go", "--edgevpn": "", "--rounds": "5",
-                "--seconds": "2", "--write": "",
+                "--seconds": "2", "--write": "", "--nebula": "nebula",
             ], flags: ["--all-cpus", "--without-avx"])
         let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
         let (other, edgevpn) = (options["--wireguard-go"], options["--edgevpn"])
@@ -52,7 +53,8 @@ enum Run {
         let lab = try Lab(processor: options.has("--all-cpus") ? nil : 0, tools: programs.tools)
         defer { lab.remove() }
         let report = try lab.compare(
-            programs, other: other, edgevpn: edgevpn, rounds: rounds, seconds: seconds)
+            programs, other: other, nebula: options["--nebula"], edgevpn: edgevpn, rounds: rounds,
+            seconds: seconds)
         print("\n" + report.table())
         if !report.others.isEmpty { print(report.otherTunnels()) }
         if options.has("--write") { try report.write(to: options["--write"], arguments: arguments) }
@@ -80,7 +82,8 @@ struct BenchmarkBinaries {
 
 extension Lab {
     fileprivate func compare(
-        _ programs: BenchmarkBinaries, other: String, edgevpn: String, rounds: Int, seconds: Int
+        _ programs: BenchmarkBinaries, other: String, nebula: String, edgevpn: String, rounds: Int,
+        seconds: Int
     ) throws -> Report {
         let keys = [Side.a: try KeyPair(), .b: try KeyPair()]
         let version = try versionNumber(of: programs.binary)
@@ -92,7 +95,7 @@ extension Lab {
         let relayed = try relayed(binary: programs.binary, version: version)
         var others: [Candidate] = []
         var missing: [String] = []
-        for (name, program, start) in Lab.others {
+        for (name, program, start) in Lab.others(nebula: nebula) {
             if isInstalled(program) {
                 others.append(try start(self))
             } else {

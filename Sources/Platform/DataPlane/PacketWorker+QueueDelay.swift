@@ -54,7 +54,8 @@ extension PacketWorker {
     /// Signals congestion with this packet if that is due: marks it if it is ECN-capable, and
     /// otherwise returns `true` to have it dropped.
     @inline(never)
-    mutating func dropsForCongestion(_ packet: UnsafeMutablePointer<UInt8>, to slot: Int32) -> Bool {
+    mutating func dropsForCongestion(_ packet: UnsafeMutablePointer<UInt8>, to slot: Int32) -> Bool
+    {
         guard peers[Int(slot)].queueDelay.takeSignal(at: now),
             !ECNField.decapsulate(packet, from: ECNField.experienced)
         else { return false }

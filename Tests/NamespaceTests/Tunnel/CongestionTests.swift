@@ -2,10 +2,11 @@
 //
 //     left  .1.1  e0 ==== near  router  far ==== e0  .2.1  right
 
+import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("ECN")
+    @Suite("Congestion signals")
     struct CongestionTests {
         @Test("A router's ECN marks propagate to packets inside the tunnel")
         func marksOfARouterReachTheProgramsInsideTheTunnel() async throws {
@@ -48,6 +49,35 @@ extension MeshTests {
                 let status = try await path.right.ask(["status", "--json"]).output
                 #expect(status.contains("packet congested"))
             }
+        }
+
+        /// The queue holds 2 MB. Without congestion signals, TCP fills it and keeps it full.
+        @Test("TCP in the tunnel builds no standing queue on the sender's slow interface")
+        func slowInterface() async throws {
+            try Lab.requireTool("iperf3", package: "iperf3")
+            try await withMesh { mesh in
+                let path = try await LowMTUPath(mesh, isIPv6: false, mtu: 1500)
+                try await path.start(isIPv6: false)
+                let target = try #require(try await path.right.status().node.ipv4)
+                let shaper = "tc qdisc add dev e0 root tbf rate 8mbit burst 16k limit 2m"
+                try await path.left.host.run(shaper.split(separator: " ").map(String.init))
+                let server = try path.right.host.start(["iperf3", "-s", "--forceflush"])
+                try await server.waitForOutput("Server listening")
+                _ = try path.left.host.start(["iperf3", "-c", target, "-t", "120", "-C", "cubic"])
+                try await eventually("8 MB passed, and the queue is short", within: .seconds(60)) {
+                    let text = try await path.left.host.run(
+                        ["tc", "-s", "-j", "qdisc", "show", "dev", "e0"])
+                    let queues = try JSONDecoder().decode([Queue].self, from: Data(text.utf8))
+                    return queues.contains { $0.bytes > 8_000_000 && $0.backlog < 50_000 }
+                }
+                let status = try await path.left.ask(["status", "--json"]).output
+                #expect(status.contains("packet congested"))
+            }
+        }
+
+        private struct Queue: Decodable {
+            let bytes: Int
+            let backlog: Int
         }
     }
 }
