@@ -21,6 +21,7 @@
 #include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -382,6 +383,23 @@ void clinux_thread_configure(const char *name, int processor) {
         CPU_SET(processor, &set);
         pthread_setaffinity_np(pthread_self(), sizeof set, &set);
     }
+}
+
+void clinux_thread_set_slice(uint64_t nanoseconds) {
+    // The first version of struct sched_attr, which glibc declares only from 2.41.
+    struct {
+        uint32_t size, policy;
+        uint64_t flags;
+        int32_t nice;
+        uint32_t priority;
+        uint64_t runtime, deadline, period;
+    } attributes = {0};
+    if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) < 0 ||
+        attributes.policy != SCHED_OTHER) {
+        return;
+    }
+    attributes.runtime = nanoseconds;
+    syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
 
 int clinux_processor_count(void) {

@@ -78,6 +78,8 @@ static void add_rules(struct filter *filter) {
     allow_if(filter, "clone", 0, CLONE_THREAD, CLONE_THREAD);
     allow_if(filter, "kill", 0, ~0U, getpid());
     allow_if(filter, "tgkill", 0, ~0U, getpid());
+    allow_if(filter, "sched_getattr", 0, ~0U, 0);
+    allow_if(filter, "sched_setattr", 0, ~0U, 0);
     allow_if(filter, "prctl", 0, ~0U, PR_SET_NAME);
     allow_if(filter, "prctl", 0, ~0U, PR_GET_NAME);
     allow_if(filter, "prctl", 0, ~0U, PR_SET_TIMERSLACK);

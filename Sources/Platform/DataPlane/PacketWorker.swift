@@ -136,6 +136,8 @@ package struct PacketWorker: ~Copyable {
 
     /// Runs until the control thread stops the worker.
     mutating func run() {
+        // The shortest slice lets this thread preempt a busy sender, without a larger CPU share.
+        clinux_thread_set_slice(100_000)
         while !shared.isStopping {
             if round() { continue }
             if moderation.shouldPause(at: now) { pause() } else { wait() }

@@ -9,7 +9,8 @@ package struct QueueDelayControl: BitwiseCopyable {
     private var signals: UInt32 = 0
     private var sampledAt: UInt64 = 0
 
-    package static var target: UInt64 { 5_000_000 }
+    /// Twice CoDel's target. One TCP flow loses throughput with less, because it sends in bursts.
+    package static var target: UInt64 { 10_000_000 }
     package static var interval: UInt64 { 100_000_000 }
     /// A sample older than this no longer describes the queue.
     package static var sampleLifetime: UInt64 { 1_000_000_000 }

@@ -128,6 +128,10 @@ int clinux_udp_receive(int fd, struct clinux_incoming *messages, int count);
 // Names the calling thread and, unless processor is negative, pins it to that CPU.
 void clinux_thread_configure(const char *name, int processor);
 
+// Requests a time slice for the calling thread, unless it has a special scheduling policy. Kernels
+// before 6.12 ignore the request.
+void clinux_thread_set_slice(uint64_t nanoseconds);
+
 // Returns the number of CPUs that the calling thread may run on, at least 1.
 int clinux_processor_count(void);
 
