@@ -42,6 +42,18 @@ struct QueueDelayControlTests {
         #expect(signals(until: 2_000) { _ in (500, 3_000) } == [])
     }
 
+    /// A packet thread reads the clock once per round, but again for each sample.
+    @Test("A sample that is newer than the caller's clock is valid")
+    func newerSample() {
+        var control = QueueDelayControl()
+        for time: UInt64 in [0, 101] {
+            control.record(
+                delay: 20 * Self.millisecond, backlog: 100_000, at: time * Self.millisecond)
+        }
+        let isDue = control.takeSignal(at: 100 * Self.millisecond)
+        #expect(isDue)
+    }
+
     @Test("The signals stop one second after the last sample")
     func missingSamples() throws {
         let last = try #require(signals(until: 5_000) { $0 == 0 ? (20, 100_000) : nil }.last)

@@ -274,7 +274,14 @@ int clinux_udp_send(int fd, int family, const struct clinux_outgoing *messages, 
 
 int clinux_udp_enable_departures(int fd) {
     int flags = SOF_TIMESTAMPING_SOFTWARE | SOF_TIMESTAMPING_OPT_TSONLY;
-    return setsockopt(fd, SOL_SOCKET, SO_TIMESTAMPING, &flags, sizeof flags) < 0 ? -errno : 0;
+    int stored = 0;
+    socklen_t size = sizeof stored;
+    // An emulated kernel may accept the option and ignore it.
+    if (setsockopt(fd, SOL_SOCKET, SO_TIMESTAMPING, &flags, sizeof flags) < 0 ||
+        getsockopt(fd, SOL_SOCKET, SO_TIMESTAMPING, &stored, &size) < 0) {
+        return -errno;
+    }
+    return stored == flags ? 0 : -ENOTSUP;
 }
 
 uint64_t clinux_udp_take_departure(int fd) {

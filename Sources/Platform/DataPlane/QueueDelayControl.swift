@@ -33,7 +33,7 @@ package struct QueueDelayControl: BitwiseCopyable {
     /// Returns whether to drop or mark a packet now, and schedules the next signal.
     package mutating func takeSignal(at now: UInt64) -> Bool {
         guard now >= signalAt else { return false }
-        guard now &- sampledAt < Self.sampleLifetime else {
+        guard now < sampledAt &+ Self.sampleLifetime else {
             reset()
             return false
         }
