@@ -2,6 +2,7 @@
 #include "CRefusingDevice.h"
 
 #include <errno.h>
+#include <netinet/udp.h>
 #include <stdatomic.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -21,18 +22,25 @@ void refusing_socket_set(int descriptor, int error, int busy_calls) {
 
 int refusing_socket_joined(int descriptor) { return joined[descriptor]; }
 
+static int uses_gso(struct msghdr *message) {
+    for (struct cmsghdr *control = CMSG_FIRSTHDR(message); control != NULL;
+         control = CMSG_NXTHDR(message, control)) {
+        if (control->cmsg_level == SOL_UDP && control->cmsg_type == UDP_SEGMENT) return 1;
+    }
+    return 0;
+}
+
 // This definition in the executable overrides the C library's.
 int sendmmsg(int descriptor, struct mmsghdr *messages, unsigned count, int flags) {
     unsigned passed = count;
     if (descriptor >= 0 && descriptor < DESCRIPTORS) {
         for (passed = 0; passed < count; passed++) {
-            // The segment size is the only control message that a packet thread sends here.
-            if (messages[passed].msg_hdr.msg_controllen == 0) continue;
+            if (!uses_gso(&messages[passed].msg_hdr)) continue;
             joined[descriptor]++;
             if (errors[descriptor] != 0) break;
         }
         int error = errors[descriptor];
-        if (passed == count && count > 0 && messages[0].msg_hdr.msg_controllen == 0 &&
+        if (passed == count && count > 0 && !uses_gso(&messages[0].msg_hdr) &&
             busy[descriptor] > 0) {
             busy[descriptor]--;
             error = EAGAIN;
