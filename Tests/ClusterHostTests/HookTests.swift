@@ -16,9 +16,7 @@ import Testing
     private func hook(_ stage: String, _ script: String) {
         let path = scratch.path + "/hooks/bootstrap.\(stage).server"
         run(["/bin/mkdir", "-p", scratch.path + "/hooks"])
-        guard let file = fopen(path, "w") else { return }
-        fputs("#!/bin/sh\n\(script)\n", file)
-        fclose(file)
+        write(path, "#!/bin/sh\n\(script)\n")
         run(["/bin/chmod", "755", path])
     }
 
@@ -139,9 +137,7 @@ private final class HookedMachine {
 
     func hook(_ name: String, _ script: String) {
         let path = scratch.path + "/hooks/bootstrap." + name
-        guard let file = fopen(path, "w") else { return }
-        fputs("#!/bin/sh\n\(script)\n", file)
-        fclose(file)
+        write(path, "#!/bin/sh\n\(script)\n")
         run(["/bin/chmod", "755", path])
     }
 

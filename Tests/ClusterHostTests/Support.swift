@@ -42,10 +42,14 @@ final class ScratchDirectory {
     deinit { run(["/bin/rm", "-rf", path]) }
 }
 
+/// Writes a file through another process. A descriptor in this process would leak into the children
+/// that other tests start, and the kernel does not execute a file that is open for writing.
 func write(_ path: String, _ text: String) {
-    guard let file = fopen(path, "w") else { return }
-    fputs(text, file)
-    fclose(file)
+    guard let pipe = popen("{ cat >'\(path)' || cat >/dev/null; } 2>/dev/null", "we") else {
+        return
+    }
+    fputs(text, pipe)
+    pclose(pipe)
 }
 
 /// Runs a program and returns its exit code and what it printed.
