@@ -90,8 +90,10 @@ import Testing
             }
             #expect(try await stolen.reachable(among: before).isEmpty)
             writer.send(SIGKILL)
-            #expect(writer.output.contains("OK"), "\(writer.output)")
-            #expect(!writer.output.contains("FAILED"), "\(writer.output)")
+            let lines: [Substring] = writer.output.split(separator: "\n")
+            let errors: [Substring] = lines.filter { $0 != "OK" }
+            #expect(lines.contains("OK"))
+            #expect(!errors.contains("FAILED"))
         }
     }
 

@@ -88,7 +88,7 @@ struct SimulatedOperator {
                 return answer.status == 0
             }
         } catch {
-            throw LabFailure("\(error)\n\(said)")
+            throw LabFailure("\(error): \(said.replacing("\n", with: " | "))")
         }
         guard let other else { return }
         try await eventually("\(other) answers \(host.name)") {
