@@ -90,9 +90,9 @@ import Testing
             }
             #expect(try await stolen.reachable(among: before).isEmpty)
             writer.send(SIGKILL)
-            let lines: [Substring] = writer.output.split(separator: "\n")
-            let errors: [Substring] = lines.filter { $0 != "OK" }
-            #expect(lines.contains("OK"))
+            let errors: String = writer.output.split(separator: "\n").filter { $0 != "OK" }
+                .joined(separator: " | ")
+            #expect(writer.output.contains("OK"), "\(errors)")
             #expect(!errors.contains("FAILED"))
         }
     }
