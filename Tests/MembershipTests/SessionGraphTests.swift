@@ -3,17 +3,13 @@ import Membership
 import MeshBase
 import Testing
 
-@Test("Both ring neighbor functions agree for every pair of members", arguments: 2...12)
+@Test("Ring neighbors select each other, two on each side", arguments: 2...12)
 func neighboursOnTheRing(members: Int) {
     var random = SeededGenerator(seed: UInt64(members))
     let ids = (0..<members).map { _ in NodeID(random.bytes32()) }.sorted()
-    for own in ids {
-        let ring = ids.filter { $0 != own }
-        let neighbours = SessionGraph.ringNeighbors(of: own, in: ring)
-        for other in ring {
-            #expect(
-                SessionGraph.areRingNeighbors(own, other, among: ring)
-                    == neighbours.contains(other))
-        }
+    for (index, own) in ids.enumerated() {
+        let expected = Set([-2, -1, 1, 2].map { ids[(index + $0 + members) % members] })
+        let neighbors = SessionGraph.ringNeighbors(of: own, in: ids.filter { $0 != own })
+        #expect(neighbors == expected.subtracting([own]))
     }
 }

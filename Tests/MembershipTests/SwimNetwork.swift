@@ -29,6 +29,8 @@ struct SwimNetwork {
     var group: [Int]
     /// Two nodes whose link is dead in both directions.
     var cut: [Int] = []
+    /// A node that receives probes, but no rumors.
+    var dropsRumorsTo: Int?
     var inFlight: [Packet] = []
     var sent = 0
     var sentBytes = 0
@@ -36,8 +38,9 @@ struct SwimNetwork {
     var changes: [Change] = []
     var drops: [SwimDropReason] = []
     private let index: [NodeID: Int]
+    private let critical: Set<Int>
 
-    init(count: Int, seed: UInt64, acquainted: Bool = true) {
+    init(count: Int, seed: UInt64, acquainted: Bool = true, critical: Set<Int> = []) {
         var generator = SeededGenerator(seed: seed)
         let ids = (0..<count).map { _ in NodeID(generator.bytes32()) }
         self.ids = ids
@@ -47,11 +50,8 @@ struct SwimNetwork {
         group = Array(repeating: 0, count: count)
         index = Dictionary(uniqueKeysWithValues: ids.enumerated().map { ($1, $0) })
         random = generator
-        for observer in 0..<count {
-            for subject in 0..<count where subject != observer {
-                nodes[observer].admit(ids[subject])
-            }
-        }
+        self.critical = critical
+        for node in 0..<count { restart(node) }
         if acquainted {
             for observer in 0..<count {
                 for subject in 0..<count where subject != observer {
@@ -61,6 +61,30 @@ struct SwimNetwork {
                 }
             }
             changes = []
+        }
+    }
+
+    /// Gives a node an empty table, and the neighbors that it would have in a real mesh.
+    mutating func restart(_ node: Int) {
+        let others = ids.filter { $0 != ids[node] }.sorted()
+        nodes[node] = SwimInstance(local: ids[node], at: now)
+        for other in others { nodes[node].admit(other) }
+        let targets = SessionGraph.ringNeighbors(of: ids[node], in: others).union(
+            others.filter { SessionGraph.areLinkedByHash(ids[node], $0, members: ids.count) })
+        nodes[node].follow(
+            ProbePlan(targets: targets, critical: targets.intersection(critical.map { ids[$0] })),
+            at: now)
+    }
+
+    /// Lets two nodes exchange a packet, and makes them neighbors.
+    mutating func connect(_ first: Int, _ second: Int) {
+        for (node, peer) in [(first, ids[second]), (second, ids[first])] {
+            input(node) { swim, now, actions in
+                var plan = swim.plan
+                plan.targets.insert(peer)
+                swim.follow(plan, at: now)
+                swim.heard(from: peer, at: now, into: &actions)
+            }
         }
     }
 
@@ -114,7 +138,14 @@ struct SwimNetwork {
                     !(cut.contains(arrived.from) && cut.contains(arrived.to))
                 else { continue }
                 let from = ids[arrived.from]
-                input(arrived.to) { $0.receive(arrived.bytes, from: from, at: $1, into: &$2) }
+                var bytes = arrived.bytes
+                if arrived.to == dropsRumorsTo,
+                    var message = try? SwimMessage(decoding: bytes, sender: from)
+                {
+                    message.rumors = []
+                    bytes = message.encode()
+                }
+                input(arrived.to) { $0.receive(bytes, from: from, at: $1, into: &$2) }
             } else if let timer, timer.due <= end {
                 now = max(now, timer.due)
                 var generator = random

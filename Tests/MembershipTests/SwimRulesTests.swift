@@ -324,8 +324,6 @@ struct SwimRulesTests {
                     swim.heard(from: node(UInt64(other)), at: clock, into: &actions)
                 }
                 swim.heard(from: node(1), at: clock, into: &actions)
-                // This node's own probe would count as an accuser too.
-                swim.setProbeTargets([])
                 swim.timeout(at: clock, random: &random, into: &actions)
             }
             return swim.state(of: node(2)) == .dead ? clock - now : nil

@@ -69,14 +69,9 @@ struct SwimScenarioTests {
         let gone: MemberState = politely ? .left : .dead
         #expect(network.allObservers(network.running, sees: 4, as: gone))
 
-        var fresh = SwimInstance(local: network.ids[4], at: network.now)
-        for (other, id) in network.ids.enumerated() where other != 4 { fresh.admit(id) }
-        network.nodes[4] = fresh
+        network.restart(4)
         network.running.insert(4)
-        let contact = network.ids[9]
-        let newcomer = network.ids[4]
-        network.input(4) { $0.heard(from: contact, at: $1, into: &$2) }
-        network.input(9) { $0.heard(from: newcomer, at: $1, into: &$2) }
+        network.connect(4, 9)
         network.run(for: .seconds(30)) { net in
             net.allObservers(net.running, sees: 4, as: .alive)
                 && net.running.allSatisfy { net.allObservers([4], sees: $0, as: .alive) }
@@ -90,30 +85,49 @@ struct SwimScenarioTests {
     @Test("New nodes learn the whole member table from one contact")
     func firstContact() {
         var network = SwimNetwork(count: 15, seed: 8, acquainted: false)
-        for node in 1..<15 {
-            let id = network.ids[node]
-            let first = network.ids[0]
-            network.input(0) { $0.heard(from: id, at: $1, into: &$2) }
-            network.input(node) { $0.heard(from: first, at: $1, into: &$2) }
-        }
+        for node in 1..<15 { network.connect(0, node) }
         network.run(for: .seconds(20))
         for node in 0..<15 {
             #expect(network.allObservers(0..<15, sees: node, as: .alive))
         }
     }
 
-    @Test("A new node in an idle mesh of 40 learns the table from piggybacked rows")
-    func quietMesh() {
-        var network = SwimNetwork(count: 40, seed: 14)
-        network.run(for: .seconds(20))
-        var fresh = SwimInstance(local: network.ids[4], at: network.now)
-        for (other, id) in network.ids.enumerated() where other != 4 { fresh.admit(id) }
-        network.nodes[4] = fresh
-        let contact = network.ids[9]
-        network.input(4) { $0.heard(from: contact, at: $1, into: &$2) }
-        network.run(for: .seconds(30))
-        let unseen = (0..<40).filter { !network.allObservers([4], sees: $0, as: .alive) }
+    @Test("A restarted node in a settled mesh learns the table within 10 s", arguments: [40, 150])
+    func quietMesh(count: Int) {
+        var network = SwimNetwork(count: count, seed: 14)
+        network.run(for: .seconds(40))
+        network.restart(4)
+        network.connect(4, 9)
+        network.run(for: .seconds(10))
+        let unseen = (0..<count).filter { !network.allObservers([4], sees: $0, as: .alive) }
         #expect(unseen.isEmpty)
+    }
+
+    @Test("A node that missed every rumor of a death learns of it from a table summary")
+    func missedRumor() throws {
+        var network = SwimNetwork(count: 40, seed: 3)
+        network.run(for: .seconds(40))
+        let observer = try #require(
+            (1..<40).first { !network.nodes[$0].plan.targets.contains(network.ids[0]) })
+        network.running.remove(0)
+        network.dropsRumorsTo = observer
+        network.run(for: .seconds(60))
+        #expect(network.nodes[observer].state(of: network.ids[0]) == .alive)
+        network.dropsRumorsTo = nil
+        network.run(for: .seconds(90))
+        #expect(network.nodes[observer].state(of: network.ids[0]) == .dead)
+    }
+
+    @Test(
+        "A settled mesh detects a dead critical node in 15 s, and another in 30 s",
+        arguments: 1...10, [true, false])
+    func deadInSettledMesh(seed: UInt64, isCritical: Bool) {
+        var network = SwimNetwork(count: 20, seed: seed, critical: isCritical ? [7] : [])
+        network.run(for: .seconds(100))
+        network.running.remove(7)
+        network.run(for: .seconds(isCritical ? 15 : 30))
+        #expect(network.allObservers(network.running, sees: 7, as: .dead))
+        #expect(network.changes.allSatisfy { $0.subject == 7 })
     }
 
     @Test("Both sides of a partition reconnect after it heals")
@@ -170,13 +184,13 @@ struct SwimScenarioTests {
         #expect(network.sent - before < 10, "only what was under way at the start")
     }
 
-    @Test("An idle mesh sends less than 1 kB/s per node")
+    @Test("A settled mesh sends less than 15 B/s of messages per node")
     func idleTraffic() {
         var network = SwimNetwork(count: 50, seed: 9)
         network.run(for: .seconds(30))
         network.sentBytes = 0
         network.run(for: .seconds(60))
         let rate = network.sentBytes / 60 / 50
-        #expect(rate < 1_000, "\(rate) B/s")
+        #expect(rate < 15, "\(rate) B/s")
     }
 }

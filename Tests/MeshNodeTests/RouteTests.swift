@@ -118,11 +118,12 @@ struct RouteTests {
         facts.networkResolvers = networks.compactMap {
             NetworkResolver(suffix: "lan", server: SocketAddress(ip: $0.address, port: 53))
         }
-        #expect(MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [.ephemeral])
+        #expect(MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [.ephemeral, .homeRelay])
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
-        // An ephemeral node is never in a cluster, so it has no pods.
+        // A node that is ephemeral or has a home relay is not in a cluster, so it has no pods.
         facts.podNetworks = []
         facts.isEphemeral = true
+        facts.homeRelay = NodeID(.zero)
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
     }
 

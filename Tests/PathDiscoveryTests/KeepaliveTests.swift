@@ -12,16 +12,16 @@ func silence() {
     #expect(network.sent == [0, 0, 0])
 }
 
-@Test("On the same link, a node that only receives probes sends one per minute")
+@Test("On the same link, each node sends at most one probe per minute")
 func oneSidedKeepalive() {
     var network = TestNetwork()
     network.keepAlive(1, for: .seconds(2_000))
     network.run(.seconds(100))
     network.resetCounters()
     network.run(.seconds(540))
-    // Twenty probes, and six or seven responses to the peer's probes.
-    #expect((22...28).contains(network.sent[0]), "\(network.sent)")
-    #expect((22...28).contains(network.sent[1]), "\(network.sent)")
+    // Nine probes, and up to as many responses to the peer's probes.
+    #expect((12...19).contains(network.sent[0]), "\(network.sent)")
+    #expect((12...19).contains(network.sent[1]), "\(network.sent)")
 }
 
 /// There may be a NAT between them, and only members with live mappings can help to punch a hole.
@@ -48,9 +48,10 @@ func spareOnLink(hasData: Bool) throws {
     let both = [network.addresses[1], network.secondAddresses[1]]
     let spare = try #require(both.first { $0 != selected })
     #expect(both.contains(selected) && network.sentTo[spare] == nil, "\(network.sentTo)")
-    #expect(network.sentTo[selected, default: 0] > 20, "\(network.sentTo)")
+    #expect(network.sentTo[selected, default: 0] > 8, "\(network.sentTo)")
 
     if hasData {
+
         network.finders[0].recordTraffic(
             with: network.node(1), sent: network.now, received: network.now)
         network.run(.seconds(2))
@@ -58,7 +59,7 @@ func spareOnLink(hasData: Bool) throws {
     }
     guard case .v4(let address) = selected.ip else { return }
     network.deadNetworks = [address >> 24]
-    network.run(.seconds(40)) { $0.finders[0].address(of: $0.node(1)) == spare }
+    network.run(.seconds(65)) { $0.finders[0].address(of: $0.node(1)) == spare }
     #expect(network.finders[0].address(of: network.node(1)) == spare)
 }
 

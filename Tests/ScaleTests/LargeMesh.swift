@@ -97,7 +97,7 @@ struct LargeMesh: Sendable {
     mutating func startProbes() {
         probes = true
         for node in ids.indices {
-            swims[node].setProbeTargets(links[node].map { ids[$0] })
+            swims[node].follow(ProbePlan(targets: Set(links[node].map { ids[$0] })), at: now)
             planSwim(node)
         }
     }

@@ -37,7 +37,7 @@ import Testing
         #expect(late <= .seconds(seconds))
     }
 
-    @Test("An idle mesh of 1,000 nodes uses at most 1 kB/s per node")
+    @Test("An idle mesh of 1,000 nodes uses at most 400 B/s on any node")
     func idle() {
         var mesh = Self.connected
         mesh.startProbes()
@@ -48,7 +48,7 @@ import Testing
         let rates = zip(before, mesh.bytes).map { Double($1 - $0) / Double(seconds) }
         let mean = rates.reduce(0, +) / Double(rates.count)
         print("measured: idle \(mean) B/s on average, at most \(rates.max() ?? 0)")
-        #expect(rates.allSatisfy { $0 <= 1_000 })
+        #expect(rates.allSatisfy { $0 <= 400 })
     }
 
     @Test("In a large mesh, each node has few sessions and is within seven hops")

@@ -9,29 +9,52 @@ private let idleMeshes: [Int] = {
     return [3, 10, 25] + [wish].compactMap { $0 }
 }()
 
-/// Measured after the paths from initial discovery have expired. The limits are 700 bytes per
-/// second and node on average, and 1 kB for any node, including headers.
-@Test("An idle mesh sends less than 700 bytes per second and node", arguments: idleMeshes)
+/// Measured after the paths from initial discovery have expired. The limits are 200 bytes per
+/// second and node on average, and 300 for any node, including headers.
+@Test("An idle mesh sends less than 200 bytes per second and node", arguments: idleMeshes)
 func anIdleMeshIsQuiet(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(250))
     let cost = IdleCost(of: world, machines: machines, seconds: 150)
-    #expect(cost.mean < 700, "bytes per second: \(cost)")
-    #expect(cost.rates.allSatisfy { $0 < 1_000 }, "bytes per second: \(cost.rates)")
+    #expect(cost.mean < 200, "bytes per second: \(cost)")
+    #expect(cost.rates.allSatisfy { $0 < 300 }, "bytes per second: \(cost.rates)")
     print("measured: an idle mesh of \(machines), per node and second: \(cost)")
 }
 
 /// The timers of different peers should share wakeups, because each wakeup costs a few hundred
 /// microseconds to check all deadlines.
-@Test("An idle node wakes fewer than six times per second", arguments: [3, 11])
+@Test("An idle node wakes fewer than twice per second", arguments: [3, 11])
 func anIdleMemberIsSeldomWoken(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(120))
     let before = world.wakes
     world.run(until: world.now + .seconds(60))
     let rates = zip(before, world.wakes).map { Double($1 - $0) / 60 }
-    #expect(rates.allSatisfy { $0 < 6 }, "wake-ups per second: \(rates)")
+    #expect(rates.allSatisfy { $0 < 2 }, "wake-ups per second: \(rates)")
     print("measured: \(machines) idle members, wake-ups per second: \(rates)")
+}
+
+@Test("Neighbors stay connected while their idle sessions expire, and still replicate at once")
+func idleNeighborsStayConnected() throws {
+    let world = Simulation(options: SimulationOptions(seed: 3, machines: 5))
+    world.run(until: world.now + .seconds(1_500))
+    let peers = try #require(world.status(of: 0)).peers
+    #expect(peers.contains { $0.suite == nil })
+    #expect(world.isFullyConnected)
+    world.write([1], key: "greeting", on: 0)
+    #expect(world.run(until: world.now + .seconds(1)) { $0.ledgersAgree })
+}
+
+@Test("A configured peer that responds gets no hello when the list is resolved again")
+func configuredPeer() throws {
+    var options = SimulationOptions(seed: 1, machines: 2)
+    options.usesLocalDiscovery = false
+    let world = Simulation(options: options)
+    world.run(until: world.now + .seconds(100))
+    let status = try #require(world.status(of: 1))
+    world.inject(.candidates([try #require(status.peers.first?.endpoint)]), into: 1)
+    world.run(until: world.now + .seconds(5))
+    #expect(world.status(of: 1)?.sentBytes["hello"] == status.sentBytes["hello"])
 }
 
 /// Responses take 0.3 to 2 s. Late responses must not trigger more requests, which would keep the
@@ -49,41 +72,6 @@ func aMeshOfSlowMachinesIsQuiet(seed: UInt64) {
     let quick = IdleCost(of: world, machines: 12, seconds: 60)
     #expect(quick.mean < 1_000, "quick again, bytes per second: \(quick)")
     print("measured: an idle mesh of twelve slow machines, per node and second: \(slow)")
-}
-
-/// Measures the background traffic of a running simulation.
-private struct IdleCost: CustomStringConvertible {
-    /// Bytes per second for each machine, including Ethernet, IPv4 and UDP headers.
-    private(set) var rates: [Double] = []
-    /// Bytes per second and machine for each message kind, without headers.
-    private var kinds: [String: Double] = [:]
-
-    private static let headers = 14 + 20 + 8
-
-    init(of world: Simulation, machines: Int, seconds: Int) {
-        let traffic = world.traffic
-        let said = (0..<machines).map { world.status(of: $0)?.sentBytes ?? [:] }
-        world.run(until: world.now + .seconds(seconds))
-        for (former, present) in zip(traffic, world.traffic) {
-            let bytes = present.bytes - former.bytes
-            let headers = (present.datagrams - former.datagrams) * Self.headers
-            rates.append(Double(bytes + headers) / Double(seconds))
-        }
-        for index in 0..<machines {
-            for (kind, bytes) in world.status(of: index)?.sentBytes ?? [:] {
-                let more = Double(bytes - (said[index][kind] ?? 0))
-                kinds[kind, default: 0] += more / Double(seconds * machines)
-            }
-        }
-    }
-
-    var mean: Double { rates.reduce(0, +) / Double(rates.count) }
-
-    var description: String {
-        let parts = kinds.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
-            .filter { $0.value >= 1 }.map { "\($0.key) \(Int($0.value))" }
-        return "\(Int(mean)), at most \(Int(rates.max() ?? 0)): \(parts.joined(separator: ", "))"
-    }
 }
 
 /// The machines start together and process datagrams so slowly that discovery overloads them.

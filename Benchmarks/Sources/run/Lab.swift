@@ -98,10 +98,8 @@ final class Lab {
 
     /// Stops the lab's processes and deletes its namespaces and files.
     func remove() {
-        for process in running.reversed() where process.isRunning {
-            process.terminate()
-            process.waitUntilExit()
-        }
+        for process in running.reversed() where process.isRunning { process.terminate() }
+        for process in running { process.waitUntilExit() }
         for process in daemons { kill(process, SIGTERM) }
         for space in spaces { _ = try? execute(["ip", "netns", "delete", space]) }
         try? FileManager.default.removeItem(atPath: directory)

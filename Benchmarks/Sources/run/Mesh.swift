@@ -10,6 +10,8 @@ struct MeshStatus: Decodable {
         let state: String
         let path: String?
         let suite: String?
+        let ipv4: String?
+        let endpoint: String?
     }
     let node: Node
     let peers: [Peer]

@@ -55,41 +55,54 @@ extension Lab {
     func nebula(binary: String) throws -> Candidate {
         let version = try execute([binary, "-version"]).output.firstLine
             .split(separator: " ").last.map(String.init)
+        let authority = try makeNebulaCA(binary: binary)
+        let processes = try Side.allCases.map { side in
+            let words = try nebulaCommand(
+                binary: binary, authority: authority, name: side.rawValue,
+                address: "10.211.6.\(side.number)/24",
+                discovery: "static_host_map: {10.211.6.\(side.other.number): "
+                    + "[\"\(side.other.outer):7106\"]}")
+            return try start(inside(side, words), log: "nebula-\(side.rawValue)")
+        }
+        return other("nebula", version ?? "", "aes-256-gcm", 6, processes)
+    }
+
+    /// Returns the directory of a new CA.
+    func makeNebulaCA(binary: String) throws -> String {
         let base = "\(directory)/nebula"
         try FileManager.default.createDirectory(atPath: base, withIntermediateDirectories: true)
         try execute([
             binary + "-cert", "ca", "-name", "benchmark", "-out-crt", "\(base)/ca.crt", "-out-key",
             "\(base)/ca.key",
         ])
-        var processes: [Int32] = []
-        for side in Side.allCases {
-            let own = "\(base)/\(side.rawValue)"
-            try execute([
-                binary + "-cert", "sign", "-name", side.rawValue, "-ip",
-                "10.211.6.\(side.number)/24",
-                "-ca-crt", "\(base)/ca.crt", "-ca-key", "\(base)/ca.key", "-out-crt", "\(own).crt",
-                "-out-key", "\(own).key",
-            ])
-            let text = """
-                pki: {ca: \(base)/ca.crt, cert: \(own).crt, key: \(own).key}
-                static_host_map: {"10.211.6.\(side.other.number)": ["\(side.other.outer):7106"]}
-                lighthouse: {am_lighthouse: false}
-                listen: {host: 0.0.0.0, port: 7106}
-                tun: {dev: nebula0, mtu: 1420}
-                cipher: aes
-                logging: {level: error}
-                firewall:
-                  outbound: [{port: any, proto: any, host: any}]
-                  inbound: [{port: any, proto: any, host: any}]
+        return base
+    }
 
-                """
-            try write(text, to: "\(own).yml")
-            processes.append(
-                try start(
-                    inside(side, [binary, "-config", "\(own).yml"]),
-                    log: "nebula-\(side.rawValue)"))
-        }
-        return other("nebula", version ?? "", "aes-256-gcm", 6, processes)
+    /// Writes a host's certificate and configuration, and returns its command line.
+    func nebulaCommand(
+        binary: String, authority: String, name: String, address: String, discovery: String
+    ) throws -> [String] {
+        let own = "\(authority)/\(name)"
+        try execute([
+            binary + "-cert", "sign", "-name", name, "-ip", address,
+            "-ca-crt", "\(authority)/ca.crt", "-ca-key", "\(authority)/ca.key", "-out-crt",
+            "\(own).crt",
+            "-out-key", "\(own).key",
+        ])
+        let text = """
+            pki: {ca: \(authority)/ca.crt, cert: \(own).crt, key: \(own).key}
+            \(discovery)
+            listen: {host: 0.0.0.0, port: 7106}
+            tun: {dev: nebula0, mtu: 1420}
+            cipher: aes
+            logging: {level: error}
+            firewall:
+              outbound: [{port: any, proto: any, host: any}]
+              inbound: [{port: any, proto: any, host: any}]
+
+            """
+        try write(text, to: "\(own).yml")
+        return [binary, "-config", "\(own).yml"]
     }
 
     private func openvpn() throws -> Candidate {

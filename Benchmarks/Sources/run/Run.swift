@@ -15,7 +15,8 @@ import Foundation
 /// this CPU kind and a column in the document.
 ///
 /// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, ``LinksRun`` TCP on slow and
-/// lossy links, ``AccessRun`` the cost of an access policy, and ``OverloadRun`` the highest rates.
+/// lossy links, ``AccessRun`` the cost of an access policy, ``OverloadRun`` the highest rates, and
+/// ``SiteRun`` a site that starts at once.
 @main
 enum Run {
     static func main() {
@@ -27,6 +28,7 @@ enum Run {
             case "links": try LinksRun.run(Array(arguments.dropFirst()))
             case "access": try AccessRun.run(Array(arguments.dropFirst()))
             case "overload": try OverloadRun.run(Array(arguments.dropFirst()))
+            case "site": try SiteRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }
         } catch {

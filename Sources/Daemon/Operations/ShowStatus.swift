@@ -111,6 +111,11 @@ package struct NodeModel: Codable, Hashable, Sendable {
     /// The families that this node forwards as an exit node: `IPv4` and `IPv6`. Absent if it is not
     /// an exit node.
     package var exit: [String]?
+    /// The estimated control traffic in bytes per day, in both directions. Absent during the first
+    /// three minutes.
+    package var overheadBytesPerDay: UInt64?
+    /// `true` with `--metered`; otherwise absent.
+    package var metered: Bool?
     /// Problems that need an operator, such as a second machine with this identity.
     package var warnings: [String]?
 
@@ -126,6 +131,8 @@ package struct NodeModel: Codable, Hashable, Sendable {
         mapped = status.mapped.map { "\($0)" }
         mappedBy = status.mappedBy?.rawValue
         exit = status.offeredExit?.names
+        overheadBytesPerDay = status.overheadBytesPerDay
+        if status.isMetered { metered = true }
         if !status.warnings.isEmpty { warnings = status.warnings }
     }
 }

@@ -33,3 +33,17 @@ extension NodeRuntime {
         return store.hasUnsavedLedger ? store.problem : store.adminLog.problem
     }
 }
+
+extension NodeAction {
+    /// Whether the ledger entries before this action must be on disk first. Datagrams are deferred
+    /// instead.
+    var needsDurableLedger: Bool {
+        switch self {
+        case .persist(.ledgerEntry), .send, .sendUnfragmented, .sendSegmented, .sendWithTTL,
+            .forwardingChanged, .namesChanged, .log, .record, .pong:
+            false
+        case .persist, .socket, .gateway, .sendMulticast, .addressesChanged, .host:
+            true
+        }
+    }
+}

@@ -6,7 +6,9 @@ import Synchronization
 extension NodeRuntime {
     /// Marks the state directory once the node has given up its identity, and reports that.
     func noteConcession() {
-        guard let twin = node.concededTo, !hasConceded.exchange(true, ordering: .relaxed) else {
+        guard let twin = node.peek({ $0.concededTo }),
+            !hasConceded.exchange(true, ordering: .relaxed)
+        else {
             return
         }
         startup = nil

@@ -61,8 +61,10 @@ package actor NodeRuntime {
     /// The published filter; `nil` without an access policy.
     private var filter: PacketFilter?
     /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
-    /// it can arrive.
+    /// it can arrive, and an entry is durable before a peer sees it.
     private var deferredSends: [NodeAction] = []
+    /// Ledger entries that are written together, before anything that may depend on them happens.
+    private var unsavedEntries: [[UInt8]] = []
     private var namesAreDirty = true
     var watchedRevision: UInt64 = 0
     var waitingPings: [UInt32: CheckedContinuation<Duration?, Never>] = [:]
@@ -123,7 +125,7 @@ package actor NodeRuntime {
         assumeIsolated { runtime in
             runtime.updateMulticast()
             runtime.updateNameServer()
-            runtime.carryOut(first, at: SystemClock.now())
+            runtime.carryOut(first)
             runtime.refreshNetwork()
             runtime.hostChanged()
             runtime.publish()
@@ -172,7 +174,7 @@ package actor NodeRuntime {
             resumeAllWaiters()
             return nil
         }
-        var deadline = node.deadline
+        var deadline = node.peek { $0.deadline }
         deadline = earlier(deadline, pingDeadlines.values.min())
         deadline = earlier(deadline, ledgerWaiters.map(\.deadline).min())
         deadline = earlier(deadline, reportStartup())
@@ -259,33 +261,29 @@ package actor NodeRuntime {
         let now = SystemClock.now()
         var actions: [NodeAction] = []
         node.receive(input, at: now, into: &actions)
-        carryOut(actions, at: now)
+        carryOut(actions)
     }
 
     // MARK: - Actions
 
-    func carryOut(_ actions: [NodeAction], at now: Now) {
-        // Entries that arrive together are written in one batch, before anything that may depend on
-        // them is sent.
-        var entries: [[UInt8]] = []
+    func carryOut(_ actions: [NodeAction]) {
         for action in actions {
-            if case .persist(.ledgerEntry(let bytes)) = action {
-                entries.append(bytes)
-                ledgerRevision &+= 1
-                continue
-            }
-            append(entries, at: now.boot)
-            entries = []
+            if action.needsDurableLedger { saveEntries() }
             guard hasFailed == nil else { return }
             switch action {
             case .send, .sendUnfragmented, .sendSegmented, .sendWithTTL:
-                if forwardingIsDirty { deferredSends.append(action) } else { transmit(action) }
+                let mustWait =
+                    forwardingIsDirty || !unsavedEntries.isEmpty || !deferredSends.isEmpty
+                if mustWait { deferredSends.append(action) } else { transmit(action) }
             case .socket(let command):
                 socketBridge.execute(command)
             case .gateway(let action):
                 executeGatewayAction(action)
             case .sendMulticast(let bytes, let target):
                 multicast?.send(bytes, to: target)
+            case .persist(.ledgerEntry(let bytes)):
+                unsavedEntries.append(bytes)
+                ledgerRevision &+= 1
             case .persist(let record):
                 if case .ledgerShrank = record { ledgerRevision &+= 1 }
                 persist(record)
@@ -308,7 +306,6 @@ package actor NodeRuntime {
                 }
             }
         }
-        append(entries, at: now.boot)
         logDiskStatus()
     }
 
@@ -337,11 +334,13 @@ package actor NodeRuntime {
         }
     }
 
-    private func append(_ entries: [[UInt8]], at now: BootInstant) {
-        guard !entries.isEmpty else { return }
+    private func saveEntries() {
+        guard !unsavedEntries.isEmpty else { return }
         store.store(
-            entries, on: node.configuration.identity.node, at: now,
+            unsavedEntries, on: node.configuration.identity.node, at: SystemClock.boot(),
             ledger: node.durableLedgerEntries)
+        unsavedEntries = []
+        logDiskStatus()
     }
 
     private func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
@@ -355,17 +354,19 @@ package actor NodeRuntime {
     }
 
     func publish() {
+        saveEntries()
         if forwardingIsDirty {
             forwardingIsDirty = false
             var snapshot = ForwardingSnapshot(
-                node.forwarding, relaying: node.relaying, budget: node.configuration.relay)
+                node.forwarding, relaying: node.relaying,
+                budget: node.configuration.settings.relayBudget)
             snapshot.filter = node.packetFilter(reusing: filter)
             if snapshot.filter !== filter { (filter, namesAreDirty) = (snapshot.filter, true) }
             dataPlane.publish(snapshot)
             updateHost()
-            for held in deferredSends { transmit(held) }
-            deferredSends = []
         }
+        for held in deferredSends { transmit(held) }
+        deferredSends = []
         if namesAreDirty {
             namesAreDirty = false
             nameServer?.publish(visibleNames)

@@ -91,11 +91,11 @@ extension DaemonOptions {
     /// Without a kill switch, the routes to an exit node must not outlive a crash.
     var cleansUpAfterCrash: Bool { settings.exitNode != nil && settings.exitFallback == .direct }
 
-    fileprivate var listensTLS: Bool { settings.relay != .off && relaysOverTLS }
+    fileprivate var listensTLS: Bool { settings.relayBudget != .off && relaysOverTLS }
 
     func bridgeSettings(port: UInt16) -> SocketBridgeSettings {
         SocketBridgeSettings(
-            port: port, listens: settings.relay != .off, listensTLS: listensTLS,
+            port: port, listens: settings.relayBudget != .off, listensTLS: listensTLS,
             firewallMark: firewallMark)
     }
 }

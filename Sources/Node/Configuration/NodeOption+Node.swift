@@ -102,6 +102,12 @@ extension NodeOption {
         relayBudget
     ) { $0.relay = $1 }.withBooleanValues(off: "off").withEdgevpnName("EDGEVPN_RELAY_SERVICE")
 
+    package static let metered = NodeOption.flag(
+        "metered",
+        "Minimize background traffic, for cellular and satellite links. The node keeps one "
+            + "connection, and neither relays for peers nor serves the DHT. (default: off)"
+    ) { $0.isMetered = $1 }
+
     package static let relayTLS = NodeOption(
         "relay-tls", "on|off",
         "Accept TLS connections on port 443 from peers whose network blocks all other "

@@ -128,7 +128,7 @@ extension NodeOption: CaseIterable {
         dht, dhtBootstrap, dhtAnnounce, dhtPlain, mdns, dns, dnsZone, dnsUpstream, dnsRoute,
         dnsClient,
         dnsQueryLog, dnsIntegration, api, apiSocketGroup, apiSocketMode, relay, relayTLS,
-        portMapping, birthdayPunching,
+        portMapping, birthdayPunching, metered,
         openFirewall, route, acceptRoutes, routeMasquerade, routeDNS, offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, packetCipher, cluster, role,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
@@ -141,7 +141,7 @@ extension NodeOption: CaseIterable {
     private static let live: Set<NodeOption> = [
         hostname, peer, dhtBootstrap, mdns, route, acceptRoutes, routeMasquerade, routeDNS,
         offerExit, exitNode, exitFallback, dns, dnsUpstream, dnsRoute, dnsClient, dnsQueryLog,
-        dnsIntegration, relay, birthdayPunching, logLevel,
+        dnsIntegration, relay, birthdayPunching, metered, logLevel,
     ]
 
     /// Whether `set` can store this option. An API client must not be able to choose the files that

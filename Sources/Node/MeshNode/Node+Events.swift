@@ -52,13 +52,19 @@ extension Node {
                 { $0.followRestrictedTunnel(change) },
             ]
         case .sessionUsable(let member):
-            [{ $0.compareAdminLogs(with: member) }, { $0.membership.connect(member, &$0.context) }]
+            [
+                { $0.compareAdminLogs(with: member) },
+                { $0.membership.connect(member, &$0.context) },
+            ]
         case .memberConnected(let member):
             [
                 { $0.reachability.connected.insert(member) },
                 { $0.updateDiscoverySecrets() },
                 { $0.trust.connect(member, &$0.context) },
-                { $0.records.connected(member, &$0.context) },
+                {
+                    let pullsOwners = $0.members[member]?.pullsOwners == true
+                    $0.records.connected(member, pullsOwners: pullsOwners, &$0.context)
+                },
                 Node.connectionsChanged,
             ]
         case .memberDisconnected(let member):
@@ -66,6 +72,7 @@ extension Node {
                 { $0.reachability.connected.remove(member) },
                 { $0.trust.disconnect(member, &$0.context) },
                 { $0.records.disconnected(member) },
+                { if member == $0.membership.homeRelay { $0.updateHomeRelay() } },
                 Node.connectionsChanged,
             ]
 
@@ -74,6 +81,15 @@ extension Node {
             [{ $0.membership.pathSelected(path, for: member, &$0.context) }]
         case .pathLost(let member):
             [{ $0.membership.pathLost(to: member, &$0.context) }]
+        case .pathBroke(let member):
+            [{ $0.membership.swim.probeSoon(member, at: $0.context.now.boot) }]
+        case .dataSent(let member):
+            [
+                {
+                    guard let found = $0.members[member] else { return }
+                    $0.reachability.dataSent(to: member, found, at: $0.context.now.boot)
+                }
+            ]
         case .pathTimersDue:
             [{ $0.reachability.runPathTimers(among: $0.members, &$0.context) }]
         case .pathNeeded(let member, let candidates):
@@ -103,20 +119,26 @@ extension Node {
                     $0.reachability.search(
                         for: member, at: found.candidates,
                         isForced: isForced || found.suites == nil, &$0.context)
-                }
+                },
+                {
+                    guard let relay = $0.members[member]?.facts.homeRelay,
+                        let found = $0.members[relay], found.isPresent
+                    else { return }
+                    $0.reachability.search(
+                        for: relay, at: found.candidates, isForced: found.suites == nil, &$0.context
+                    )
+                },
             ]
         case .searchDue:
             [
                 {
                     if $0.membership.isMissingPeers { $0.reachability.queryLocalLinks(&$0.context) }
                 },
+                { $0.updateHomeRelay() },
                 { $0.membership.searchMissingMembers(&$0.context) },
-                {
-                    let now = $0.context.now.boot
-                    $0.reachability.maintainPaths(
-                        watched: $0.membership.watched, inUse: $0.membership.inUse(at: now),
-                        at: now)
-                },
+                { $0.updateProbePlan() },
+                { $0.membership.savePeerCache(&$0.context) },
+                { $0.reachability.maintainConfiguredPaths(at: $0.context.now.boot) },
                 { $0.records.endAddressProbation($0.mesh, &$0.context) },
                 { $0.forgetting.isStale = true },
                 { $0.updateDiscoverySecrets() },
@@ -144,6 +166,7 @@ extension Node {
         // Members
         case .introduced(let introduction):
             [
+                { $0.membership.isLinkCrowded = $0.reachability.isLinkCrowded },
                 { $0.membership.introduced(introduction, &$0.context) },
                 {
                     guard $0.membership.isNews(introduction) else { return }
@@ -156,6 +179,8 @@ extension Node {
                     $0.membership.recordIntroduction(introduction, path: path, &$0.context)
                 },
             ]
+        case .capabilitiesChanged:
+            [{ $0.records.zoneContent.membersChanged = true }]
         case .certificateFound(let certificate, let isHeard):
             [{ $0.membership.admit(certificate, isHeard: isHeard, &$0.context) }]
         case .memberAdmitted(let certificate, let isHeard):
@@ -187,6 +212,7 @@ extension Node {
         case .presenceChanged(let member, let state):
             [
                 { $0.records.presenceChanged(of: member, to: state) },
+                { if $0.membership.isFullMesh { $0.updateProbePlan() } },
                 { $0.forgetting.isStale = true },
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
             ]
@@ -292,6 +318,11 @@ extension Node {
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
                 { if facts.release == .knowsGuests { $0.recordGuestRemovals() } },
                 { $0.membership.setEphemeral(facts.isEphemeral, member) },
+                {
+                    if $0.membership.isFullMesh || $0.membership.connected.contains(member) {
+                        $0.updateProbePlan()
+                    }
+                },
                 { $0.forgetting.isStale = true },
                 { $0.updateDiscoverySecrets() },
             ]
@@ -379,8 +410,11 @@ extension Node {
 
     /// Passes the connected members to the failure detector and the bootstrap state machine.
     static let connectionsChanged: EventHandler = {
-        let connected = $0.membership.connected
-        $0.membership.swim.setProbeTargets(connected)
-        $0.cluster.stepFounding(.reachable(connected), &$0.context)
+        $0.updateProbePlan()
+        $0.cluster.stepFounding(.reachable($0.membership.connected.sorted()), &$0.context)
+    }
+
+    mutating func updateProbePlan() {
+        membership.updateProbePlan(runsDatastore: settings.runsDatastore, at: context.now.boot)
     }
 }

@@ -28,6 +28,8 @@ extension Node {
         reachability.secrets.fingerprint(into: &fingerprint)
         fingerprint.mix(forgetting.deadline)
         fingerprint.mix(membership.nextSearch)
+        fingerprint.mix(membership.earlySearch)
+        for neighbor in membership.neighbors.keys.sorted() { fingerprint.mix(neighbor) }
         fingerprint.mix(membership.isLeaving)
         fingerprint.mix(identityCheckEnd)
         fingerprint.mix(concededTo != nil)

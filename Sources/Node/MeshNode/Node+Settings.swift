@@ -23,6 +23,8 @@ extension Node {
             let isEnabled = $0.settings.usesLocalDiscovery && !$0.membership.isLeaving
             $0.reachability.setLocalDiscovery(isEnabled: isEnabled, &$0.context)
         },
+        { $0.updateHomeRelay() },
+        { $0.updateProbePlan() },
         { $0.publishNetworks() },
         { $0.runRouteTimer() },
         { $0.runExitTimer() },

@@ -23,7 +23,9 @@ extension Node {
             pendingWork += context.takeOutputs().reversed().map(Item.output)
             switch pendingWork.popLast() {
             case nil: return
-            case .output(.action(let action))?: actions.append(action)
+            case .output(.action(let action))?:
+                overhead.count(action, at: context.now.boot)
+                actions.append(action)
             case .output(.event(let event))?:
                 pendingWork += eventHandlers(of: event).reversed().map(Item.handler)
             case .handler(let handle)?: handle(&self)
@@ -79,6 +81,7 @@ extension Node {
     /// All timer handlers. Each checks its own deadline.
     static let timers: [EventHandler] = [
         { $0.membership.runTunnelTimers(&$0.context) },
+        { $0.membership.pollTraffic(&$0.context) },
         { $0.reachability.checkPathTimers(&$0.context) },
         { $0.reachability.runLocalDiscoveryTimers(&$0.context) },
         { $0.reachability.runPortMappingTimers(&$0.context) },

@@ -33,6 +33,7 @@ package struct Node {
     var restricted = RestrictedSessions()
     var identityCheck: IdentityCheck
     var forgetting = ForgettingSchedule()
+    var overhead: OverheadMeter
 
     /// Creates a node. Nothing is sent before its first input.
     ///
@@ -57,6 +58,7 @@ package struct Node {
         routes = Routes(configuration)
         guests = Guests(node: configuration.identity.node)
         joins = Joins(at: now.boot)
+        overhead = OverheadMeter(at: now.boot)
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
         membership.election = cluster.election
         for next in Node.start(restored) { step(at: now, into: &actions) { next(&$0) } }
@@ -72,6 +74,7 @@ package struct Node {
         _ input: NodeInput, at now: Now, into actions: inout [NodeAction]
     ) {
         guard concededTo == nil else { return }
+        overhead.count(input, at: now.boot)
         if case .timeout = input {
             for next in Node.timers { step(at: now, into: &actions) { next(&$0) } }
         } else {

@@ -46,6 +46,12 @@ enum NodeEvent: Sendable {
     case keyProven(NodeID)
     case pathSelected(SelectedPath, to: NodeID)
     case pathLost(to: NodeID)
+    /// The selected path to a member stopped responding.
+    case pathBroke(to: NodeID)
+    /// Data was sent to a member in the last second.
+    case dataSent(to: NodeID)
+    /// A member has advertised other capabilities.
+    case capabilitiesChanged
     /// Paths are due to be probed, selected or expired.
     case pathTimersDue
     /// This machine's local addresses may have changed.

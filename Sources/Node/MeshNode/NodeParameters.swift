@@ -43,6 +43,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var clusterRole = RolePreference.auto
     /// How much traffic this machine relays for members that have no direct path.
     package var relay = RelayBudget.usual
+    /// Whether this machine pays for its traffic, and minimizes its overhead.
+    package var isMetered: Bool = false
     /// Whether to request a port mapping from the gateway.
     package var mapsPorts = true
     /// Whether to use birthday punching when two NATs defeat ordinary hole punching.
@@ -70,6 +72,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// Whether this machine may run a datastore, as a server or an agent.
     package var runsDatastore: Bool { clusterKind != .none && clusterRole != .none }
 
+    /// ``relay``, unless the link is metered.
+    package var relayBudget: RelayBudget { isMetered ? .off : relay }
+
     /// Returns `requested`, except for the settings that need a restart. The hostname of a machine
     /// that runs a datastore is one of them, because the datastore's certificates contain it.
     package func updated(to requested: NodeSettings) -> NodeSettings {
@@ -77,6 +82,7 @@ package struct NodeSettings: Hashable, Sendable {
         if !runsDatastore { settings.hostname = requested.hostname }
         settings.usesLocalDiscovery = requested.usesLocalDiscovery
         settings.relay = requested.relay
+        settings.isMetered = requested.isMetered
         settings.guessesPorts = requested.guessesPorts
         settings.offeredNetworks = requested.offeredNetworks
         settings.mappedNetworks = requested.mappedNetworks

@@ -51,6 +51,8 @@ struct BrowsedService {
         return result
     }
 
+    var deadline: BootInstant { min(nextExpiry, nextResolveAt ?? .distantFuture) }
+
     /// Returns the resolved service, or `nil` if a record is missing.
     func complete(instance: DNSName) -> LocalService? {
         guard let location, let texts, !addresses.isEmpty else { return nil }

@@ -26,6 +26,12 @@ package struct LocalDiscovery {
 
     package var deadline: BootInstant? { earlier(responder.deadline, browser.deadline) }
 
+    /// The number of services that were resolved and not rejected.
+    package var memberCount: Int { browser.memberCount }
+
+    /// Those of them whose records have not expired.
+    package var memberServices: [LocalService] { browser.memberServices }
+
     /// Sets or updates the interfaces to run on. The first query is sent immediately.
     package mutating func setInterfaces(
         _ list: [DiscoveryInterface], at now: BootInstant, random: inout SeededGenerator,
@@ -66,6 +72,7 @@ package struct LocalDiscovery {
             let message = try? DNSMessage(decoding: datagram), message.flags.opcode == 0,
             message.flags.code == .noError
         else { return drop(.malformed, into: &actions) }
+        responder.setMemberCount(memberCount)
         if message.isResponse {
             // Responses from any other source port must be ignored (RFC 6762 section 6).
             guard source.port == MulticastDNS.port else {

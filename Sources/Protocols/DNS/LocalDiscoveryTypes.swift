@@ -116,6 +116,12 @@ package enum MulticastDNS {
     static let conflictLimit = 15
     static let conflictDelay: Duration = .seconds(5)
 
+    /// A link with more members than this is crowded. Every node handles every multicast packet, so
+    /// traffic that each node sends would cost the square of their number.
+    package static let crowdSize: Int = 8
+    /// How many nodes on a crowded link respond to a query for all instances, on average.
+    static let crowdResponders = 12
+
     static let local = DNSName(validWire: [5] + Array("local".utf8) + [0])
     /// RFC 6763 section 9: the name for service type enumeration.
     static let serviceTypes = DNSName(labels: [

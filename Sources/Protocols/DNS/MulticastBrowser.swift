@@ -11,6 +11,10 @@ package struct MulticastBrowser {
     private var services: [DNSName: BrowsedService] = [:]
     private var queriesSent = 0
     private var nextQuery: BootInstant?
+    /// The services that were resolved once and not rejected.
+    private var members: Set<DNSName> = []
+    /// A lower bound on the services' deadlines.
+    private var nextServiceCheck: BootInstant?
 
     /// The limit on cached services. No mesh that is discovered by multicast has more machines.
     package static let maximumServices = 256
@@ -30,11 +34,14 @@ package struct MulticastBrowser {
         self.serviceType = serviceType
     }
 
-    package var deadline: BootInstant? {
-        services.values.reduce(nextQuery) { result, entry in
-            earlier(earlier(result, entry.nextExpiry), entry.nextResolveAt)
-        }
-    }
+    package var deadline: BootInstant? { earlier(nextQuery, nextServiceCheck) }
+
+    var memberCount: Int { members.count }
+
+    var isCrowded: Bool { members.count > MulticastDNS.crowdSize }
+
+    /// The resolved services of members, sorted by instance.
+    var memberServices: [LocalService] { members.sorted().compactMap { services[$0]?.reported } }
 
     /// Makes the next query due immediately, to look for a missing peer.
     mutating func queryNow(at now: BootInstant) {
@@ -62,6 +69,7 @@ package struct MulticastBrowser {
 
     /// Marks `instance` as a non-member. It is no longer reported and is evicted first.
     package mutating func reject(_ instance: DNSName) {
+        members.remove(instance)
         services[instance]?.isRejected = true
         services[instance]?.nextResolveAt = nil
     }
@@ -70,6 +78,7 @@ package struct MulticastBrowser {
         services = services.filter {
             $0.value.reported?.addresses.contains(where: addresses.contains) != true
         }
+        members = members.filter { services[$0] != nil }
     }
 
     // MARK: Receiving
@@ -80,6 +89,13 @@ package struct MulticastBrowser {
         random: inout SeededGenerator, into actions: inout [LocalDiscoveryAction]
     ) {
         let isProbe = !message.isResponse
+        // Another node's query stands in for this node's next one (RFC 6762 section 7.3).
+        if isProbe, isCrowded, nextQuery != nil,
+            message.questions.contains(where: { $0.name == serviceType && !$0.recordClass.isMarked }
+            )
+        {
+            scheduleQuery(at: now, random: &random)
+        }
         let records = isProbe ? message.authorities : message.answers + message.additionals
         var touched: Set<DNSName> = []
         for record in records where record.recordClass.unmarked == .internet {
@@ -87,12 +103,12 @@ package struct MulticastBrowser {
                 touched.insert(instance)
             }
         }
-        for instance in learnAddresses(records, interface: interface, isProbe: isProbe, at: now) {
-            touched.insert(instance)
-        }
+        touched.formUnion(
+            learnAddresses(records, of: touched, interface: interface, isProbe: isProbe, at: now))
         for instance in touched.sorted() {
             report(instance, into: &actions)
             scheduleResolve(instance, at: now, random: &random)
+            nextServiceCheck = earlier(nextServiceCheck, services[instance]?.deadline)
         }
     }
 
@@ -167,12 +183,16 @@ package struct MulticastBrowser {
         }
         guard let (instance, entry) = first else { return }
         services[instance] = nil
+        members.remove(instance)
         if entry.reported != nil, !entry.isRejected { actions.append(.lost(instance: instance)) }
     }
 
     /// Stores the address records for the SRV targets of known services.
+    ///
+    /// - Parameter described: the services that the same message describes.
     private mutating func learnAddresses(
-        _ records: [ResourceRecord], interface: UInt32, isProbe: Bool, at now: BootInstant
+        _ records: [ResourceRecord], of described: Set<DNSName>, interface: UInt32, isProbe: Bool,
+        at now: BootInstant
     ) -> [DNSName] {
         var byHost: [DNSName: [ResourceRecord]] = [:]
         for record in records where record.recordClass.unmarked == .internet {
@@ -180,15 +200,13 @@ package struct MulticastBrowser {
         }
         guard !byHost.isEmpty else { return [] }
         var touched: [DNSName] = []
-        let concerned = services.filter { _, entry in
-            guard let location = entry.location, !isProbe || !entry.isAnnounced else {
-                return false
-            }
-            return byHost[location.value.target] != nil
-        }
-        for instance in concerned.keys.sorted() {
+        // A member sends its addresses with its service, which avoids a scan of the table.
+        let hosts = Set(described.compactMap { services[$0]?.location?.value.target })
+        let concerned =
+            byHost.keys.allSatisfy(hosts.contains) ? Array(described) : Array(services.keys)
+        for instance in concerned {
             guard var entry = services[instance], let location = entry.location,
-                let news = byHost[location.value.target]
+                !isProbe || !entry.isAnnounced, let news = byHost[location.value.target]
             else { continue }
             let limit = isProbe ? MulticastBrowser.probeLifetime : .max
             entry.note(news, interface: interface, lifetimeLimit: limit, at: now)
@@ -214,6 +232,7 @@ package struct MulticastBrowser {
         if entry.reported == nil { entry.nextResolveAt = nil }
         entry.reported = service
         services[instance] = entry
+        members.insert(instance)
         actions.append(.found(service))
     }
 
@@ -243,19 +262,28 @@ package struct MulticastBrowser {
         at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LocalDiscoveryAction]
     ) {
-        for instance in services.keys.sorted() {
-            expire(instance, at: now, into: &actions)
-        }
-        for instance in services.keys.sorted() {
-            sendResolveQuery(instance, at: now, into: &actions)
+        if let check = nextServiceCheck, check <= now {
+            let due = services.filter { $0.value.deadline <= now }.keys.sorted()
+            for instance in due { expire(instance, at: now, into: &actions) }
+            for instance in due { sendResolveQuery(instance, at: now, into: &actions) }
+            nextServiceCheck = services.values.map(\.deadline).min()
+            // Nothing on a crowded link is refreshed, so expiry can wait for a batch.
+            if isCrowded { nextServiceCheck = nextServiceCheck?.nextMultiple(of: .seconds(10)) }
         }
         if let due = nextQuery, due <= now {
             send(browseQuery(at: now), into: &actions)
-            var interval: Duration = .seconds(1)
-            for _ in 0..<min(queriesSent, 8) { interval = interval * 3 }
-            nextQuery = now + min(interval, MulticastDNS.maximumQueryInterval)
-            queriesSent += 1
+            scheduleQuery(at: now, random: &random)
         }
+    }
+
+    private mutating func scheduleQuery(at now: BootInstant, random: inout SeededGenerator) {
+        var interval: Duration = .seconds(1)
+        for _ in 0..<min(queriesSent, 8) { interval = interval * 3 }
+        interval = min(interval, MulticastDNS.maximumQueryInterval)
+        // Spread out the nodes, so that the first query suppresses the others.
+        if isCrowded { interval += random.duration(in: .zero...interval) }
+        nextQuery = now + interval
+        queriesSent += 1
     }
 
     private mutating func expire(
@@ -264,6 +292,7 @@ package struct MulticastBrowser {
         guard var entry = services[instance], entry.nextExpiry <= now else { return }
         if entry.expiry <= now {
             services[instance] = nil
+            members.remove(instance)
             if entry.reported != nil { actions.append(.lost(instance: instance)) }
             return
         }
@@ -278,6 +307,10 @@ package struct MulticastBrowser {
         _ instance: DNSName, at now: BootInstant, into actions: inout [LocalDiscoveryAction]
     ) {
         guard var entry = services[instance], let due = entry.nextResolveAt, due <= now else {
+            return
+        }
+        guard !isCrowded || !members.contains(instance) else {
+            services[instance]?.nextResolveAt = nil
             return
         }
         var message = DNSMessage()

@@ -17,6 +17,10 @@ package struct MulticastResponder {
     private var responses: [PendingResponse] = []
     private var lastMulticast: [Link: BootInstant] = [:]
     private var conflicts = 0
+    /// The number of other members on the links.
+    private var memberCount = 0
+
+    private var isCrowded: Bool { memberCount > MulticastDNS.crowdSize }
 
     private enum Phase {
         case silent
@@ -76,6 +80,14 @@ package struct MulticastResponder {
         }
     }
 
+    /// Updates the number of other members. On a crowded link, one announcement replaces the
+    /// remaining probes and announcements: the random names do not collide.
+    mutating func setMemberCount(_ count: Int) {
+        memberCount = count
+        guard isCrowded, case .probing(_, let next) = phase else { return }
+        phase = .announcing(sent: 0, next: next)
+    }
+
     // MARK: Receiving
 
     /// Handles a query received on `interface`, and sends or schedules the response.
@@ -101,11 +113,16 @@ package struct MulticastResponder {
             actions.append(.send(response, to: .unicast(source, interface: interface.index)))
             return
         }
+        if isCrowded, records.contains(.pointer),
+            Int.random(in: 0..<memberCount, using: &random) >= MulticastDNS.crowdResponders
+        {
+            return
+        }
         let earliest = lastMulticast[link].map { $0 + MulticastDNS.multicastInterval }
         let isRecent = earliest.map { now < $0 } ?? false
         // A unicast response may be delivered to another process that shares the port, so prefer
         // multicast whenever the rate limit allows (RFC 6762 sections 5.4 and 15.1).
-        if wanted.prefersUnicast, isRecent {
+        if wanted.prefersUnicast, isRecent || isCrowded {
             let bytes = response(with: records, on: interface).encoded()
             actions.append(.send(bytes, to: .unicast(source, interface: interface.index)))
             return
@@ -286,7 +303,7 @@ package struct MulticastResponder {
             }
         }
         ownsNames = true
-        let isLast = sent + 1 == MulticastDNS.announcementCount
+        let isLast = isCrowded || sent + 1 == MulticastDNS.announcementCount
         phase =
             isLast
             ? .established
@@ -312,7 +329,8 @@ package struct MulticastResponder {
     ) {
         for interface in interfaces {
             let bytes = build(interface).encoded()
-            for family in interface.families {
+            // A message has the addresses of both families.
+            for family in interface.families.prefix(isCrowded ? 1 : 2) {
                 actions.append(
                     .send(bytes, to: .multicast(interface: interface.index, family: family)))
             }

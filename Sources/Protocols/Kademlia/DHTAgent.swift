@@ -43,6 +43,11 @@ package struct DHTAgent: Sendable {
         node.addBootstrap(addresses, at: now)
     }
 
+    /// Makes the node read-only (BEP 43), whether or not it is reachable.
+    package mutating func setClientOnly(_ isClientOnly: Bool) {
+        node.reachability.isClientOnly = isClientOnly
+    }
+
     package mutating func removeBootstrap(_ addresses: Set<SocketAddress>) {
         node.removeBootstrap(addresses)
     }

@@ -181,8 +181,10 @@ struct Reachability: Sendable {
         phase = rules.startsReadOnly ? .readOnly(until: now + Self.probationTime) : .proven
     }
 
+    var isClientOnly = false
+
     var serves: Bool {
-        if case .readOnly = phase { false } else { true }
+        if case .readOnly = phase { false } else { !isClientOnly }
     }
 
     /// Moves to the next phase if it is due. Returns `true` if the phase changed.

@@ -57,6 +57,7 @@ package struct OwnerDigest: Hashable, Sendable {
 ///     9    pull           owner 32, hash 32, one bit per wanted chunk
 ///     10   chunk          hash 32, index 1, bytes
 ///     11   forgotten      owners 32 * n
+///     12   have owners    handles 8 * n
 package enum LedgerMessage: Hashable, Sendable {
     case digest(root: UInt64, items: [DigestItem])
     case same(root: UInt64)
@@ -70,6 +71,8 @@ package enum LedgerMessage: Hashable, Sendable {
     case chunk(hash: Bytes32, index: UInt8, bytes: [UInt8])
     /// The sender rejected the certificates of these owners because they are gone.
     case forgotten([NodeID])
+    /// The sender has these owners, which the receiver's listing lacks.
+    case haveOwners([UInt64])
 
     /// The size of a digest's header in bytes.
     static let digestHeaderSize = 9
@@ -79,7 +82,7 @@ package enum LedgerMessage: Hashable, Sendable {
 
     var expectsResponse: Bool {
         switch self {
-        case .digest, .wantOwners, .summary, .wantEntries, .pull: true
+        case .digest, .wantOwners, .haveOwners, .summary, .wantEntries, .pull: true
         case .same, .rumor, .answer, .offer, .chunk, .forgotten: false
         }
     }
@@ -125,6 +128,9 @@ package enum LedgerMessage: Hashable, Sendable {
         case .forgotten(let owners):
             writer.write(UInt8(11))
             for owner in owners { writer.write(owner) }
+        case .haveOwners(let handles):
+            writer.write(UInt8(12))
+            for handle in handles { writer.write(handle) }
         }
         return writer.bytes
     }
@@ -159,6 +165,7 @@ package enum LedgerMessage: Hashable, Sendable {
             var owners: [NodeID] = []
             repeat { owners.append(try reader.readNodeID()) } while reader.remaining > 0
             self = .forgotten(owners)
+        case 12: self = .haveOwners(try reader.readHandles())
         default: throw .field("message tag")
         }
     }

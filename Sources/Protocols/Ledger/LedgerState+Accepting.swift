@@ -136,6 +136,7 @@ extension LedgerState {
         if owner == local { counter = max(counter, stored.entry.version) }
         cachedRoot = nil
         lastChange = now
+        nextAntiEntropy = nextAntiEntropy.map { min($0, now + LedgerTiming.antiEntropy) }
         actions.append(.changed(stored.entry))
     }
 

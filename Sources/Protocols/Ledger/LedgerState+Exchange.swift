@@ -3,11 +3,14 @@ import MeshBase
 
 /// The sync state of a connected peer.
 struct LedgerPeer: Sendable {
+    let pullsOwners: Bool
     /// When to send the next digest. `nil` if the ledgers are not known to differ.
     var syncAt: BootInstant?
     /// The interval between digests while the ledgers differ.
     var pause = LedgerTiming.firstRetry
     var unanswered = 0
+    /// When the last digest was sent; `nil` once the peer has responded.
+    var askedAt: BootInstant?
     /// When a complete listing was last sent, and the root hash at that time.
     var listedAt: BootInstant?
     var listedRoot: UInt64 = 0
@@ -26,16 +29,20 @@ struct LedgerPeer: Sendable {
 // MARK: - Input
 
 extension LedgerState {
-    /// Handles a new tunnel to `node`. Both sides send a digest immediately.
+    /// Handles a new tunnel to `node`. Both sides send a digest as soon as they may.
+    ///
+    /// - Parameter pullsOwners: whether the peer understands ``LedgerMessage/haveOwners(_:)``.
     package mutating func peerConnected(
-        _ node: NodeID, at now: BootInstant, random: inout SeededGenerator,
+        _ node: NodeID, pullsOwners: Bool = true, at now: BootInstant,
+        random: inout SeededGenerator,
         into actions: inout [LedgerAction]
     ) {
         guard node != local, peers[node] != nil || peers.count < LedgerLimits.peers else { return }
-        peers[node] = LedgerPeer()
+        peers[node] = LedgerPeer(pullsOwners: pullsOwners)
         if nextAntiEntropy == nil {
             nextAntiEntropy = now + random.duration(in: .seconds(5)...LedgerTiming.antiEntropy)
         }
+        guard digestsResumeAt <= now else { return scheduleSync(with: node, to: now) }
         sendDigest(to: node, at: now, into: &actions)
     }
 
@@ -67,11 +74,17 @@ extension LedgerState {
         }
         switch message {
         case .digest(let root, let items):
+            recordResponse(from: sender, at: now)
             compare(root: root, items: items, with: sender, at: now, into: &actions)
-        case .same(let root): agreed(on: root, with: sender)
+        case .same(let root):
+            recordResponse(from: sender, at: now)
+            agreed(on: root, with: sender)
         case .wantOwners(let handles):
             let owners = Set(handles).sorted().flatMap { ownersSharing($0) }
             answer(pack(entriesOf: owners), to: sender, at: now, into: &actions)
+        case .haveOwners(let handles):
+            recordResponse(from: sender, at: now)
+            request(owners: handles, from: sender, at: now, into: &actions)
         case .summary(let owner, let hashes):
             compare(hashes, of: owner, with: sender, at: now, into: &actions)
         case .wantEntries(let owner, let hashes):
@@ -103,6 +116,7 @@ extension LedgerState {
         random: inout SeededGenerator, into actions: inout [LedgerAction]
     ) {
         var acceptedAny = false
+        var needsDigests = !isRumor
         for entry in entries {
             switch accept(entry, at: now, random: &random, into: &actions) {
             case .stale: break
@@ -110,8 +124,12 @@ extension LedgerState {
             case .accepted:
                 acceptedAny = true
                 guard let stored = held(entry.id) else { continue }
-                if isRumor || isFirstHand(entry, from: sender, at: now) {
+                // A certificate is sent along with its owner's other entries.
+                guard isRumor || entry.owner == sender && !entry.id.isCertificate else { continue }
+                if pacing.spendRumor(owners: order.count, at: now) {
                     pushRumor(stored, except: sender, at: now, random: &random, into: &actions)
+                } else {
+                    needsDigests = true
                 }
             }
         }
@@ -120,7 +138,14 @@ extension LedgerState {
         if !gone.isEmpty { reply(.forgotten(gone), to: sender, at: now, into: &actions) }
         guard acceptedAny else { return }
         peers[sender]?.pause = LedgerTiming.firstRetry
-        if !isRumor { scheduleDigests(except: sender, at: now, random: &random) }
+        if needsDigests { scheduleDigests(except: sender, at: now, random: &random) }
+    }
+
+    private mutating func recordResponse(from node: NodeID, at now: BootInstant) {
+        guard let askedAt = peers[node]?.askedAt else { return }
+        peers[node]?.askedAt = nil
+        // A response after several seconds is more likely the peer's own digest.
+        if now - askedAt < LedgerTiming.longestRetry / 2 { pacing.record(latency: now - askedAt) }
     }
 
     mutating func scheduleSync(with node: NodeID, to instant: BootInstant) {
@@ -134,8 +159,8 @@ extension LedgerState {
 extension LedgerState {
     /// When to call ``timeout(at:random:into:)`` next.
     package var deadline: BootInstant? {
-        var next = nextAntiEntropy
-        for peer in peers.values { next = earlier(next, peer.syncAt) }
+        let nextSync = peers.values.reduce(nil) { earlier($0, $1.syncAt) }
+        var next = earlier(nextAntiEntropy, nextSync.map { max($0, digestsResumeAt) })
         for pull in pulls.values { next = earlier(next, pull.retryAt) }
         for item in pendingOffers { next = earlier(next, item.offerAt) }
         return next
@@ -148,18 +173,34 @@ extension LedgerState {
         retryPulls(at: now, into: &actions)
         sendDueOffers(at: now, random: &random, into: &actions)
         if let due = nextAntiEntropy, due <= now {
-            let isIdle = now - lastChange > LedgerTiming.idleAfter
-            nextAntiEntropy =
-                now + (isIdle ? LedgerTiming.idleAntiEntropy : LedgerTiming.antiEntropy)
-            if let node = peers.keys.sorted().randomElement(using: &random) {
-                peers[node]?.unanswered = 0
-                peers[node]?.syncAt = now
-            }
+            runAntiEntropy(at: now, random: &random, into: &actions)
         }
-        for node in peers.keys.sorted() {
-            guard let due = peers[node]?.syncAt, due <= now else { continue }
+        let waiting = peers.compactMap { node, peer in
+            peer.syncAt.flatMap { $0 <= now ? ($0, node) : nil }
+        }
+        for (_, node) in waiting.sorted(by: <) where digestsResumeAt <= now {
+
             sendDigest(to: node, at: now, into: &actions)
         }
+    }
+
+    private var digestsResumeAt: BootInstant { pacing.nextDigest(owners: order.count) }
+
+    /// Compares with a random peer. An idle ledger sends only its root hash, and follows up with a
+    /// digest unless the peer confirms it.
+    private mutating func runAntiEntropy(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
+    ) {
+        let isIdle = now - lastChange > LedgerTiming.idleAfter
+        let range = LedgerTiming.idleAntiEntropy
+        let idlePause = min(max((now - lastChange) / 2, range.lowerBound), range.upperBound)
+        nextAntiEntropy = now + (isIdle ? idlePause : LedgerTiming.antiEntropy)
+        guard let node = peers.keys.sorted().randomElement(using: &random) else { return }
+        peers[node]?.unanswered = 0
+        peers[node]?.syncAt = isIdle ? now + LedgerTiming.firstRetry : now
+        guard isIdle else { return }
+        actions.append(
+            .send(to: node, LedgerMessage.digest(root: currentRoot(), items: []).encode()))
     }
 
     /// Sends a digest and schedules the next with exponential backoff. A matching root hash cancels
@@ -168,6 +209,8 @@ extension LedgerState {
         to node: NodeID, at now: BootInstant, into actions: inout [LedgerAction]
     ) {
         guard var peer = peers[node] else { return }
+        pacing.countDigest(owners: order.count, at: now)
+        peer.askedAt = now
         peer.unanswered += 1
         peer.syncAt = peer.unanswered < LedgerTiming.unansweredDigests ? now + peer.pause : nil
         peer.pause = min(peer.pause * 2, LedgerTiming.longestRetry)
@@ -237,11 +280,10 @@ extension LedgerState {
             let summary = LedgerMessage.summary(owner: owner, hashes: hashes)
             guard reply(summary, to: sender, at: now, into: &actions) else { break }
         }
-        let wanted = difference.lacking.prefix(LedgerMessage.wantedOwners)
-        if !wanted.isEmpty, !hasOurListing(sender, root: own, at: now) {
-            reply(.wantOwners(Array(wanted)), to: sender, at: now, into: &actions)
+        if !hasOurListing(sender, root: own, at: now) {
+            request(owners: difference.lacking, from: sender, at: now, into: &actions)
         }
-        answer(pack(entriesOf: difference.surplus), to: sender, at: now, into: &actions)
+        provide(difference.surplus, to: sender, at: now, into: &actions)
     }
 
     /// The difference between a peer's listing and the local owners. All arrays are sorted.
@@ -338,8 +380,8 @@ extension LedgerState {
         reply(.digest(root: root, items: batch), to: node, at: now, into: &actions)
     }
 
-    /// Whether `node` just received our complete listing and will push the missing entries
-    /// unprompted.
+    /// Whether `node` just received our complete listing and will provide the missing
+    /// owners unprompted.
     private func hasOurListing(_ node: NodeID, root: UInt64, at now: BootInstant) -> Bool {
         guard let peer = peers[node], let listedAt = peer.listedAt else { return false }
         return peer.listedRoot == root && now - listedAt < LedgerTiming.listingValidity

@@ -60,6 +60,11 @@ extension LedgerState {
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
     ) {
         guard pendingOffers.contains(where: { $0.offerAt <= now }) else { return }
+        if pacing.isCongested(at: now) {
+            // Digests are already delivering more than rumors can.
+            pendingOffers.removeAll { [local] in $0.id.owner != local }
+            scheduleDigests(except: local, at: now, random: &random)
+        }
         let targets = randomPeers(LedgerLimits.offerFanout, except: [], random: &random)
         var offers: [NodeID: [EntryReference]] = [:]
         for index in pendingOffers.indices where pendingOffers[index].offerAt <= now {
@@ -121,20 +126,6 @@ extension LedgerState {
             }
             return nil
         }
-    }
-
-    /// Whether to gossip an entry from a sync immediately, which applies to the sender's own
-    /// entries. Certificates are sent along with their owner's entries instead.
-    mutating func isFirstHand(
-        _ entry: LedgerEntry, from sender: NodeID, at now: BootInstant
-    ) -> Bool {
-        guard entry.owner == sender, !entry.id.isCertificate,
-            introductions.allows(
-                at: now, interval: LedgerLimits.introductionInterval,
-                burst: LedgerLimits.introductionBurst)
-        else { return false }
-        introductions.charge(at: now, interval: LedgerLimits.introductionInterval)
-        return true
     }
 
     /// Schedules a digest to a few peers. A sync can bring hundreds of entries, so peers request

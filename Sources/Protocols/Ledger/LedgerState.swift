@@ -5,8 +5,8 @@ import MeshBase
 ///
 /// 1. A local `put` or `delete` signs the next version, persists it and pushes it as a rumor.
 /// 2. `receive` handles rumors and responses. A valid, newer entry replaces the stored one.
-/// 3. Each new peer, and one random peer every 10 s, gets a digest. Differences are found by
-///    comparing hashes of owner ranges, then of owners, then of entries.
+/// 3. Each new peer gets a digest, and so does one random peer every 10 s to 15 min. Differences
+///    are found by comparing hashes of owner ranges, then of owners, then of entries.
 ///
 /// An owner's entries are accepted only while the ledger has its valid certificate, which is its
 /// first entry. None of this depends on clocks.
@@ -40,10 +40,11 @@ package struct LedgerState: Sendable {
 
     var peers: [NodeID: LedgerPeer] = [:]
     var pulls: [Bytes32: Pull] = [:]
+    /// By owner handle.
+    var ownerRequests: [UInt64: OwnerRequest] = [:]
     /// Rumors still to be offered to peers that missed them, oldest first.
     var pendingOffers: [PendingOffer] = []
-    /// Limits how many of the peers' own entries are gossiped after a sync.
-    var introductions = RateLimit()
+    var pacing = SyncPacing()
     var nextAntiEntropy: BootInstant?
     var lastChange: BootInstant
     var cachedRoot: Bytes32?
@@ -157,7 +158,8 @@ extension LedgerState {
             pulls[hash]?.fingerprint(into: &fingerprint)
         }
         for item in pendingOffers { item.fingerprint(into: &fingerprint) }
-        introductions.fingerprint(into: &fingerprint)
+        for handle in ownerRequests.keys.sorted() { fingerprint.mix(ownerRequests[handle]?.sentAt) }
+        pacing.fingerprint(into: &fingerprint)
         fingerprint.mix(nextAntiEntropy)
         fingerprint.mix(lastChange)
     }

@@ -130,10 +130,15 @@ package enum LedgerLimits {
     static let listedOwners = 48
     /// Fingerprints that replace a longer listing: 544 bytes.
     static let splits = 32
-    /// The rate at which peers' own entries are gossiped after a sync: 20/s, with a burst for a few
-    /// peers.
-    static let introductionInterval: Duration = .milliseconds(50)
-    static let introductionBurst = 32
+    /// Up to this many owners, a ledger is not paced and pushes owners unrequested, for the lowest
+    /// latency.
+    static let smallLedgerOwners = 9
+    /// The typical entries of this many owners fit in one response.
+    static let ownersPerRequest = 32
+    /// Owners being requested. Any excess may be requested from several peers.
+    static let ownerRequests = 1_024
+    /// After this many requests for an owner, it is requested from every peer that has it.
+    static let exclusiveRequests = 3
     /// Peers that get a rumor at once.
     static let rumorFanout = 3
     /// Peers that get an offer shortly afterward. This covers all peers of a typical node.
@@ -151,7 +156,9 @@ package enum LedgerLimits {
 /// The ledger's timers.
 enum LedgerTiming {
     static let antiEntropy: Duration = .seconds(10)
-    static let idleAntiEntropy: Duration = .seconds(30)
+    /// An idle ledger waits for half of the time since its last change, within this range. Each round
+    /// may need a handshake.
+    static let idleAntiEntropy: ClosedRange<Duration> = .seconds(30)...(.seconds(900))
     /// The ledger is idle after this long without a change.
     static let idleAfter: Duration = .seconds(60)
     /// The initial retry interval for digests. It doubles with each retry.
@@ -169,6 +176,8 @@ enum LedgerTiming {
     static let offers = 3
     /// A peer that got our complete listing this recently is sending what we lack.
     static let listingValidity: Duration = .seconds(2)
+    /// How long a requested owner is not requested from another peer.
+    static let ownerRequestTimeout: Duration = .seconds(2)
     static let pullRetry: Duration = .milliseconds(500)
     /// The time allowed for the first source to respond before a second one is tried.
     static let pullTimeout: Duration = .milliseconds(150)

@@ -38,18 +38,4 @@ package enum SessionGraph {
                 ring[(start + $0 + ring.count) % ring.count]
             })
     }
-
-    /// Whether two members are ring neighbors: fewer than ``ringNeighborsPerSide`` of `others` lie between
-    /// them in one direction.
-    package static func areRingNeighbors(
-        _ first: NodeID, _ second: NodeID, among others: some Sequence<NodeID>
-    ) -> Bool {
-        let (low, high) = (min(first, second), max(first, second))
-        var (inside, outside) = (0, 0)
-        for other in others where other != first && other != second {
-            if low < other && other < high { inside += 1 } else { outside += 1 }
-            if inside >= ringNeighborsPerSide, outside >= ringNeighborsPerSide { return false }
-        }
-        return true
-    }
 }

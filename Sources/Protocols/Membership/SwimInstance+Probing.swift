@@ -16,8 +16,12 @@ extension SwimInstance {
         }
         guard nextProbe <= now else { return }
         let interval = scaledByHealth(timing.probeInterval)
-        nextProbe = now + interval
+        let isIdle = isSettled(at: now) && plan.critical.isEmpty && urgentProbes.count <= 1
+        // Whole seconds let an idle node share wake-ups with its other timers.
+        let idleDue = (now + timing.idleProbeInterval - .seconds(1)).nextMultiple(of: .seconds(1))
+        nextProbe = isIdle ? max(now + interval, idleDue) : now + interval
         guard probe == nil, let target = nextTarget(at: now, random: &random) else { return }
+        if !plan.critical.contains(target) { nextIdleProbe = idleDue }
         sequence &+= 1
         probe = Probe(
             target: target, sequence: sequence, sentAt: now,
@@ -58,7 +62,7 @@ extension SwimInstance {
         into actions: inout [SwimAction]
     ) {
         var candidates = probeTargets.filter {
-            $0 != current.target && members[$0]?.state == .alive
+            $0 != current.target && members[$0]?.state == .alive && !plan.metered.contains($0)
         }
         candidates.shuffle(using: &random)
         current.helpers = Array(candidates.prefix(timing.indirectProbes))
@@ -68,30 +72,48 @@ extension SwimInstance {
         for helper in current.helpers { send(request, to: helper, at: now, into: &actions) }
     }
 
-    /// Returns the next member of the shuffled round that has sent nothing for one interval.
-    /// Monitored suspects come first, because a confirmation is more useful than a routine probe.
+    /// Returns an urgent target, or the next member of the shuffled round that has sent nothing
+    /// lately. Returns `nil` if it is too early to probe that member.
     private mutating func nextTarget(
         at now: BootInstant, random: inout SeededGenerator
     ) -> NodeID? {
-        let fresh = now - timing.probeInterval
-        for _ in 0...SwimLimits.sessionTargets + SwimLimits.ringNeighbors {
-            if probeRound.isEmpty {
-                probeRound = probeTargets
-                probeRound.shuffle(using: &random)
-            }
+        while !urgentProbes.isEmpty {
+            let target = urgentProbes.removeFirst()
+            if hasBeenSilent(target, for: timing.probeInterval, at: now) { return target }
+        }
+        for _ in 0..<plan.targets.count {
+            if probeRound.isEmpty { probeRound = probeTargets.shuffled(using: &random) }
             guard let target = probeRound.popLast() else { return nil }
-            guard let member = members[target], member.isPresent else { continue }
-            if let heard = member.lastHeard, heard > fresh { continue }
-            return target
+            let isRoutine = isSettled(at: now) && !plan.critical.contains(target)
+            let patience =
+                plan.metered.contains(target)
+                ? timing.meteredProbeInterval
+                : isRoutine ? timing.idleProbeInterval : timing.probeInterval
+            guard plan.targets.contains(target), hasBeenSilent(target, for: patience, at: now)
+            else { continue }
+            return isRoutine && now < nextIdleProbe ? nil : target
         }
         return nil
     }
 
-    /// Moves a monitored suspect to the front of the round.
-    mutating func hurryProbe(of node: NodeID) {
-        guard probe?.target != node, probeTargets.contains(node) else { return }
-        probeRound.removeAll { $0 == node }
-        probeRound.append(node)
+    /// Whether a present member has sent nothing for `duration`.
+    private func hasBeenSilent(_ node: NodeID, for duration: Duration, at now: BootInstant) -> Bool
+    {
+        guard let member = members[node], member.isPresent else { return false }
+        return member.lastHeard.map { now - $0 >= duration } ?? true
+    }
+
+    /// Probes a target within one interval, because there is other evidence that it has failed.
+    package mutating func probeSoon(_ node: NodeID, at now: BootInstant) {
+        guard probe?.target != node, plan.targets.contains(node), !urgentProbes.contains(node)
+        else { return }
+        urgentProbes.append(node)
+        resumeFullRate(at: now)
+    }
+
+    /// Ends the long pause of an idle node.
+    mutating func resumeFullRate(at now: BootInstant) {
+        nextProbe = min(nextProbe, now + scaledByHealth(timing.probeInterval))
     }
 
     func scaledByHealth(_ duration: Duration) -> Duration {
@@ -104,8 +126,10 @@ extension SwimInstance {
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
     ) {
         guard nextRevive <= now else { return }
-        nextRevive = now + timing.reviveInterval
-        let silent = members.filter { !$0.value.isPresent }.keys.sorted()
+        nextRevive =
+            now + timing.reviveInterval * (now - lastChange < SwimLimits.longAbsence ? 1 : 6)
+        guard presentCount < members.count, !plan.isAllMetered else { return }
+        let silent = order.filter { members[$0]?.isPresent == false }
         guard let node = silent.randomElement(using: &random) else { return }
         sequence &+= 1
         send(.ping(sequence: sequence), to: node, at: now, into: &actions)

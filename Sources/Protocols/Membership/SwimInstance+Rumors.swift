@@ -30,7 +30,7 @@ extension SwimInstance {
         if member.incarnation == nil {
             spread(
                 Rumor(state: .alive, subject: node, incarnation: incarnation, accuser: local),
-                at: now)
+                isArrival: true, at: now)
         }
     }
 
@@ -64,7 +64,17 @@ extension SwimInstance {
                 state: .alive, subject: sender, incarnation: message.incarnation, accuser: sender),
             at: now, into: &actions)
         heard(from: sender, at: now, into: &actions)
-        for rumor in message.rumors { merge(rumor, at: now, into: &actions) }
+        for rumor in message.rumors {
+            if message.isRepair {
+                mergeRow(rumor, at: now, into: &actions)
+            } else {
+                merge(rumor, at: now, into: &actions)
+            }
+        }
+        if let theirs = message.summary {
+            members[sender]?.sendsSummaries = true
+            repair(sender, whoseSummaryIs: theirs, at: now, into: &actions)
+        }
         switch message.kind {
         case .gossip: break
         case .ping(let sequence):
@@ -129,15 +139,20 @@ extension SwimInstance {
         }
         guard member.isOutranked(by: rumor) else { return }
         let silence = member.lastHeard.map { now - $0 }
+        // An idle node receives nothing from its own targets for longer, but can still ask them.
+        let canVerify =
+            silence.map {
+                $0 <= SwimLimits.silence || plan.targets.contains(rumor.subject) && member.isPresent
+            } ?? false
         switch rumor.state {
         case .unknown: return
-        case .left where !rumor.isFirstHand && silence.map { $0 <= SwimLimits.silence } ?? false:
+        case .left where !rumor.isFirstHand && canVerify:
             return verify(rumor, at: now, into: &actions)
         case .alive, .left:
             change(
                 rumor.subject, to: rumor.state, incarnation: rumor.incarnation, at: now,
                 into: &actions)
-            spread(rumor, at: now)
+            spread(rumor, isArrival: member.state == .unknown, at: now)
         case .suspect, .dead:
             // Recent direct contact outweighs a rumor, but the subject needs a chance to refute it.
             if let silence, silence <= timing.probeInterval {
@@ -145,8 +160,7 @@ extension SwimInstance {
             }
             if rumor.state == .suspect {
                 accuse(rumor, at: now, into: &actions)
-            } else if let silence, silence <= SwimLimits.silence, !hadTimeToRefute(member, at: now)
-            {
+            } else if canVerify, !hadTimeToRefute(member, at: now) {
                 var accusation = rumor
                 accusation.state = .suspect
                 accuse(accusation, at: now, into: &actions)
@@ -228,24 +242,23 @@ extension SwimInstance {
         {
             return merge(rumor, at: now, into: &actions)
         }
-        let present = present.count
         let wanted = timing.suspicionFactor - 2
-        let thousandths = timing.suspicionFactor * meshScale(members: present + 1)
+        let thousandths = timing.suspicionFactor * meshScale(members: presentCount + 1)
         let minimum = timing.probeInterval * thousandths / 1_000
         change(
             rumor.subject, to: .suspect, incarnation: rumor.incarnation, at: now, into: &actions)
         members[rumor.subject]?.suspicion = Suspicion(
             start: now, minimum: minimum, maximum: minimum * timing.suspicionCeiling,
             // Do not wait for more confirmations than a small mesh can provide.
-            confirmationsWanted: present - 1 < wanted ? 0 : wanted, accuser: rumor.accuser)
+            confirmationsWanted: presentCount - 1 < wanted ? 0 : wanted, accuser: rumor.accuser)
         spread(rumor, at: now)
-        if rumor.accuser != local { hurryProbe(of: rumor.subject) }
+        if rumor.accuser != local { probeSoon(rumor.subject, at: now) }
     }
 
     /// Queues a rumor to piggyback on outgoing messages, replacing any about the same node.
-    mutating func spread(_ rumor: Rumor, at now: BootInstant) {
-        queue[rumor.subject] = QueuedRumor(rumor: rumor)
-        nextGossip = nextGossip ?? now
+    mutating func spread(_ rumor: Rumor, isArrival: Bool = false, at now: BootInstant) {
+        queue[rumor.subject] = QueuedRumor(rumor: rumor, isArrival: isArrival)
+        nextGossip = nextGossip.map { isArrival ? $0 : min($0, now + timing.gossipInterval) } ?? now
     }
 
     mutating func gossipIfDue(
@@ -256,7 +269,8 @@ extension SwimInstance {
             nextGossip = nil
             return
         }
-        nextGossip = now + timing.gossipInterval
+        let isUrgent = queue.values.contains { !$0.isArrival }
+        nextGossip = now + (isUrgent ? timing.gossipInterval : timing.probeInterval)
         var targets = probeTargets
         targets.shuffle(using: &random)
         for target in targets.prefix(timing.gossipFanout) where !queue.isEmpty {
@@ -283,7 +297,7 @@ extension SwimInstance {
     }
 
     /// Returns the table row of `node` as a rumor.
-    private func row(of node: NodeID) -> Rumor? {
+    func row(of node: NodeID) -> Rumor? {
         guard let member = members[node], let incarnation = member.incarnation else { return nil }
         return Rumor(
             state: member.state, subject: node, incarnation: incarnation,
@@ -295,13 +309,14 @@ extension SwimInstance {
 
 extension SwimInstance {
     /// Sends a message with as many rumors as fit: first the one that the receiver must refute,
-    /// then queued rumors (least transmitted first), then a few table rows.
+    /// then queued rumors (least transmitted first), then table rows for an earlier release.
     mutating func send(
         _ kind: SwimMessage.Kind, to target: NodeID, at now: BootInstant,
         into actions: inout [SwimAction]
     ) {
         var message = SwimMessage(kind: kind, incarnation: incarnation)
-        var room = SwimLimits.messageBytes - message.headerCount
+        if kind != .gossip { message.summary = summary }
+        var room = SwimLimits.messageBytes - message.overhead
         func add(_ rumor: Rumor) -> Bool {
             guard rumor.encodedCount <= room,
                 !message.rumors.contains(where: { $0.subject == rumor.subject })
@@ -312,34 +327,25 @@ extension SwimInstance {
         }
         if let held = row(of: target), held.state != .alive { _ = add(held) }
 
-        let limit = timing.retransmitFactor * ((meshScale(members: members.count) + 999) / 1_000)
+        let scale = (meshScale(members: members.count) + 999) / 1_000
+        let limit = plan.isAllMetered ? 1 : timing.retransmitFactor * scale
         let news = queue.values.sorted {
             ($0.sent, $0.rumor.subject) < ($1.sent, $1.rumor.subject)
         }
         for queued in news {
             let subject = queued.rumor.subject
             guard add(queued.rumor) else { continue }
-            queue[subject] =
-                queued.sent + 1 < limit
-                ? QueuedRumor(rumor: queued.rumor, sent: queued.sent + 1) : nil
+            queue[subject]?.sent += 1
+            if queued.sent + 1 >= min(limit, queued.isArrival ? timing.gossipFanout : limit) {
+                queue[subject] = nil
+            }
         }
-        if kind != .gossip {
+        if kind != .gossip, members[target]?.sendsSummaries == false {
             for rumor in nextFillers(at: now) { _ = add(rumor) }
         }
         actions.append(.send(to: target, message.encode()))
     }
 
-    private mutating func nextFillers(at now: BootInstant) -> [Rumor] {
-        guard !ring.isEmpty else { return [] }
-        var rumors: [Rumor] = []
-        let isIdle = now - lastChange >= SwimLimits.idlePeriod
-        let count = isIdle ? SwimLimits.idleFillerRumors : SwimLimits.fillerRumors
-        for _ in 0..<min(count, ring.count) {
-            fillerCursor = (fillerCursor + 1) % ring.count
-            if let rumor = row(of: ring[fillerCursor].node) { rumors.append(rumor) }
-        }
-        return rumors
-    }
 }
 
 extension SwimMember {

@@ -1,4 +1,3 @@
-import Cryptography
 import MeshBase
 
 /// The failure detector: SWIM with Lifeguard's three refinements (arXiv 1707.00788), which also
@@ -6,7 +5,8 @@ import MeshBase
 ///
 /// 1. `heard(from:)`: any authenticated packet proves its sender alive, so busy peers are not
 ///    probed.
-/// 2. `timeout`: runs one probe per interval: a ping, three indirect pings, then suspicion.
+/// 2. `timeout`: runs one probe per interval: a ping, three indirect pings, then suspicion. The
+///    ``ProbePlan`` selects the targets. A settled mesh probes slowly, except for critical ones.
 /// 3. `receive`: sends acks, serves indirect probes, merges rumors and refutes those about this
 ///    node.
 /// 4. An expired suspicion marks a member dead. A packet from it marks it alive again.
@@ -27,26 +27,33 @@ package struct SwimInstance: Sendable {
     var sequence: UInt32 = 0
 
     var members: [NodeID: SwimMember] = [:]
-    /// Admitted members, ordered by ring position.
-    var ring: [RingEntry] = []
-    /// The members of `ring` that are alive or suspect.
-    var present: [RingEntry] = []
+    /// The keys of `members`, sorted.
+    var order: [NodeID] = []
+    /// The number of members that are alive or suspect.
+    var presentCount = 0
+    /// Covers `members` and this node.
+    var summary = TableSummary()
     var suspects: Set<NodeID> = []
     /// Secondhand departures that are being verified.
     var pendingDepartures: [NodeID: PendingDeparture] = [:]
-    /// Peers with live sessions, sorted. They are probed in addition to the ring neighbors.
-    var sessions: [NodeID] = []
+    package private(set) var plan: ProbePlan = ProbePlan(targets: [])
 
     var probe: Probe?
     var nextProbe: BootInstant
     var probeRound: [NodeID] = []
+    /// Targets to probe before the rest of the round, oldest first.
+    var urgentProbes: [NodeID] = []
+    /// When a settled mesh next probes a member that is not critical.
+    var nextIdleProbe = BootInstant.zero
     var relays: [IndirectProbe] = []
 
     var queue: [NodeID: QueuedRumor] = [:]
     var nextGossip: BootInstant?
     var nextRevive: BootInstant
-    /// The ring index of the last table row used to fill a message.
+    /// The index in `order` of the last table row used to fill a message.
     var fillerCursor = 0
+    var repairCursor = 0
+    var lastRepair: BootInstant?
     /// When a member's state last changed.
     var lastChange: BootInstant
     /// Nodes that are reported alive but not admitted, oldest first.
@@ -63,6 +70,7 @@ package struct SwimInstance: Sendable {
         nextProbe = now + timing.probeInterval
         nextRevive = now + timing.reviveInterval
         lastChange = now
+        summary.toggle(local, .alive)
     }
 }
 
@@ -70,8 +78,9 @@ extension SwimInstance {
     /// Creates another node's instance with the same member table, to set up large simulations.
     package init(copying other: SwimInstance, as local: NodeID, at now: BootInstant) {
         self.init(local: local, timing: other.timing, at: now)
-        (members, ring) = (other.members, other.ring)
-        (present, suspects) = (other.present, other.suspects)
+        (members, order) = (other.members, other.order)
+        (presentCount, suspects) = (other.presentCount, other.suspects)
+        for (node, member) in members { summary.toggle(node, member.state) }
         expel(local)
     }
 }
@@ -83,11 +92,7 @@ struct SwimMember: Sendable {
     var lastHeard: BootInstant?
     var suspicion: Suspicion?
     var leftAt: BootInstant?
-}
-
-struct RingEntry: Sendable {
-    let position: Bytes32
-    let node: NodeID
+    var sendsSummaries = false
 }
 
 /// The one probe in progress.
@@ -124,6 +129,9 @@ struct PendingDeparture: Sendable {
 struct QueuedRumor: Sendable {
     var rumor: Rumor
     var sent = 0
+    /// The first report of a member. Those come in crowds, so they are batched and gossiped for one
+    /// round. Summaries repair what that misses.
+    var isArrival = false
 }
 
 // MARK: - Member table
@@ -137,8 +145,7 @@ extension SwimInstance {
         guard node != local, members[node] == nil else { return true }
         guard members.count < SwimLimits.members else { return false }
         members[node] = SwimMember(state: .unknown)
-        let place = RingEntry(position: ringPosition(node), node: node)
-        ring.insert(place, at: ringIndex(of: place.position, in: ring))
+        order.insert(node, at: order.firstIndex { node < $0 } ?? order.count)
         return true
     }
 
@@ -150,11 +157,10 @@ extension SwimInstance {
 
     /// Forgets a node whose membership ended.
     package mutating func expel(_ node: NodeID) {
-        members[node] = nil
-        ring.removeAll { $0.node == node }
-        present.removeAll { $0.node == node }
-        suspects.remove(node)
-        sessions.removeAll { $0 == node }
+        guard let member = members.removeValue(forKey: node) else { return }
+        updateCounts(of: node, from: member.state, to: .unknown)
+        order.removeAll { $0 == node }
+        urgentProbes.removeAll { $0 == node }
         queue[node] = nil
         pendingDepartures[node] = nil
         probeRound.removeAll { $0 == node }
@@ -162,9 +168,10 @@ extension SwimInstance {
         if probe?.target == node { probe = nil }
     }
 
-    /// Sets the peers with live sessions, which are probed in addition to the eight ring neighbors.
-    package mutating func setProbeTargets(_ peers: [NodeID]) {
-        sessions = Array(Set(peers).sorted().prefix(SwimLimits.sessionTargets))
+    /// Replaces the members that this node monitors.
+    package mutating func follow(_ plan: ProbePlan, at now: BootInstant) {
+        self.plan = plan
+        if !plan.critical.isEmpty { resumeFullRate(at: now) }
     }
 
     package func state(of node: NodeID) -> MemberState? {
@@ -173,57 +180,29 @@ extension SwimInstance {
 
     /// Every admitted member with its state, sorted by node.
     package var table: [(node: NodeID, state: MemberState)] {
-        members.keys.sorted().compactMap { node in
-            members[node].map { (node, $0.state) }
-        }
+        order.compactMap { node in members[node].map { (node, $0.state) } }
     }
 
-    /// The members to monitor: ring neighbors and session peers that are alive or suspect.
+    /// The plan's targets that are alive or suspect, sorted.
     package var probeTargets: [NodeID] {
-        var targets = Set(ringNeighbors)
-        for peer in sessions where members[peer]?.isPresent == true { targets.insert(peer) }
-        return targets.sorted()
+        plan.targets.filter { members[$0]?.isPresent == true }.sorted()
     }
 
-    /// The nearest present members on the ring, half on each side of this node.
-    private var ringNeighbors: [NodeID] {
-        guard present.count > SwimLimits.ringNeighbors else { return present.map(\.node) }
-        let start = ringIndex(of: ringPosition(local), in: present)
-        let half = SwimLimits.ringNeighbors / 2
-        return (-half..<half).map { present[(start + $0 + present.count) % present.count].node }
-    }
+    func isSettled(at now: BootInstant) -> Bool { now - lastChange >= timing.settlingTime }
 
-    private func ringPosition(_ node: NodeID) -> Bytes32 {
-        sha256(Array("edgevpn-swift ring".utf8) + node.bytes.bytes)
-    }
-
-    /// Returns the index of the first entry after `position`, by binary search.
-    private func ringIndex(of position: Bytes32, in places: [RingEntry]) -> Int {
-        var (low, high) = (0, places.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if position < places[middle].position { high = middle } else { low = middle + 1 }
-        }
-        return low
-    }
-
-    /// Updates `present` and `suspects` after a state change.
-    private mutating func note(_ node: NodeID, was former: MemberState, is state: MemberState) {
+    /// Updates what is derived from the members' states.
+    private mutating func updateCounts(
+        of node: NodeID, from former: MemberState, to state: MemberState
+    ) {
         if state == .suspect { suspects.insert(node) } else { suspects.remove(node) }
-        let wasPresent = former == .alive || former == .suspect
-        let isPresent = state == .alive || state == .suspect
-        guard wasPresent != isPresent else { return }
-        if isPresent {
-            let place = RingEntry(position: ringPosition(node), node: node)
-            present.insert(place, at: ringIndex(of: place.position, in: present))
-        } else {
-            present.removeAll { $0.node == node }
-        }
+        presentCount += (state.isPresent ? 1 : 0) - (former.isPresent ? 1 : 0)
+        summary.toggle(node, former)
+        summary.toggle(node, state)
     }
 }
 
 extension SwimMember {
-    var isPresent: Bool { state == .alive || state == .suspect }
+    var isPresent: Bool { state.isPresent }
 }
 
 // MARK: - Time
@@ -290,7 +269,7 @@ extension SwimInstance {
     ) {
         guard var member = members[node] else { return }
         let isNews = member.state != state
-        note(node, was: member.state, is: state)
+        updateCounts(of: node, from: member.state, to: state)
         member.state = state
         member.incarnation = incarnation
         if state != .suspect { member.suspicion = nil }
@@ -298,6 +277,7 @@ extension SwimInstance {
         members[node] = member
         guard isNews else { return }
         lastChange = now
+        resumeFullRate(at: now)
         actions.append(.memberChanged(node, state))
     }
 }
@@ -319,7 +299,9 @@ extension SwimInstance {
             fingerprint.mix(member.suspicion?.accusers.count ?? 0)
             fingerprint.mix(member.leftAt)
         }
-        for node in sessions + probeRound { fingerprint.mix(node) }
+        for node in plan.targets.sorted() + probeRound + urgentProbes { fingerprint.mix(node) }
+        fingerprint.mix(nextIdleProbe)
+        fingerprint.mix(lastRepair)
         if let probe {
             fingerprint.mix(probe.target)
             fingerprint.mix(UInt64(probe.sequence))

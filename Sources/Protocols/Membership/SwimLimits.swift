@@ -8,20 +8,21 @@ enum SwimLimits {
     static let members = 4_096
     /// Any excess is picked up from later rumors.
     static let strangers = 64
-    /// Spreads the load: each node monitors as many nodes as monitor it.
-    static let ringNeighbors = 8
-    /// A probe round over this many takes about a minute. Recently seen members are skipped.
-    static let sessionTargets = 64
     /// Concurrent indirect probes for other nodes: three helpers, about twenty suspects.
     static let relays = 64
     /// Lifeguard's ceiling of the local health multiplier.
     static let localHealth = 8
-    /// Table rows that fill spare room in a message, so that a new member learns the table without
-    /// a separate transfer.
+    /// Table rows added to each probe for a member of a release that sends no ``TableSummary``.
     static let fillerRumors = 4
-    /// Filler rows after no change for ``idlePeriod``. Keeps an idle mesh under 1 kB/s per node.
+    /// Filler rows after no change for ``SwimTiming/settlingTime``.
     static let idleFillerRumors = 1
-    static let idlePeriod: Duration = .seconds(60)
+    /// A repair sends whole buckets until it has this many rows, which take four messages.
+    static let repairRows = 48
+    /// The pause between repairs of a settled table. Two nodes that admit different members never
+    /// agree.
+    static let idleRepairInterval: Duration = .seconds(30)
+    /// After this long without a change, absent members are pinged six times less often.
+    static let longAbsence: Duration = .seconds(600)
     /// Longer than a probe round in a small mesh. A member seen within this time is considered
     /// present, regardless of rumors.
     static let silence: Duration = .seconds(10)

@@ -50,6 +50,8 @@ package struct Rumor: Hashable, Sendable {
 ///     32    target (ping request only)
 ///     1     number of rumors
 ///     ...   rumors: state, subject, incarnation, and for a suspicion its accuser
+///     1     optional flags: 1 = a summary follows, 2 = the rumors are table rows
+///     16    a ``TableSummary``
 ///     ...   skipped: fields of later releases
 package struct SwimMessage: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
@@ -64,13 +66,20 @@ package struct SwimMessage: Hashable, Sendable {
     package var kind: Kind
     package var incarnation: UInt32
     package var rumors: [Rumor] = []
+    package var summary: TableSummary?
+    /// Whether the rumors are rows of the sender's table, which may be old.
+    package var isRepair: Bool = false
 
-    /// Bytes before the rumors.
-    var headerCount: Int {
-        switch kind {
-        case .ping, .ack, .nack: 10
-        case .pingRequest: 42
-        case .gossip: 6
+    private static let summaryFlag: UInt8 = 1
+    private static let repairFlag: UInt8 = 2
+
+    /// The encoded size without the rumors.
+    var overhead: Int {
+        let trailer = summary == nil ? (isRepair ? 1 : 0) : 1 + TableSummary.encodedCount
+        return switch kind {
+        case .ping, .ack, .nack: 10 + trailer
+        case .pingRequest: 42 + trailer
+        case .gossip: 6 + trailer
         }
     }
 
@@ -87,6 +96,9 @@ package struct SwimMessage: Hashable, Sendable {
         }
         writer.write(UInt8(rumors.count))
         for rumor in rumors { rumor.encode(into: &writer) }
+        let flags = (summary == nil ? 0 : Self.summaryFlag) | (isRepair ? Self.repairFlag : 0)
+        if flags != 0 { writer.write(flags) }
+        summary?.encode(into: &writer)
         return writer.bytes
     }
 
@@ -113,6 +125,9 @@ package struct SwimMessage: Hashable, Sendable {
         for _ in 0..<(try reader.readByte()) {
             rumors.append(try Rumor(from: &reader, sender: sender))
         }
+        guard let flags = try? reader.readByte() else { return }
+        isRepair = flags & Self.repairFlag != 0
+        if flags & Self.summaryFlag != 0 { summary = try? TableSummary(from: &reader) }
     }
 
     private func writeHead(_ tag: UInt8, _ sequence: UInt32?, into writer: inout ByteWriter) {

@@ -10,6 +10,8 @@ package enum MemberState: UInt8, Sendable, CaseIterable {
     case dead = 3
     /// Announced its departure.
     case left = 4
+
+    var isPresent: Bool { self == .alive || self == .suspect }
 }
 
 package enum SwimAction: Hashable, Sendable {
@@ -30,9 +32,33 @@ package enum SwimDropReason: Hashable, Sendable {
     case busy
 }
 
+/// The members that a node monitors, and how closely.
+package struct ProbePlan: Hashable, Sendable {
+    /// The members that get probes and gossip.
+    package var targets: Set<NodeID>
+    /// The targets whose failure must be detected within seconds.
+    package var critical: Set<NodeID>
+    /// The targets that are reached over a metered link, at either end.
+    package var metered: Set<NodeID>
+
+    package init(targets: Set<NodeID>, critical: Set<NodeID> = [], metered: Set<NodeID> = []) {
+        self.targets = targets
+        self.critical = critical
+        self.metered = metered
+    }
+
+    var isAllMetered: Bool { !metered.isEmpty && metered.count == targets.count }
+}
+
 /// The parameters of SWIM and Lifeguard (arXiv 1707.00788), with memberlist's LAN values.
 package struct SwimTiming: Hashable, Sendable {
     package var probeInterval: Duration = .seconds(1)
+    /// The interval between probes of members that are not critical, in a settled mesh.
+    package var idleProbeInterval: Duration = .seconds(5)
+    /// How long a member on a metered link may send nothing before it is probed.
+    package var meteredProbeInterval: Duration = .seconds(150)
+    /// How long after a change of the table all members are probed at the full rate.
+    package var settlingTime: Duration = .seconds(30)
     /// The time between a direct probe and the indirect ones.
     package var probeTimeout: Duration = .milliseconds(500)
     package var gossipInterval: Duration = .milliseconds(200)

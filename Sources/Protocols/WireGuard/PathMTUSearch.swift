@@ -68,6 +68,13 @@ package struct PathMTUSearch: Sendable {
         phase = .waiting
     }
 
+    /// Continues with the known limit after an idle period without a session.
+    package mutating func resume(at now: BootInstant) {
+        guard full > PathMTUSearch.base else { return }
+        raiseAt = limit < full ? now + PathMTUSearch.raiseInterval : nil
+        phase = .resting(checkAt: now + PathMTUSearch.checkInterval)
+    }
+
     /// Handles a probe acknowledgment. Unknown probe numbers are ignored.
     package mutating func receive(
         answerTo number: UInt32, at now: BootInstant, into actions: inout [PathMTUAction]

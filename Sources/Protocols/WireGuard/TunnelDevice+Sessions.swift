@@ -90,8 +90,9 @@ extension TunnelDevice {
         if let now, peer.pollAt == nil, !peer.sessions.isEmpty {
             peer.pollAt = now.boot.nextMultiple(of: HandshakePolicy.pollInterval)
         }
-        peer.dueAt = peer.nextDue
-        deadline = earlier(deadline, peer.dueAt)
+        let due = peer.nextDue
+        deadlines[peer.configuration.publicKey] = due
+        deadline = earlier(deadline, due)
         peers[peer.configuration.publicKey] = peer
     }
 }

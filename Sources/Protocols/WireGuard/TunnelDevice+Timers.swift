@@ -8,19 +8,15 @@ extension TunnelDevice {
         at now: Now, random: inout SeededGenerator, into actions: inout [TunnelAction]
     ) {
         guard let due = deadline, due <= now.boot else { return }
-        deadline = nil
-        for key in order {
+        for key in deadlines.filter({ $0.value <= now.boot }).keys.sorted() {
             guard var peer = peers[key] else { continue }
-            if let due = peer.dueAt, due <= now.boot {
-                serve(&peer, at: now, random: &random, into: &actions)
-                peer.pollAt =
-                    peer.sessions.isEmpty
-                    ? nil : now.boot.nextMultiple(of: HandshakePolicy.pollInterval)
-                store(peer)
-            } else {
-                deadline = earlier(deadline, peer.dueAt)
-            }
+            serve(&peer, at: now, random: &random, into: &actions)
+            peer.pollAt =
+                peer.sessions.isEmpty
+                ? nil : now.boot.nextMultiple(of: HandshakePolicy.pollInterval)
+            store(peer)
         }
+        deadline = deadlines.values.min()
     }
 
     private mutating func serve(

@@ -14,6 +14,8 @@ package struct TunnelDevice: Sendable {
     var peers: [StaticPublicKey: TunnelPeer] = [:]
     /// The keys of `peers`, sorted for deterministic iteration.
     var order: [StaticPublicKey] = []
+    /// The deadlines of the peers that have one. Most members of a large mesh have none.
+    var deadlines: [StaticPublicKey: BootInstant] = [:]
     /// The peer that owns each local handshake or session index.
     var indices: [UInt32: StaticPublicKey] = [:]
     var timestamps: TimestampSource
@@ -79,7 +81,8 @@ package struct TunnelDevice: Sendable {
         forgetPending(&peer)
         peers[key] = nil
         order.removeAll { $0 == key }
-        deadline = order.reduce(nil) { earlier($0, peers[$1]?.dueAt) }
+        deadlines[key] = nil
+        deadline = deadlines.values.min()
     }
 
     package func contains(peer key: StaticPublicKey) -> Bool {

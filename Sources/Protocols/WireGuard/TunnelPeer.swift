@@ -49,8 +49,6 @@ struct TunnelPeer: Sendable {
     var timers = PeerTimers()
     /// When to poll the session counters next. `nil` if there are no sessions.
     var pollAt: BootInstant?
-    /// When this peer's next timer is due.
-    var dueAt: BootInstant?
 
     struct PendingInitiation: Sendable {
         let localIndex: UInt32
@@ -112,6 +110,6 @@ struct TunnelPeer: Sendable {
         }
         timers.fingerprint(into: &hash)
         hash.mix(pollAt)
-        hash.mix(dueAt)
+        hash.mix(nextDue)
     }
 }

@@ -26,6 +26,7 @@ struct SettableOptions: ParsableArguments {
     @Option(.relayTLS) var relayTLS: Setting?
     @Option(.portMapping) var portMapping: Setting?
     @Option(.birthdayPunching) var birthdayPunching: Setting?
+    @Flag(.metered) var metered: Bool?
     @Flag(.openFirewall) var openFirewall: Bool?
     @Option(.route) var route: [Setting] = []
     @Option(.acceptRoutes, parsing: .upToNextOption) var acceptRoutes: [Setting] = []
@@ -47,7 +48,7 @@ struct SettableOptions: ParsableArguments {
         for (option, isOn) in [
             (.dhtAnnounce, dhtAnnounce), (.dhtPlain, dhtPlain), (.mdns, mdns),
             (.dnsQueryLog, dnsQueryLog), (.openFirewall, openFirewall),
-            (.offerExit, offerExit),
+            (.offerExit, offerExit), (.metered, metered),
         ] as [(NodeOption, Bool?)] {
             if let isOn { result[option] = ["\(isOn)"] }
         }

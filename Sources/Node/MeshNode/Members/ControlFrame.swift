@@ -125,6 +125,15 @@ extension ControlFrame.Kind {
 extension ControlFrame {
     /// Returns the traffic label of an encoded frame.
     static func name(of payload: [UInt8]) -> String {
-        payload.first.flatMap { Kind(rawValue: $0 & 0x0F) }?.name ?? "unknown frame"
+        kind(of: payload)?.name ?? "unknown frame"
+    }
+
+    /// Whether an encoded frame is replication or measurement, which needs no fast failover.
+    static func isBackground(_ payload: [UInt8]) -> Bool {
+        [.ledger, .adminLog, .pathProbe, .pathAnswer].contains(kind(of: payload))
+    }
+
+    private static func kind(of payload: [UInt8]) -> Kind? {
+        payload.first.flatMap { Kind(rawValue: $0 & 0x0F) }
     }
 }

@@ -24,6 +24,8 @@ package struct Member: Sendable {
     var propagatesECN = false
     /// Whether the member's hello advertises support for pod routes.
     var routesPods = false
+    /// Whether the member requests the ledger owners that this node lists.
+    var pullsOwners = false
 
     // Tunnel state
     /// The destination of datagrams to the member.
@@ -32,13 +34,24 @@ package struct Member: Sendable {
     package var sending: TransportSession?
     /// All sessions that are valid for incoming packets, oldest first.
     package var sessions: [TransportSession] = []
-    /// Whether the ledger and bootstrap protocols can send to the member now.
+    /// Whether the ledger and bootstrap protocols send to the member. A neighbor stays connected when
+    /// its idle session expires, and the next frame starts a handshake.
     package var isConnected = false
+    /// Whether packets are waiting for a session.
+    var hasQueuedPackets = false
+    /// When a long-absent neighbor is next searched for.
+    var nextSearch = BootInstant.zero
+    /// Whether ``pathMTU`` has searched the current path.
+    var isPathMeasured = false
+    /// The time of the latest sent data that a poll has noticed.
+    var lastDataSeen: BootInstant?
     /// Control frames that wait for a session, oldest first.
     var waiting = BoundedDeque<[UInt8]>(capacity: Member.waitingLimit)
     /// The path MTU search; `nil` until there is a session.
     var pathMTU: PathMTUSearch?
     var segmentation = SegmentationCheck()
+    /// When the last background frame was sent, and the last data before it.
+    private var background: (sentAt: BootInstant, dataBefore: BootInstant?)?
     /// Bytes counted on closed sessions.
     private var retiredTraffic = Traffic()
 
@@ -69,7 +82,11 @@ package struct Member: Sendable {
         sessions.reduce(retiredTraffic) { $0 + Traffic($1.activity) }
     }
 
-    /// When tunnel data last passed; `nil` without a session.
+    /// Excludes the frame that is about to be sent from ``activity``.
+    mutating func noteBackgroundFrame(at now: BootInstant) { background = (now, activity?.sent) }
+
+    /// When tunnel data last passed; `nil` without a session. Background frames do not count as sent
+    /// data, because nothing waits for them.
     var activity: PathActivity? {
         guard sending != nil else { return nil }
         var result = PathActivity()
@@ -78,6 +95,7 @@ package struct Member: Sendable {
             result.sent = [result.sent, activity.lastDataSent].compactMap { $0 }.max()
             result.received = [result.received, activity.lastReceived].compactMap { $0 }.max()
         }
+        if let background, result.sent == background.sentAt { result.sent = background.dataBefore }
         return result
     }
 }
@@ -115,6 +133,8 @@ extension Member {
         fingerprint.mix(facts.encoded)
         fingerprint.mix(UInt64(state.rawValue))
         fingerprint.mix(isConnected)
+        fingerprint.mix(hasQueuedPackets)
+        fingerprint.mix(nextSearch)
         fingerprint.mix(UInt64(sending?.localIndex ?? 0))
         for session in sessions { fingerprint.mix(UInt64(session.localIndex)) }
         fingerprint.mix(endpoint?.description ?? "-")

@@ -36,6 +36,7 @@ extension Members {
             }
             known[member] = Member(certificate: certificate, at: context.now.boot)
             swim.admit(member)
+            if !isSmall { scheduleSearch(at: context.now.boot) }
             context.log(.debug, "learned of member \(member.short)")
         }
         nodesByKey[certificate.staticKey] = member
@@ -68,6 +69,7 @@ extension Members {
         nodesByKey[key] = nil
         known[member] = nil
         ephemeral.remove(member)
+        neighbors[member] = nil
         context.emit(.memberForgotten(member))
         context.act(.forwardingChanged)
     }

@@ -17,7 +17,10 @@ extension Members {
         }
     }
 
-    func sendSealed(_ payload: [UInt8], to member: NodeID, _ context: inout StepContext) {
+    mutating func sendSealed(_ payload: [UInt8], to member: NodeID, _ context: inout StepContext) {
+        if ControlFrame.isBackground(payload) {
+            known[member]?.noteBackgroundFrame(at: context.now.boot)
+        }
         guard let found = known[member], let endpoint = found.endpoint,
             let datagram = found.sending?.seal(payload, at: context.now.boot)
         else {

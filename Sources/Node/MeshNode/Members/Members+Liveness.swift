@@ -48,6 +48,8 @@ extension Members {
         var results: [SwimAction] = []
         swim.sessionBegan(with: member, at: context.now.boot, into: &results)
         apply(results, &context)
+        scheduleTrafficPoll(at: context.now.boot)
+        if known[member]?.isConnected == true { resumePathMTU(of: member, &context) }
         context.emit(.sessionUsable(member))
     }
 
@@ -59,6 +61,9 @@ extension Members {
         known[member]?.lastPresent = context.now.boot
         logState(of: member, after: former, &context)
         context.emit(.presenceChanged(member, state))
+        if !isFullMesh, state != .suspect, former != .suspect {
+            scheduleSearch(at: context.now.boot)
+        }
         switch state {
         case .alive:
             // A session may have outlived a partition.
@@ -69,7 +74,7 @@ extension Members {
         case .suspect:
             // The member may have restarted and forgotten this node. It then ignores probes at its
             // old address and is sent a hello.
-            context.emit(.memberMissing(member))
+            if swim.plan.targets.contains(member) { context.emit(.memberMissing(member)) }
         case .dead, .left:
             disconnect(member, &context)
         case .unknown:
@@ -114,8 +119,11 @@ extension Members {
     mutating func connect(_ member: NodeID, _ context: inout StepContext) {
         guard let found = known[member], !found.isConnected, found.sending != nil else { return }
         known[member]?.isConnected = true
+        connected.insert(member)
         context.log(.debug, "established a session with member \(label(of: member))")
-        context.act(.persist(.peerCache(peerCache)))
+        hasUnsavedPeers = true
+        if isSmall || connected.count == 1 { savePeerCache(&context) }
+        scheduleTrafficPoll(at: context.now.boot)
         searchPathMTU(of: member, &context)
         context.emit(.memberConnected(member))
     }
@@ -123,6 +131,7 @@ extension Members {
     mutating func disconnect(_ member: NodeID, _ context: inout StepContext) {
         guard known[member]?.isConnected == true else { return }
         known[member]?.isConnected = false
+        connected.remove(member)
         known[member]?.pathMTU?.end()
         known[member]?.segmentation.pathChanged()
         context.emit(.memberDisconnected(member))

@@ -4,8 +4,10 @@ import WireGuard
 
 /// Discovers the path MTU to each member with probes inside the tunnel.
 extension Members {
-    /// Restarts the search for a new or changed path.
+    /// Restarts the search for a new or changed path. In a large mesh, most sessions carry only
+    /// control frames, which fit any path, so the search waits for data.
     mutating func searchPathMTU(of member: NodeID, _ context: inout StepContext) {
+        known[member]?.isPathMeasured = false
         guard let found = known[member], found.sending != nil, found.reassemblesFragments else {
             return
         }
@@ -13,10 +15,26 @@ extension Members {
         // Larger probes do not fit the packet threads' ring buffer, so such a mesh trusts its
         // links.
         guard full - SessionHandle.overhead <= ControlFrame.probeBodyLimit else { return }
+        let now = context.now.boot
+        let hasData = found.activity?.sent.map { now - $0 < Self.searchInterval } ?? false
+        guard isSmall || hasData || found.hasQueuedPackets else {
+            known[member]?.pathMTU?.end()
+
+            return
+        }
         if found.pathMTU == nil { known[member]?.pathMTU = PathMTUSearch(full: full) }
+        known[member]?.isPathMeasured = true
         var results: [PathMTUAction] = []
         known[member]?.pathMTU?.begin(at: context.now.boot, into: &results)
         apply(results, to: member, &context)
+    }
+
+    /// Continues the search that ended with a neighbor's previous session.
+    mutating func resumePathMTU(of member: NodeID, _ context: inout StepContext) {
+        guard let found = known[member], found.pathMTU?.deadline == nil else { return }
+        guard found.isPathMeasured else { return searchPathMTU(of: member, &context) }
+        known[member]?.pathMTU?.resume(at: context.now.boot)
+        pathMTUDeadline = earlier(pathMTUDeadline, known[member]?.pathMTU?.deadline)
     }
 
     /// Handles the response to a path MTU probe or a Members+Segmentation probe.
@@ -34,8 +52,9 @@ extension Members {
         let now = context.now.boot
         guard let due = pathMTUDeadline, due <= now else { return }
         pathMTUDeadline = nil
-        for (member, found) in known.sorted(by: { $0.key < $1.key }) {
-            guard let due = found.pathMTU?.deadline else { continue }
+        for member in connected.sorted() {
+
+            guard let found = known[member], let due = found.pathMTU?.deadline else { continue }
             guard due <= now else {
                 pathMTUDeadline = earlier(pathMTUDeadline, due)
                 continue
@@ -65,10 +84,11 @@ extension Members {
     }
 
     /// Builds a probe of `size` bytes with request ID `number`. Returns it with its destination.
-    func pathProbe(
+    mutating func pathProbe(
         to member: NodeID, size: Int, number: UInt32, _ context: inout StepContext
     ) -> (datagram: [UInt8], endpoint: SocketAddress)? {
         guard let found = known[member], let endpoint = found.endpoint else { return nil }
+        known[member]?.noteBackgroundFrame(at: context.now.boot)
         let plaintext = size - SessionHandle.overhead
         let body = [UInt8](repeating: 0, count: plaintext - ControlFrame.headerCount)
         let payload = ControlFrame(kind: .pathProbe, requestID: number, body: body).encode()

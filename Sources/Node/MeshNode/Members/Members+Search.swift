@@ -2,47 +2,13 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// Decides which members to search for and keep sessions with.
+/// Searches for the neighbors, and keeps their paths alive.
 extension Members {
-    /// Whether to keep a permanent session with `member`: always in a small mesh, and according to
-    /// ``SessionGraph`` in a larger one.
-    func wantsSession(with member: NodeID) -> Bool {
-        guard let found = known[member], !isLeaving else { return false }
-        let size = known.count + 1
-        if size <= SessionGraph.fullMeshLimit || needsFoundingSession(with: found)
-            || SessionGraph.areLinkedByHash(node, member, members: size)
-        {
-            return true
-        }
-        let ring = known.lazy.filter { $0.value.state != .left }.map(\.key)
-        return found.state != .left
-            && SessionGraph.areRingNeighbors(node, member, among: ring)
-    }
-
-    /// All members for which ``wantsSession(with:)`` is true.
-    var wantedSessions: Set<NodeID> {
-        guard !isLeaving else { return [] }
-        let size = known.count + 1
-        let ring = known.keys.filter { known[$0]?.state != .left }.sorted()
-        let neighbours = SessionGraph.ringNeighbors(of: node, in: ring)
-        return Set(
-            known.lazy.filter { [self] member, found in
-                size <= SessionGraph.fullMeshLimit || needsFoundingSession(with: found)
-                    || neighbours.contains(member)
-                    || SessionGraph.areLinkedByHash(node, member, members: size)
-            }.map(\.key))
-    }
-
-    /// Voters connect to all other voters until the bootstrap ends, because a quorum can exceed a
-    /// node's neighbors. The policy bounds their number. If voters are not yet chosen and the
-    /// quorum is that large, all nodes interconnect, in a mesh of up to four times the voter limit.
-    private func needsFoundingSession(with member: Member) -> Bool {
-        guard let policy = token.policy, !election.isOver else { return false }
-        let votes = certificate.roles.contains(.voter)
-        if votes, member.certificate.roles.contains(.voter) { return true }
-        return policy.quorum >= SessionGraph.fullMeshLimit
-            && known.count < 4 * policy.voterLimit && (votes || election.isCandidate)
-    }
+    /// Members arrive in bursts, which change the neighbors. A search waits for such a pause.
+    private static let settlingTime = Duration.seconds(2)
+    /// After this long, a dead neighbor is searched for less often. It makes contact when it returns.
+    private static let longAbsence = Duration.seconds(600)
+    private static let longestSearchPause = Duration.seconds(600)
 
     /// Stores a member's updated machine record.
     mutating func recordChanged(
@@ -51,40 +17,69 @@ extension Members {
         let former = known[member]?.record?.hostname
         known[member]?.record = record
         logHostname(of: member, after: former, &context)
-        if known[member]?.sending == nil, wantsSession(with: member) {
+        known[member]?.nextSearch = .zero
+        if known[member]?.isConnected == false, wantsSession(with: member) {
             context.emit(.memberMissing(member))
         }
     }
 
-    /// Triggers a search every ``searchInterval``.
+    /// Searches ahead of the regular interval, once the member table has stopped changing.
+    mutating func scheduleSearch(at now: BootInstant) { earlySearch = now + Self.settlingTime }
+
+    /// Triggers a search every ``searchInterval``, and when one was scheduled.
     mutating func runSearchTimer(_ context: inout StepContext) {
-        guard nextSearch <= context.now.boot else { return }
-        nextSearch = context.now.boot + Members.searchInterval
+        let now = context.now.boot
+        guard min(nextSearch, earlySearch ?? nextSearch) <= now else { return }
+        earlySearch = nil
+        nextSearch = now + Members.searchInterval
         context.emit(.searchDue)
     }
 
-    /// Searches for wanted members that have no session, and keeps the other paths alive.
-    func searchMissingMembers(_ context: inout StepContext) {
-        guard !isLeaving else { return }
-        for member in wantedSessions.sorted() {
+    /// Searches for the neighbors that are not connected, and keeps the other paths alive.
+    mutating func searchMissingMembers(_ context: inout StepContext) {
+        let now = context.now.boot
+        updateNeighbors(at: now)
+        for member in connected.sorted()
+        where known[member]?.sending == nil && neighbors[member] == nil {
+            disconnect(member, &context)
+        }
+        for member in neighbors.keys.sorted() {
             guard let found = known[member], found.state != .left else { continue }
-            if found.sending == nil {
-                context.emit(.memberMissing(member))
-            } else {
+            if found.isConnected {
+                // A metered member keeps its own path alive.
+                guard homeRelay(of: found) == nil else { continue }
                 context.emit(.pathNeeded(to: member, candidates: found.record?.endpoints ?? []))
+            } else if found.isPresent || found.nextSearch <= now {
+                let absence = now - found.lastPresent
+                known[member]?.nextSearch =
+                    absence < Self.longAbsence
+                    ? now : now + min(absence / 10, Self.longestSearchPause)
+                context.emit(.memberMissing(member))
+                if found.isPresent, found.endpoint != nil, found.suites != nil {
+                    requestSession(with: member, &context)
+                }
             }
         }
     }
 
-    /// The members that the failure detector probes.
-    var watched: [NodeID] { isLeaving ? [] : swim.probeTargets }
-
-    /// Returns the members to which packets were recently sent.
-    func inUse(at now: BootInstant) -> [NodeID: Member] {
-        guard !isLeaving else { return [:] }
-        return known.filter { _, found in
-            found.activity?.sent.map { now - $0 < Members.searchInterval } ?? false
+    /// Notices the data that the packet threads have sent, once per second while a session exists.
+    mutating func pollTraffic(_ context: inout StepContext) {
+        guard let due = nextTrafficPoll, due <= context.now.boot else { return }
+        nextTrafficPoll = nil
+        for member in connected.sorted() {
+            guard let activity = known[member]?.activity else { continue }
+            scheduleTrafficPoll(at: context.now.boot)
+            guard !isLeaving, let sent = activity.sent, sent != known[member]?.lastDataSeen else {
+                continue
+            }
+            known[member]?.lastDataSeen = sent
+            context.emit(.dataSent(to: member))
+            if known[member]?.isPathMeasured == false { searchPathMTU(of: member, &context) }
         }
+    }
+
+    mutating func scheduleTrafficPoll(at now: BootInstant) {
+        nextTrafficPoll = nextTrafficPoll ?? now.nextMultiple(of: .seconds(1))
     }
 
     /// Whether to keep querying the LAN. Queries back off to one per hour, but a node that is alone
@@ -92,17 +87,26 @@ extension Members {
     /// hour after it heals.
     var isMissingPeers: Bool {
         if isLeaving { return false }
-        guard known.values.contains(where: \.isConnected) else { return true }
+        guard !connected.isEmpty else { return true }
         guard let policy = token.policy, !election.isProven else { return false }
         let others = known.values.count { $0.certificate.roles.contains(.voter) }
         return others + 1 < policy.voterLimit
+    }
+
+    /// Saves ``peerCache`` if there is a new connection. Each save syncs a file, so a node with many
+    /// connections waits for the next search.
+    mutating func savePeerCache(_ context: inout StepContext) {
+        guard hasUnsavedPeers else { return }
+        hasUnsavedPeers = false
+        context.act(.persist(.peerCache(peerCache)))
     }
 
     /// The addresses of connected members, for the next start. A link-local address needs its
     /// interface index (RFC 4007 section 6), which a restart may change, so an address that the
     /// member advertises is stored instead.
     var peerCache: [UInt8] {
-        let reached = known.keys.sorted().compactMap { known[$0] }.filter { $0.endpoint != nil }
+        let others = known.filter { $1.endpoint != nil && !$1.isConnected }.keys
+        let reached = (connected.sorted() + others.sorted()).compactMap { known[$0] }
         let addresses = reached.compactMap { member in
             ([member.endpoint].compactMap { $0 } + (member.record?.endpoints ?? []))
                 .first { !$0.ip.isLinkLocal && !$0.isVirtual }

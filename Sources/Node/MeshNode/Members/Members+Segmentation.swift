@@ -62,7 +62,7 @@ extension Members {
             segmentationDeadline, known[member]?.segmentation.deadline)
     }
 
-    private func probe(
+    private mutating func probe(
         _ member: NodeID, first: UInt32, isBatched: Bool, _ context: inout StepContext
     ) {
         let full = min(Int(token.mtu), ControlFrame.probeBodyLimit) + SessionHandle.overhead

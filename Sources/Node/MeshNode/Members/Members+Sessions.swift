@@ -6,14 +6,16 @@ import PathDiscovery
 import WireGuard
 
 // The session lifecycle:
-//     1. Packets or frames are queued, or the node wants a permanent session (Members+Search).
+//     1. Packets or frames are queued, or the node wants a neighbor (Members+Neighbors).
 //     2. Without a path, the node searches for the member. With one, it starts a handshake.
 //     3. The handshake results update the packet threads' sessions, one at a time.
 //     4. A usable session connects the member for the ledger and bootstrap (Members+Liveness).
 extension Members {
     /// Requests a session for queued packets.
-    func requestSession(withKey key: StaticPublicKey, _ context: inout StepContext) {
-        if let member = nodesByKey[key] { requestSession(with: member, &context) }
+    mutating func requestSession(withKey key: StaticPublicKey, _ context: inout StepContext) {
+        guard let member = nodesByKey[key] else { return }
+        if known[member]?.sending == nil { known[member]?.hasQueuedPackets = true }
+        requestSession(with: member, &context)
     }
 
     /// Starts a handshake with a member, or a search if its endpoint is unknown.
@@ -104,19 +106,22 @@ extension Members {
                 sendSealed(payload, to: member, &context)
             }
             sessionBegan(with: member, &context)
+            known[member]?.hasQueuedPackets = false
         case .removeSession(let key, let index):
             guard let member = nodesByKey[key] else { return }
             known[member]?.retire(sessionWithIndex: index)
             context.act(.forwardingChanged)
             if known[member]?.sending?.localIndex == index {
                 known[member]?.sending = nil
-                disconnect(member, &context)
+                known[member]?.pathMTU?.end()
+                if !wantsSession(with: member) { disconnect(member, &context) }
             }
         case .endpointChanged(let key, let address):
             tunnelPacketReceived(key, from: address, &context)
         case .unreachable(let key):
             guard let member = nodesByKey[key] else { return }
             known[member]?.waiting.removeAll()
+            known[member]?.hasQueuedPackets = false
             context.log(.info, "member \(label(of: member)) does not respond to handshakes")
             disconnect(member, &context)
             context.emit(.memberMissing(member, isForced: true))
@@ -132,6 +137,7 @@ extension Members {
         tunnels.removePeer(key, into: &results)
         configureTunnel(with: member)
         apply(results, &context)
+        disconnect(member, &context)
         pathLost(to: member, &context)
     }
 
@@ -186,9 +192,10 @@ extension Members {
         moveEndpoint(of: member, to: address, &context)
         tunnels.setEndpoint(found.certificate.staticKey, address)
         context.act(.forwardingChanged)
-        if found.sending == nil, !found.waiting.isEmpty || wantsSession(with: member),
-            found.suites != nil
-        {
+        let isWanted =
+            found.hasQueuedPackets || !found.waiting.isEmpty
+            || !found.isConnected && wantsSession(with: member)
+        if found.sending == nil, isWanted, found.suites != nil {
             requestSession(with: member, &context)
         }
     }
@@ -234,7 +241,9 @@ extension Members {
             pathSelected(path, for: member, &context)
         }
         guard introduction.isProven else { return }
-        if wantsSession(with: member) { requestSession(with: member, &context) }
+        if known[member]?.hasQueuedPackets == true || wantsSession(withIntroduced: member) {
+            requestSession(with: member, &context)
+        }
     }
 
     /// Whether an introduction reflects the member's current capabilities. A hello may be a replay,
@@ -267,6 +276,7 @@ extension Members {
         if known[member]?.facts.release == .unnumbered {
             setEphemeral(capabilities & Members.isEphemeral != 0, member)
         }
+        known[member]?.pullsOwners = capabilities & Members.pullsOwners != 0
         let propagates = capabilities & Members.propagatesECN != 0
         if let found = known[member], found.propagatesECN != propagates {
             known[member]?.propagatesECN = propagates
@@ -275,7 +285,7 @@ extension Members {
         let routesPods = capabilities & Members.routesPods != 0
         if let found = known[member], found.routesPods != routesPods {
             known[member]?.routesPods = routesPods
-            context.emit(.machinesChanged)
+            context.emit(.capabilitiesChanged)
         }
         let joins = capabilities & Members.reassemblesFragments != 0
         guard known[member]?.reassemblesFragments != joins else { return }
@@ -292,4 +302,6 @@ extension Members {
     /// The capability bit of a node that supports pod routes. Its facts also report this, but the
     /// bootstrap may be decided before they arrive.
     static let routesPods: UInt32 = 32
+    /// The capability bit of a node that requests the ledger owners that a peer lists.
+    static let pullsOwners: UInt32 = 1 << 14
 }

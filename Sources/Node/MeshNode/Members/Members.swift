@@ -9,7 +9,7 @@ import WireGuard
 ///     certificates     ->  members and their keys                Members+Admission
 ///     SWIM messages    ->  liveness                              Members+Liveness
 ///          |
-///     which members to search for and keep sessions with         Members+Search
+///     neighbors to stay connected to, and the search for them    Members+Neighbors, +Search
 ///          |  paths that Reachability selects
 ///     handshakes       ->  sessions for the packet threads       Members+Sessions
 ///          |
@@ -36,6 +36,17 @@ struct Members: Sendable {
     var pings: [UInt32: PendingPing] = [:]
     /// When to search again for members without a path.
     var nextSearch: BootInstant
+    var earlySearch: BootInstant?
+    var nextTrafficPoll: BootInstant?
+    /// The neighbors as of the last search, and since when each has been one.
+    var neighbors: [NodeID: BootInstant] = [:]
+    /// The members that are ``Member/isConnected``.
+    var connected: Set<NodeID> = []
+    var hasUnsavedPeers = false
+    /// Whether local discovery has found a large mesh, which the ledger may not list yet.
+    var isLinkCrowded = false
+    /// The only neighbor of a metered node; see Node+HomeRelay.
+    var homeRelay: NodeID?
     /// A lower bound on the deadlines of the members' path MTU searches.
     var pathMTUDeadline: BootInstant?
     /// A lower bound on the deadlines of the members' GSO checks.
@@ -66,9 +77,10 @@ struct Members: Sendable {
     }
 
     var deadline: BootInstant? {
-        var result = earlier(nextSearch, earlier(tunnels.deadline, swim.deadline))
+        var result = earlier(
+            earlier(nextSearch, earlySearch), earlier(tunnels.deadline, swim.deadline))
         result = earlier(result, earlier(pathMTUDeadline, segmentationDeadline))
-        return earlier(result, pings.values.map(\.deadline).min())
+        return earlier(earlier(result, nextTrafficPoll), pings.values.map(\.deadline).min())
     }
 
     /// Returns a member's name for log messages.
@@ -80,8 +92,6 @@ struct Members: Sendable {
         tunnels.peer(ofIndex: localIndex).flatMap { nodesByKey[$0] }
     }
 
-    /// All connected members, sorted.
-    var connected: [NodeID] { known.keys.sorted().filter { known[$0]?.isConnected == true } }
 }
 
 /// The bootstrap state that determines which sessions to keep.

@@ -101,7 +101,7 @@ extension Reachability {
 
     mutating func runDHTTimers(_ context: inout StepContext) {
         let now = context.now
-        guard let due = dht?.deadline, due <= now.boot else { return }
+        guard !isDiscoveryPaused, let due = dht?.deadline, due <= now.boot else { return }
         var results: [DHTAction] = []
         dht?.agent.timeout(at: now, random: &context.random, into: &results)
         apply(results, &context)

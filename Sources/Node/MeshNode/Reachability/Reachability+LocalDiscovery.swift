@@ -18,6 +18,10 @@ extension Reachability {
     }
 
     mutating func runLocalDiscoveryTimers(_ context: inout StepContext) {
+        if let (services, due) = deferredContacts, due <= context.now.boot {
+            deferredContacts = nil
+            for service in services where !isLinkCrowded { contact(service, &context) }
+        }
         guard let due = localDiscovery?.deadline, due <= context.now.boot else { return }
         var results: [LocalDiscoveryAction] = []
         localDiscovery?.timeout(
@@ -29,6 +33,7 @@ extension Reachability {
     mutating func networksChanged(_ networks: LocalNetworks, _ context: inout StepContext) {
         let now = context.now.boot
         interfaces = networks.interfaces
+        paths.setOnLinkPrefixes(interfaces.filter(\.isMulticast).flatMap(\.prefixes))
         var lost: [PathAction] = []
         paths.setOverlay(networks.overlay, at: now, into: &lost)
         apply(lost, &context)
@@ -73,18 +78,51 @@ extension Reachability {
                 context.countSent(bytes.count, as: "multicast")
                 context.act(.sendMulticast(bytes, to: target))
             case .found(let service):
-                addCandidates(of: service, at: context.now.boot)
+                if isMember(service) { considerContacting(service, &context) }
             case .lost:
                 break
             case .dropped(let reason):
                 context.drop("multicast \(reason)")
             }
         }
+    }
+
+    var isLinkCrowded: Bool { (localDiscovery?.memberCount ?? 0) > MulticastDNS.crowdSize }
+
+    /// How many members are contacted at once, before the size of the link is known.
+    private static let firstContacts = 3
+    /// How many nodes on a crowded link contact a new member, on average.
+    private static let crowdContacts = 1
+    /// The responses to a query arrive within this time.
+    private static let responseTime = Duration.milliseconds(150)
+
+    /// Contacts a member that was just discovered. On a crowded link only a few nodes do, and the
+    /// others learn of it from the ledger, unless that cannot hold their addresses.
+    private mutating func considerContacting(_ service: LocalService, _ context: inout StepContext)
+    {
+        let count = localDiscovery?.memberCount ?? 0
+        if count <= Self.firstContacts || announcedAddresses.isEmpty {
+            contact(service, &context)
+        } else if !isLinkCrowded {
+            let due = deferredContacts?.due ?? context.now.boot + Self.responseTime
+            let services = (deferredContacts?.services ?? []) + [service]
+            deferredContacts = (services.suffix(MulticastDNS.crowdSize), due)
+        } else if Int.random(in: 0..<count, using: &context.random) < Self.crowdContacts {
+            contact(service, &context)
+        }
+    }
+
+    private mutating func contact(_ service: LocalService, _ context: inout StepContext) {
+        // A second path to the same link is not worth its probes in a large mesh.
+        let routable = service.addresses.first { !$0.ip.isLinkLocal && paths.isOnLink($0) }
+        let addresses = isCrowded ? routable.map { [$0] } ?? service.addresses : service.addresses
+        for address in addresses { paths.addCandidate(address, source: .lan, at: context.now.boot) }
         context.emit(.pathTimersDue)
     }
 
-    /// Adds a service's addresses if its MAC proves that the sender holds a discovery secret.
-    private mutating func addCandidates(of service: LocalService, at now: BootInstant) {
+    /// Whether a service's MAC proves that the sender holds a discovery secret. If not, the service
+    /// is rejected.
+    private mutating func isMember(_ service: LocalService) -> Bool {
         let texts = service.texts.map { String(decoding: $0, as: UTF8.self) }
         let marks = texts.filter { $0.hasPrefix("h=") || $0.hasPrefix("r=") }
         guard let nonceText = texts.first(where: { $0.hasPrefix("n=") })?.dropFirst(2),
@@ -92,7 +130,7 @@ extension Reachability {
             let nonce = [UInt8](hex: nonceText), nonce.count == 8
         else {
             localDiscovery?.reject(service.instance)
-            return
+            return false
         }
         let isMember = LocalDiscovery.marks(nonce, secrets, includingToken: true).contains { own in
             marks.contains { constantTimeEquals(Array($0.utf8), own) }
@@ -100,14 +138,18 @@ extension Reachability {
         guard isMember else {
             stranger = service.addresses.map(\.ip).min { !$0.isLinkLocal && $1.isLinkLocal }
             localDiscovery?.reject(service.instance)
-            return
+            return false
         }
-        for address in service.addresses { paths.addCandidate(address, source: .lan, at: now) }
+        return true
     }
 
-    /// Sends an extra query on all links.
+    /// Sends an extra query on all links, and contacts some members that may have been skipped.
     mutating func queryLocalLinks(_ context: inout StepContext) {
         localDiscovery?.queryNow(at: context.now.boot)
+        guard isLinkCrowded, let services = localDiscovery?.memberServices else { return }
+        for service in services.shuffled(using: &context.random).prefix(Self.firstContacts) {
+            contact(service, &context)
+        }
     }
 
     /// Sends an mDNS goodbye on all links.

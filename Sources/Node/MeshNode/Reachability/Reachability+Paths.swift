@@ -27,6 +27,8 @@ extension Reachability {
                 context.emit(.pathSelected(path, to: member))
             case .pathLost(let member):
                 context.emit(.pathLost(to: member))
+            case .pathBroke(let member):
+                context.emit(.pathBroke(to: member))
             case .channelsChanged:
                 context.act(.forwardingChanged)
             case .introduced(let introduction):
@@ -66,6 +68,7 @@ extension Reachability {
         for member in paths.membersDue(at: now) {
             recordActivity(of: member, members[member]?.activity)
         }
+        paths.setCrowded(isCrowded)
         var results: [PathAction] = []
         paths.timeout(at: now, random: &context.random, into: &results)
         apply(results, &context)
@@ -129,19 +132,17 @@ extension Reachability {
         }
     }
 
-    /// Keeps alive the paths that carry probes or traffic.
-    ///
-    /// - Parameters:
-    ///   - watched: the members that the failure detector probes.
-    ///   - inUse: the members to which packets were recently sent.
-    mutating func maintainPaths(
-        watched: [NodeID], inUse: [NodeID: Member], at now: BootInstant
-    ) {
-        for member in watched where paths.address(of: member) != nil {
+    /// Keeps the paths to a member alive while data is sent to it, and probes them more often.
+    mutating func dataSent(to member: NodeID, _ found: Member, at now: BootInstant) {
+        paths.keepAlive(member, candidates: found.record?.endpoints ?? [], at: now)
+        recordActivity(of: member, found.activity)
+    }
+
+    /// The configured peers may be the only relays that all members share.
+    mutating func maintainConfiguredPaths(at now: BootInstant) {
+        for address in configured.peers.sorted() where !isDiscoveryPaused {
+            guard let member = paths.member(at: address, now: now) else { continue }
             paths.keepAlive(member, candidates: [], at: now)
-        }
-        for (member, found) in inUse {
-            paths.keepAlive(member, candidates: found.record?.endpoints ?? [], at: now)
         }
     }
 
@@ -220,10 +221,15 @@ extension Reachability {
     /// Replaces the peer addresses that the user configured. Sessions with removed peers stay.
     mutating func setConfigured(_ addresses: [SocketAddress], _ context: inout StepContext) {
         let removed = configured.peers.subtracting(addresses)
+        // The list is repeated after each DNS lookup. A peer that responds needs no further hello.
+        let silent = addresses.filter { address in
+            !configured.peers.contains(address)
+                || !isDiscoveryPaused && paths.member(at: address, now: context.now.boot) == nil
+        }
         configured.peers = Set(addresses)
         for address in removed { paths.removeConfigured(address) }
         dht?.agent.removeBootstrap(removed.subtracting(configured.dht))
-        for address in addresses {
+        for address in silent {
             paths.addCandidate(address, source: .configured, at: context.now.boot)
         }
         addMemberNodes(addresses, at: context.now.boot)

@@ -31,6 +31,14 @@ struct Reachability {
     var connected: Set<NodeID> = []
     /// The most recently discovered on-link machine that belongs to another mesh.
     var stranger: IPAddress?
+    private(set) var isMetered = false
+    /// Discovered members that are contacted at `due`, unless the link turns out to be crowded.
+    var deferredContacts: (services: [LocalService], due: BootInstant)?
+
+    var isCrowded: Bool { isLinkCrowded || members.count >= SessionGraph.fullMeshLimit }
+
+    /// A metered node uses the DHT and its configured peers only to find its first connection.
+    var isDiscoveryPaused: Bool { isMetered && !connected.isEmpty }
 
     /// Draws this run's nonce from `random` first, then the values for each service.
     init(
@@ -54,17 +62,24 @@ struct Reachability {
         }
         dht = DHTParticipant(configuration, at: now, random: &random)
         if let contacts = restored.dhtContacts { dht?.agent.restore(contacts, at: now) }
+        setMetered(configuration.isMetered)
+    }
+
+    private mutating func setMetered(_ isMetered: Bool) {
+        self.isMetered = isMetered
+        dht?.agent.setClientOnly(isMetered)
     }
 
     var deadline: BootInstant? {
         earlier(
-            earlier(paths.deadline, localDiscovery?.deadline),
-            earlier(dht?.deadline, portMapper?.deadline))
+            earlier(paths.deadline, earlier(localDiscovery?.deadline, deferredContacts?.due)),
+            earlier(isDiscoveryPaused ? nil : dht?.deadline, portMapper?.deadline))
     }
 
     /// Reports this machine's hostname and capabilities to peers.
     mutating func advertise(_ settings: NodeSettings, _ context: inout StepContext) {
         var results: [PathAction] = []
+        setMetered(settings.isMetered)
         paths.setHostname(settings.hostname)
         paths.setCapabilities(settings.capabilities, at: context.now.boot, into: &results)
         apply(results, &context)
@@ -171,8 +186,9 @@ struct Reachability {
 extension NodeSettings {
     fileprivate var capabilities: UInt32 {
         Members.reassemblesFragments | Members.propagatesECN | Members.routesPods
-            | Cluster.namesVoters | PathCapability.sendsClaims
-            | (relay == .off ? 0 : PathCapability.relays)
+            | Members.pullsOwners | Cluster.namesVoters | PathCapability.sendsClaims
+            | (relayBudget == .off ? 0 : PathCapability.relays)
+            | (isMetered ? PathCapability.isMetered : 0)
             | (guessesPorts ? PathCapability.guessesPorts : 0)
             | (isEphemeral ? Members.isEphemeral : 0)
     }

@@ -31,6 +31,8 @@ package struct MachineFacts: Hashable, Sendable {
         case adminLog = 9
         /// Present, with an empty value, on an ephemeral node.
         case ephemeral = 10
+        /// The node ID of a metered machine's home relay. If absent, the machine has all neighbors.
+        case homeRelay = 11
     }
 
     private var values: [UInt8: [UInt8]] = [:]

@@ -21,8 +21,10 @@ extension Records {
         case LedgerBucket.members where ledger.isForgotten(entry.owner):
             hidden[entry.owner] = .ephemeral
         case LedgerBucket.members:
+            // The ledger has verified the signatures.
             guard entry.id.isCertificate, !entry.isTombstone, entry.owner != node,
-                let certificate = rules.verify(entry.value), certificate.nodeID == entry.owner
+                let certificate = try? MembershipCertificate(decoding: entry.value),
+                rules.accepts(certificate)
             else { return }
             let isHeard = ledger.isHeard(entry.owner)
             context.emit(.certificateFound(certificate, isHeard: isHeard))

@@ -12,24 +12,28 @@ struct ZoneContent: Sendable {
     var isStale = false
     /// A machine's record or liveness changed.
     var membersChanged = false
-    /// When the members were last scanned.
-    private(set) var membersReadAt = BootInstant.zero
+    private var scanRate = RateLimit()
+    private var scanInterval = Duration.zero
     var membersDue: BootInstant? {
-        membersChanged ? membersReadAt + Self.pause : nil
+        membersChanged ? scanRate.allowedFrom(interval: scanInterval, burst: Self.scanBurst) : nil
     }
 
-    /// The minimum time between scans in a mesh larger than ``largeMeshSize``, where updates come in
-    /// bursts.
-    private static let pause = Duration.milliseconds(100)
-    private static let largeMeshSize = 64
+    /// A scan costs time in proportion to the members, and their updates come in bursts.
+    private static let scanIntervalPerMember = Duration.milliseconds(30)
+    private static let longestScanInterval = Duration.seconds(3)
+    private static let scanBurst = 2
+    private static let smallMeshSize = 12
 
-    /// Returns whether to scan all members now: once per input, and at most ten times per second in
-    /// a large mesh.
+    /// Returns whether to scan all members now: once per input, and at a limited rate in a large
+    /// mesh.
     ///
     /// - Parameter count: the number of members.
     mutating func beginReading(members count: Int, at now: BootInstant) -> Bool {
-        guard let due = membersDue, due <= now || count <= Self.largeMeshSize else { return false }
-        membersReadAt = now
+        guard let due = membersDue, due <= now else { return false }
+        scanInterval =
+            count <= Self.smallMeshSize
+            ? .zero : min(Self.scanIntervalPerMember * count, Self.longestScanInterval)
+        scanRate.charge(at: now, interval: scanInterval)
         membersChanged = false
         return true
     }

@@ -28,6 +28,9 @@ package struct NodeStatus: Sendable {
     package var drops: [String: UInt64]
     /// Control traffic sent since startup, in bytes by message type. Excludes tunneled packets.
     package var sentBytes: [String: UInt64]
+    /// The estimated control traffic per day, in both directions; `nil` just after the start.
+    package var overheadBytesPerDay: UInt64?
+    package var isMetered: Bool
     /// The behavior of the NAT in front of this node. `observed` has its public addresses.
     package var natBehavior: NATBehavior
     package var observed: [SocketAddress]
@@ -104,6 +107,7 @@ extension Node {
             leaseVoters: cluster.leases.voters, leaseEpoch: cluster.leases.voterEpoch,
             meshID: configuration.token.meshID, names: names, drops: drops,
             sentBytes: context.sentBytes.merging(paths.sentBytes, uniquingKeysWith: +),
+            overheadBytesPerDay: overhead.bytesPerDay(at: now), isMetered: settings.isMetered,
             natBehavior: paths.natBehavior, observed: paths.observedAddresses,
             mapped: reachability.portMapper?.mapped,
             mappedBy: reachability.portMapper?.mappedBy, problems: problems,

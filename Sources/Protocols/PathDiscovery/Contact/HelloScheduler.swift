@@ -24,12 +24,17 @@ struct HelloScheduler {
     private var helloLimiter = AddressRateLimiter(burst: 64, perSecond: 8)
     /// The recent latency of welcomes, capped at ``maximumWelcomeLatency``.
     private var welcomeLatency = Duration.zero
+    /// Whether the node has many peers, which may all be starting and busy.
+    var isCrowded = false
     /// Lifts the limit on hellos to LAN addresses; see ``PathFinder/isJoining``.
     var isJoining = false
 
     /// More addresses than any site announces.
     private static let targetLimit = 512
     private static let maximumWelcomeLatency = Duration.seconds(2)
+
+    /// How long to wait for a response that nothing urgent depends on.
+    var patience: Duration { max(welcomeLatency, isCrowded ? .seconds(1) : .zero) }
 
     var isEmpty: Bool { targets.isEmpty }
 
@@ -134,7 +139,7 @@ struct HelloScheduler {
         target.hellos += 1
         target.firstHello = target.firstHello ?? now
         // If responses are slow, more hellos would only slow them further.
-        let pause = max(target.source.pause(afterHello: target.hellos), welcomeLatency)
+        let pause = max(target.source.pause(afterHello: target.hellos), patience)
         target.nextHello = now + pause + random.duration(in: .zero...(pause / 8))
         targets[address] = target
         return target.transaction

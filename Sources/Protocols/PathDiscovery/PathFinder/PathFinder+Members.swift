@@ -87,6 +87,9 @@ extension PathFinder {
 
     // MARK: - First contact
 
+    /// Makes the node wait longer before it retries, because retries would slow a large site further.
+    package mutating func setCrowded(_ isCrowded: Bool) { firstContact.isCrowded = isCrowded }
+
     /// Adds a candidate address and schedules an immediate hello.
     package mutating func addCandidate(
         _ address: SocketAddress, source: CandidateSource, at now: BootInstant

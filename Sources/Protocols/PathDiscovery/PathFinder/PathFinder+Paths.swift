@@ -1,8 +1,8 @@
 import MeshBase
 import NetAddress
 
-// The paths to a needed member are checked every second, or ten times per second while a response
-// is pending:
+// The paths to a needed member are checked when a probe is due, and up to ten times per second while
+// data is sent or a response is pending:
 // 1. Timed-out probes count as lost, and other components are notified of broken paths.
 // 2. The best path is selected.
 // 3. Probes that are due are sent.
@@ -22,22 +22,51 @@ extension PathFinder {
             rest(node, at: now, into: &actions)
             return
         }
-        expireProbes(to: node, at: now)
+        expireProbes(to: node, at: now, into: &actions)
         if peers[node]?.hasUsablePath(at: now) == false { checkStreamsIfIdle(at: now) }
         closeExpiredSocket(of: node, at: now, into: &actions)
         selectPath(to: node, at: now, into: &actions)
-        let due = peers[node]?.dueProbes(
-            at: now, hasExtraSocket: extraSockets.hasSocket(for: node),
-            isOnLink: localEndpoints.isOnLink)
-        for address in due ?? [] {
+        let due = probeTimes(of: node, at: now).filter { $0.due <= now }.map(\.address)
+        for address in due.sorted() {
             probe(node, at: address, now: now, random: &random, into: &actions)
         }
-        if peers[node]?.isProbingStalePath(at: now) == false {
+        if peers[node]?.isProbingStalePath(at: now) == false, !expectsOnLinkPath(to: node, at: now)
+        {
             requestRelays(to: node, at: now, random: &random, into: &actions)
             beginGuessing(with: node, at: now)
             beginPunching(to: node, at: now, random: &random, into: &actions)
         }
-        peers[node]?.scheduleCheck(at: now, fastCheckInterval: Self.fastCheckInterval)
+        let nextProbe = probeTimes(of: node, at: now).map(\.due).min()
+        peers[node]?.scheduleCheck(
+            at: now, nextProbe: nextProbe, fastCheckInterval: Self.fastCheckInterval)
+        let waitEnd = onLinkWaitEnd(of: node)
+        if now < waitEnd { peers[node]?.check(by: waitEnd) }
+    }
+
+    private func probeTimes(of node: NodeID, at now: BootInstant) -> [(
+        address: SocketAddress, due: BootInstant
+    )] {
+        peers[node]?.probeTimes(
+            at: now, hasExtraSocket: extraSockets.hasSocket(for: node),
+            isOnLink: localEndpoints.isOnLink) ?? []
+    }
+
+    /// Whether a path on a local link works, or has only just been tried. Relays and hole punching
+    /// would then add load without providing a better path.
+    private func expectsOnLinkPath(to node: NodeID, at now: BootInstant) -> Bool {
+        guard let peer = peers[node] else { return false }
+        if let selected = peer.selected, peer.isUsable(selected, at: now) {
+            return localEndpoints.isOnLink(selected)
+        }
+        return now < onLinkWaitEnd(of: node)
+    }
+
+    /// Until when the first hello to a member's on-link address may still get a response.
+    private func onLinkWaitEnd(of node: NodeID) -> BootInstant {
+        guard let peer = peers[node], peer.paths.values.allSatisfy({ $0.lastResponse == nil }),
+            peer.candidates.contains(where: localEndpoints.isOnLink)
+        else { return .zero }
+        return peer.neededSince + .milliseconds(300) + firstContact.patience * 3
     }
 
     /// Stops path maintenance for a member that is no longer needed.
@@ -64,10 +93,17 @@ extension PathFinder {
         extraSockets.close(of: node, into: &actions)
     }
 
-    private mutating func expireProbes(to node: NodeID, at now: BootInstant) {
+    private mutating func expireProbes(
+        to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
+    ) {
         guard let peer = peers[node] else { return }
+        let patience =
+            firstContact.isCrowded && !peer.isActive(at: now) ? firstContact.patience * 2 : .zero
         for address in peer.paths.keys {
-            guard peers[node]?.paths[address]?.expireProbes(at: now) == true, address.isDirect,
+            peers[node]?.paths[address]?.patience = patience
+            guard peers[node]?.paths[address]?.expireProbes(at: now) == true else { continue }
+            if address == peer.selected { actions.append(.pathBroke(node)) }
+            guard address.isDirect,
                 // A relay may have been selected already when the path began to lose probes.
                 address == peer.selected || peer.selected?.isDirect == false
             else { continue }
@@ -153,6 +189,12 @@ extension PathFinder {
     package mutating func recordTraffic(
         with node: NodeID, sent: BootInstant?, received: BootInstant?
     ) {
+        // An idle path is not checked between its probes.
+        if let sent, sent != peers[node]?.lastSent, peers[node]?.isActive(at: sent) == false,
+            peers[node]?.nextCheck != nil
+        {
+            peers[node]?.check(by: sent)
+        }
         peers[node]?.lastSent = sent
         peers[node]?.lastReceived = received
     }
@@ -164,6 +206,9 @@ extension PathFinder {
     /// Long enough for a path to validate or break. With more, two nodes would keep each other
     /// probing forever.
     private static let validationWindow = Duration.seconds(5)
+    /// Beyond this many maintained peers, keepalives are not returned. That many flows give two nodes
+    /// in a mesh of 250 a common relay 98 times in 100.
+    private static let returnedKeepaliveLimit = 32
 
     /// Keeps the paths to a member alive for `span`, and adds candidate addresses.
     package mutating func keepAlive(
@@ -171,7 +216,7 @@ extension PathFinder {
         at now: BootInstant
     ) {
         guard var peer = peers[node] else { return }
-        peer.keepAlive(until: now + span)
+        peer.keepAlive(for: span, at: now)
         if peer.addCandidates(candidates.filter { !isRoutedThroughMesh($0) }),
             !peer.hasUsableDirectPath(at: now)
         {
@@ -186,13 +231,16 @@ extension PathFinder {
     /// On the same link, this node revalidates the path only when it is stale, which costs one
     /// exchange per minute. Otherwise both nodes send keepalives, because a NAT or firewall on
     /// either side may expire the flow, and only members with live flows could help to punch a new
-    /// hole.
+    /// hole. A metered link is treated like a local one.
     mutating func handleKeepalive(
         of node: NodeID, at address: SocketAddress, now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         peers[node]?.expectProbes(until: now + Self.peerKeepaliveWindow)
-        if !localEndpoints.isOnLink(address) {
+        let capabilities = configuration.capabilities | (peers[node]?.capabilities ?? 0)
+        if !localEndpoints.isOnLink(address), capabilities & PathCapability.isMetered == 0,
+            peers.scheduledCount <= Self.returnedKeepaliveLimit
+        {
             keepAlive(node, candidates: [], for: Self.peerKeepaliveWindow, at: now)
         }
         guard let peer = peers[node], !peer.isUsable(address, at: now),
@@ -225,10 +273,31 @@ extension PathFinder {
         return path.consecutiveLosses == 0 && now - answered < .seconds(5)
     }
 
+    /// Returns the member whose selected path is at `address` and is usable.
+    package func member(at address: SocketAddress, now: BootInstant) -> NodeID? {
+        peers.filter { $1.selected == address && $1.isUsable(address, at: now) }.map(\.key).min()
+    }
+
+    package func isRelay(_ node: NodeID) -> Bool {
+        (peers[node]?.capabilities ?? 0) & PathCapability.relays != 0
+    }
+
+    /// The members that relay for others and are reachable without a relay, lowest RTT first.
+    package func relays(at now: BootInstant) -> [NodeID] {
+        RelayClient.relays(among: peers, at: now)
+    }
+
     /// The address of the selected path to a member.
     package func address(of node: NodeID) -> SocketAddress? { peers[node]?.selected }
 
     // MARK: - Network changes
+
+    package func isOnLink(_ address: SocketAddress) -> Bool { localEndpoints.isOnLink(address) }
+
+    /// Sets the subnets of this machine's interfaces.
+    package mutating func setOnLinkPrefixes(_ prefixes: [IPPrefix]) {
+        localEndpoints.prefixes = prefixes
+    }
 
     /// Handles a change of this machine's local addresses.
     package mutating func networkChanged(
@@ -259,7 +328,7 @@ extension PathFinder {
             punching.cancel(node)
             punching.forgetFailures(with: node)
             relayClient.retryNow(for: node)
-            peers[node]?.keepAlive(until: now + Self.peerKeepaliveWindow)
+            peers[node]?.keepAlive(for: Self.peerKeepaliveWindow, at: now)
             peers[node]?.nextCheck = now + Self.fastCheckInterval
             for address in peer.paths.keys.sorted() where peer.isUsable(address, at: now) {
                 probe(node, at: address, now: now, random: &random, into: &actions)

@@ -50,6 +50,8 @@ struct Path {
     private var history: UInt16 = 0
     /// How many probes ``history`` holds.
     private(set) var probed = 0
+    /// The minimum ``responseTimeout``.
+    var patience = Duration.zero
     /// Probes that have not timed out yet, oldest first.
     private var outstanding: [Probe] = []
     /// Probes that timed out but may still get a late response, oldest first.
@@ -172,7 +174,9 @@ struct Path {
     private var estimate: Duration { roundTrip ?? .milliseconds(300) }
 
     /// The time after which a probe without a response counts as lost.
-    var responseTimeout: Duration { min(max(estimate * 3, .milliseconds(200)), .seconds(2)) }
+    var responseTimeout: Duration {
+        max(min(max(estimate * 3, .milliseconds(200)), .seconds(2)), patience)
+    }
 
     /// The delay after a lost probe: short, but not while half of the responses may be in flight.
     var retryInterval: Duration { max(.milliseconds(150), responseTimeout / 2) }
@@ -189,7 +193,7 @@ struct Path {
     /// Whether the oldest outstanding probe has waited well beyond the usual RTT.
     func isResponseOverdue(at now: BootInstant) -> Bool {
         guard let oldestProbe else { return false }
-        return now - oldestProbe >= estimate * 3 / 2 + .milliseconds(50)
+        return now - oldestProbe >= max(estimate * 3 / 2 + .milliseconds(50), patience)
     }
 
     func fingerprint(into hash: inout Fingerprint) {

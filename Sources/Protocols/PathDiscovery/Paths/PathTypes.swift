@@ -98,6 +98,8 @@ package enum PathAction: Sendable {
     case selected(NodeID, SocketAddress)
     /// The path to a member looped through the mesh, and no other is known yet.
     case pathLost(NodeID)
+    /// The selected path to a member stopped responding.
+    case pathBroke(NodeID)
     /// ``PathFinder/forwardedChannels`` or ``PathFinder/relayedChannels`` changed.
     case channelsChanged
     /// A member presented its certificate.

@@ -6,6 +6,8 @@ import NetAddress
 extension PeerPaths {
     /// The probe interval of an idle path. The shortest NAT mapping timeout observed is 30 s.
     static let idleInterval = Duration.seconds(27)
+    /// The same on a local link, which has no NAT. Leaves time for retries within ``Path/validity``.
+    private static let onLinkInterval = Duration.seconds(58)
     /// The probe interval of the selected path while data is being sent.
     private static let activeInterval = Duration.seconds(3)
     /// The probe interval while data is being sent and nothing is received.
@@ -20,22 +22,23 @@ extension PeerPaths {
     /// interval.
     private static let outage = Duration.seconds(600)
 
-    /// Returns the paths to probe now, sorted.
+    /// Returns when each path that is probed at all is due.
     ///
     /// - Parameters:
     ///   - hasExtraSocket: whether an extra socket is open for this peer.
     ///   - isOnLink: whether an address is on a local link, where no NAT mapping can expire.
-    func dueProbes(
+    func probeTimes(
         at now: BootInstant, hasExtraSocket: Bool, isOnLink: (SocketAddress) -> Bool
-    ) -> [SocketAddress] {
+    ) -> [(address: SocketAddress, due: BootInstant)] {
         let use = TrafficState(of: self, hasExtraSocket: hasExtraSocket, at: now)
-        return paths.filter { address, path in
-            if isIdleBackup(path, at: address, use, now), isOnLink(address) { return false }
-            guard let interval = probeInterval(of: path, at: address, use, now) else {
-                return false
+        return paths.compactMap { address, path in
+            if isIdleBackup(path, at: address, use, now), isOnLink(address) { return nil }
+            guard var interval = probeInterval(of: path, at: address, use, now) else { return nil }
+            if address == selected, use.isDirect, !use.isActive, isOnLink(address) {
+                interval = Self.onLinkInterval
             }
-            return now - (path.lastProbe ?? .zero) >= interval
-        }.keys.sorted()
+            return (address, (path.lastProbe ?? .zero) + interval)
+        }
     }
 
     /// The current traffic and selected path, as they affect the probe schedule.

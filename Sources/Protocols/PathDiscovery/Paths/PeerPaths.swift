@@ -23,13 +23,19 @@ struct PeerPaths {
     var lastSent: BootInstant?
     var lastReceived: BootInstant?
 
+    /// When this node began to need the paths, if it has not stopped since.
+    private(set) var neededSince = BootInstant.zero
+
     /// Enough for two punch requests, plus addresses from other members.
     private static let candidateLimit = 40
     static let pathLimit = 48
 
     // MARK: - Keepalive and scheduling
 
-    mutating func keepAlive(until time: BootInstant) { keepAliveUntil = max(keepAliveUntil, time) }
+    mutating func keepAlive(for span: Duration, at now: BootInstant) {
+        if keepAliveUntil <= now { neededSince = now }
+        keepAliveUntil = max(keepAliveUntil, now + span)
+    }
 
     mutating func expectProbes(until time: BootInstant) { probedUntil = time }
 
@@ -40,12 +46,22 @@ struct PeerPaths {
     mutating func check(by time: BootInstant) { nextCheck = earlier(nextCheck, time) }
 
     /// Schedules the check that follows the one at `now`, unless an earlier one is already set.
-    mutating func scheduleCheck(at now: BootInstant, fastCheckInterval: Duration) {
-        let isAwaiting = paths.values.contains { $0.oldestProbe != nil }
-        let due =
-            isAwaiting
-            ? now + fastCheckInterval
-            : isActive(at: now) ? now + fastCheckInterval * 2 : now.nextMultiple(of: .seconds(1))
+    ///
+    /// - Parameter nextProbe: when the next probe is due if no data is sent.
+    mutating func scheduleCheck(
+        at now: BootInstant, nextProbe: BootInstant?, fastCheckInterval: Duration
+    ) {
+        var due = now.nextMultiple(of: .seconds(1))
+        let isPatient = paths.values.allSatisfy { $0.patience > .zero }
+        if paths.values.contains(where: { $0.oldestProbe != nil }) {
+            due = isPatient ? due : now + fastCheckInterval
+        } else if isActive(at: now) {
+            due = now + fastCheckInterval * 2
+        } else if let nextProbe, let selected, !selected.isVirtual,
+            isLive(selected, at: now)
+        {
+            due = max(due, min(nextProbe, keepAliveUntil).nextMultiple(of: .seconds(1)))
+        }
         nextCheck = earlier(nextCheck.flatMap { $0 > now ? $0 : nil }, due)
     }
 
@@ -201,4 +217,6 @@ package enum PathCapability {
     package static let guessesPorts: UInt32 = 1 << 2
     /// Exchanges identity claims with a twin, and concedes if it is outranked.
     package static let sendsClaims: UInt32 = 1 << 6
+    /// Pays for its traffic. It sends the keepalives that it needs, and expects none in return.
+    package static let isMetered: UInt32 = 1 << 13
 }

@@ -17,6 +17,9 @@ struct PeerTable<Entry: HasDeadline> {
     var keys: Dictionary<NodeID, Entry>.Keys { entries.keys }
     var values: Dictionary<NodeID, Entry>.Values { entries.values }
 
+    /// The number of entries with a deadline.
+    var scheduledCount: Int { deadlines.count }
+
     subscript(node: NodeID) -> Entry? {
         get { entries[node] }
         // Modify in place: `set` would copy the entry on every change.

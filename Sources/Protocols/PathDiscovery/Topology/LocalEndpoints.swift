@@ -14,6 +14,8 @@ struct LocalEndpoints {
 
     /// The addresses of this machine's interfaces.
     var local: [SocketAddress] = []
+    /// The subnets of those interfaces.
+    var prefixes: [IPPrefix] = []
     /// The external address of a port mapping on the gateway.
     var mapped: SocketAddress?
     /// Oldest first.
@@ -70,10 +72,13 @@ struct LocalEndpoints {
         return result
     }
 
-    /// Whether an address appears to be on-link: it is link-local, or in the same IPv4 /24 or IPv6
-    /// /64 as a local address.
+    /// Whether an address appears to be on-link: it is link-local, in a local subnet, or in the same
+    /// IPv4 /24 or IPv6 /64 as a local address.
     func isOnLink(_ address: SocketAddress) -> Bool {
-        if address.ip.isLinkLocal { return true }
+        guard !address.isVirtual else { return false }
+        if address.ip.isLinkLocal || prefixes.contains(where: { $0.contains(address.ip) }) {
+            return true
+        }
         return local.contains { local in
             switch (local.ip, address.ip) {
             case (.v4(let own), .v4(let other)): own >> 8 == other >> 8

@@ -31,7 +31,17 @@ package enum StatusText {
             ("ipv6", status.node.ipv6 ?? "unknown"),
             ("version", status.node.version),
             ("peers", status.peers.isEmpty ? "none yet" : PeerTable.counts(status.peers)),
+            ("overhead", overhead(status.node)),
         ])
+    }
+
+    private static func overhead(_ node: NodeModel) -> String? {
+        let amount = node.overheadBytesPerDay.map { bytes in
+            let tenths = (bytes + 50_000) / 100_000
+            return "\(tenths / 10).\(tenths % 10) MB a day"
+        }
+        guard node.metered == true else { return amount }
+        return (amount ?? "not measured yet") + " (metered)"
     }
 
     private static func internals(_ status: StatusModel) -> [Row] {

@@ -1,0 +1,106 @@
+import Membership
+import MeshBase
+
+/// Selects the neighbors: the members that this node stays connected to and monitors.
+///
+/// - In a small mesh, they are all members. In a larger one, ``SessionGraph`` selects them.
+/// - A metered node has one neighbor, its home relay, and is not part of the graph.
+/// - Voters are neighbors of each other until the bootstrap ends.
+///
+/// Any other member gets a path and a session only while it has traffic.
+extension Members {
+    /// With fewer connections, a node accepts any member that it meets as a temporary neighbor.
+    private static let minimumConnections = 4
+    /// The time to find a path to a new neighbor, before its silence counts as a failure.
+    static let contactTime = Duration.seconds(10)
+
+    var isFullMesh: Bool { known.count < SessionGraph.fullMeshLimit }
+
+    /// Whether the mesh is small, and not just the part of it that the ledger lists so far.
+    var isSmall: Bool { isFullMesh && !isLinkCrowded }
+
+    /// Whether `member` is a neighbor. In a large mesh, this is as of the last search.
+    func wantsSession(with member: NodeID) -> Bool {
+        guard let found = known[member], !isLeaving else { return false }
+        if needsFoundingSession(with: found) { return true }
+        if let homeRelay { return member == homeRelay }
+        if let relay = homeRelay(of: found) { return relay == node }
+        return isSmall || neighbors[member] != nil
+    }
+
+    /// Whether to open a session with a member that has just responded. One that is not known to be
+    /// alive may belong to a part of the mesh that this node has no other connection to.
+    func wantsSession(withIntroduced member: NodeID) -> Bool {
+        guard let found = known[member], !isLeaving else { return false }
+        return wantsSession(with: member) || found.state != .alive
+            || homeRelay == nil && connected.count < Self.minimumConnections
+    }
+
+    /// The neighbors according to the current member table.
+    var wantedSessions: Set<NodeID> {
+        guard !isLeaving else { return [] }
+        var wanted = Set(known.lazy.filter { needsFoundingSession(with: $1) }.map(\.key))
+        if let homeRelay { return wanted.union([homeRelay]) }
+        var graph: [NodeID] = []
+        for (member, found) in known {
+            let relay = homeRelay(of: found)
+            if relay == nil { graph.append(member) } else if relay == node { wanted.insert(member) }
+        }
+        if isFullMesh { return wanted.union(graph) }
+        graph.sort()
+        // The first ring heals partitions. The second keeps the running members connected.
+        for ring in [
+            graph.filter { known[$0]?.state != .left },
+            graph.filter { known[$0]?.isPresent == true },
+        ] {
+            wanted.formUnion(SessionGraph.ringNeighbors(of: node, in: ring))
+        }
+        return wanted.union(
+            graph.filter { SessionGraph.areLinkedByHash(node, $0, members: known.count + 1) })
+    }
+
+    mutating func updateNeighbors(at now: BootInstant) {
+        neighbors = Dictionary(
+            uniqueKeysWithValues: wantedSessions.map { ($0, neighbors[$0] ?? now) })
+    }
+
+    /// Voters connect to all other voters until the bootstrap ends, because a quorum can exceed a
+    /// node's neighbors. The policy bounds their number. If voters are not yet chosen and the
+    /// quorum is that large, all nodes interconnect, in a mesh of up to four times the voter limit.
+    private func needsFoundingSession(with member: Member) -> Bool {
+        guard let policy = token.policy, !election.isOver else { return false }
+        let votes = certificate.roles.contains(.voter)
+        if votes, member.certificate.roles.contains(.voter) { return true }
+        return policy.quorum >= SessionGraph.fullMeshLimit
+            && known.count < 4 * policy.voterLimit && (votes || election.isCandidate)
+    }
+
+    /// Returns a metered member's home relay, unless that relay is absent.
+    func homeRelay(of member: Member) -> NodeID? {
+        member.facts.homeRelay.flatMap { $0 == node || known[$0]?.isPresent == true ? $0 : nil }
+    }
+
+    // MARK: - Monitoring
+
+    /// Tells the failure detector which members to probe.
+    ///
+    /// - Parameter runsDatastore: makes all of them critical.
+    mutating func updateProbePlan(runsDatastore: Bool, at now: BootInstant) {
+        let established =
+            isFullMesh
+            ? known.keys.filter(wantsSession(with:))
+            : neighbors.filter { now - $0.value >= Self.contactTime }.map(\.key)
+        var plan = ProbePlan(targets: connected.union(established))
+        for member in plan.targets {
+            guard let found = known[member], found.isPresent else { continue }
+            if homeRelay != nil || homeRelay(of: found) != nil {
+                plan.metered.insert(member)
+            } else if runsDatastore || found.facts.offeredExit != nil
+                || !found.facts.offeredNetworks.isEmpty
+            {
+                plan.critical.insert(member)
+            }
+        }
+        swim.follow(plan, at: now)
+    }
+}

@@ -1,0 +1,40 @@
+import MeshBase
+
+extension MachineFacts {
+    /// The member through which a metered machine is reachable.
+    package var homeRelay: NodeID? {
+        get { self[.homeRelay].flatMap { Bytes32($0) }.map { NodeID($0) } }
+        set { self[.homeRelay] = newValue?.bytes.bytes }
+    }
+}
+
+/// A metered node keeps one path alive, to its home relay, and publishes that member's ID. Other
+/// members reach the node through the relay until they have a direct path.
+extension Node {
+    /// Keeps the home relay while it is connected, and otherwise selects another one.
+    mutating func updateHomeRelay() {
+        let relay = settings.isMetered && !settings.runsDatastore ? bestHomeRelay : nil
+        guard relay != membership.homeRelay, !membership.isLeaving else { return }
+        membership.homeRelay = relay
+        membership.scheduleSearch(at: context.now.boot)
+        if let relay { context.log(.info, "the home relay is \(membership.label(of: relay))") }
+        records.updateFacts(&context) { $0.homeRelay = relay }
+    }
+
+    private var bestHomeRelay: NodeID? {
+        let paths = reachability.paths
+        if let current = membership.homeRelay, membership.connected.contains(current),
+            paths.isRelay(current)
+        {
+            return current
+        }
+        let relays = paths.relays(at: context.now.boot).filter(membership.connected.contains)
+        // Prefer a relay that other members can reach without hole punching.
+        let preferred = relays.first { relay in
+            guard let found = members[relay], let address = found.endpoint else { return false }
+            return reachability.configured.peers.contains(address)
+                || !address.ip.isPrivate && found.record?.endpoints.contains(address) == true
+        }
+        return preferred ?? relays.first
+    }
+}

@@ -1,0 +1,57 @@
+import MeshBase
+
+/// Transfers the table to a new member, and repairs the tables of members that missed a rumor.
+extension SwimInstance {
+    /// Sends `peer` the rows of the buckets in which its summary differs.
+    mutating func repair(
+        _ peer: NodeID, whoseSummaryIs theirs: TableSummary, at now: BootInstant,
+        into actions: inout [SwimAction]
+    ) {
+        guard theirs != summary else { return }
+        let pause = isSettled(at: now) ? SwimLimits.idleRepairInterval : timing.probeInterval
+        if let lastRepair, now - lastRepair < pause { return }
+        lastRepair = now
+
+        // Start at another bucket each time, so that one that never agrees does not block the rest.
+        let differing = summary.buckets(differingFrom: theirs)
+        repairCursor += 1
+        var rows: [Rumor] = []
+        for offset in differing.indices where rows.count < SwimLimits.repairRows {
+            let bucket = differing[(repairCursor + offset) % differing.count]
+            rows += order.filter { TableSummary.bucket(of: $0) == bucket }.compactMap(row)
+        }
+
+        var rest = rows[...]
+        while !rest.isEmpty {
+            var message = SwimMessage(kind: .gossip, incarnation: incarnation)
+            message.isRepair = true
+            var room = SwimLimits.messageBytes - message.overhead
+            while let row = rest.first, row.encodedCount <= room {
+                message.rumors.append(rest.removeFirst())
+                room -= row.encodedCount
+            }
+            actions.append(.send(to: peer, message.encode()))
+        }
+    }
+
+    /// Applies a row of a peer's table.
+    mutating func mergeRow(_ row: Rumor, at now: BootInstant, into actions: inout [SwimAction]) {
+        var row = row
+        let known = members[row.subject]
+        // After a partition, each side lists the other as dead. Give its members time to refute.
+        if row.state == .dead, known?.isPresent == true { row.state = .suspect }
+        merge(row, at: now, into: &actions)
+        // The row is new only to this node.
+        if known?.state == .unknown { queue[row.subject] = nil }
+    }
+
+    /// Returns the next few rows for a member of an earlier release, which has no other way to
+    /// learn the table.
+    mutating func nextFillers(at now: BootInstant) -> [Rumor] {
+        let count = isSettled(at: now) ? SwimLimits.idleFillerRumors : SwimLimits.fillerRumors
+        return (0..<min(count, order.count)).compactMap { _ in
+            fillerCursor = (fillerCursor + 1) % order.count
+            return row(of: order[fillerCursor])
+        }
+    }
+}
