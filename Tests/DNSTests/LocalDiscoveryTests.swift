@@ -66,6 +66,20 @@ struct DiscoveryTests {
         #expect(perSecond < 1, "\(perSecond) datagrams a second")
     }
 
+    @Test("On a crowded link, few nodes respond to a newcomer and none refreshes")
+    func crowdedLink() {
+        var link = DiscoveryLink()
+        for _ in 0..<60 { link.start() }
+        link.run(.seconds(100))
+        link.wire = []
+        link.run(.seconds(200))
+        #expect(link.wire.count < 120)
+        link.wire = []
+        let newcomer = link.start()
+        link.run(.milliseconds(200))
+        #expect((3..<45).contains(link.found[newcomer].count))
+    }
+
     @Test("A service is lost one second after its goodbye")
     func aGoodbyeIsHeardAfterASecond() {
         var link = DiscoveryLink()

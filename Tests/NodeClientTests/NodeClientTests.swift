@@ -18,7 +18,8 @@ func rows(_ text: String) -> [String] {
     func status() throws {
         let status: StatusModel = try model(
             """
-            {"node": {"id": "aa", "hostname": "alpha", "version": "1"},
+            {"node": {"id": "aa", "hostname": "alpha", "version": "1",
+                      "overheadBytesPerDay": 1460000, "metered": true},
              "peers": [{"id": "bb", "state": "alive"}, {"id": "cc", "state": "dead"}],
              "cluster": {"phase": "ready", "snapshotAgeSeconds": 7200}}
             """)
@@ -26,6 +27,7 @@ func rows(_ text: String) -> [String] {
         #expect(lines.contains("ipv4 not assigned"))
         #expect(lines.contains("peers 1 alive, 1 dead"))
         #expect(lines.contains("snapshot 2 h old"))
+        #expect(lines.contains("overhead 1.5 MB a day (metered)"))
     }
 
     @Test("The peer table for scripts has one line per peer, and no escape sequences from peers")

@@ -9,12 +9,16 @@ import Testing
     static let nodes = 1_000
     /// Each test uses a copy, because connecting a thousand nodes takes longer than most of the
     /// tests.
-    private static let connected = LargeMesh(count: nodes, seed: 11)
+    private static let connected: LargeMesh = {
+        var mesh = LargeMesh(count: nodes, seed: 11)
+        // A node paces the first digests to its peers.
+        mesh.run(for: .seconds(16))
+        return mesh
+    }()
 
     @Test("An update reaches all of 1,000 nodes", arguments: [(0.2, 3), (0.5, 6)])
     func convergence(loss: Double, seconds: Int) {
         var mesh = Self.connected
-        mesh.run(for: .seconds(2))
         mesh.loss = loss
         var all: [Duration] = []
         for update in 0..<2 {
@@ -37,7 +41,7 @@ import Testing
         #expect(late <= .seconds(seconds))
     }
 
-    @Test("An idle mesh of 1,000 nodes uses at most 400 B/s on any node")
+    @Test("An idle mesh of 1,000 nodes uses at most 200 B/s on any node")
     func idle() {
         var mesh = Self.connected
         mesh.startProbes()
@@ -48,7 +52,7 @@ import Testing
         let rates = zip(before, mesh.bytes).map { Double($1 - $0) / Double(seconds) }
         let mean = rates.reduce(0, +) / Double(rates.count)
         print("measured: idle \(mean) B/s on average, at most \(rates.max() ?? 0)")
-        #expect(rates.allSatisfy { $0 <= 400 })
+        #expect(rates.allSatisfy { $0 <= 200 })
     }
 
     @Test("In a large mesh, each node has few sessions and is within seven hops")

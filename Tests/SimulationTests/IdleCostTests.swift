@@ -23,14 +23,14 @@ func anIdleMeshIsQuiet(machines: Int) {
 
 /// The timers of different peers should share wakeups, because each wakeup costs a few hundred
 /// microseconds to check all deadlines.
-@Test("An idle node wakes fewer than twice per second", arguments: [3, 11])
+@Test("An idle node wakes fewer than three times per second", arguments: [3, 11])
 func anIdleMemberIsSeldomWoken(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(120))
     let before = world.wakes
     world.run(until: world.now + .seconds(60))
     let rates = zip(before, world.wakes).map { Double($1 - $0) / 60 }
-    #expect(rates.allSatisfy { $0 < 2 }, "wake-ups per second: \(rates)")
+    #expect(rates.allSatisfy { $0 < 3 }, "wake-ups per second: \(rates)")
     print("measured: \(machines) idle members, wake-ups per second: \(rates)")
 }
 

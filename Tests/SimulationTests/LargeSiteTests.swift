@@ -40,10 +40,11 @@ struct LargeSiteTests {
         let node = try #require(world.node(of: 0))
         let (id, member) = try #require(
             node.members.sorted { $0.key < $1.key }.first { $1.endpoint == nil })
+        let relayRequests = world.status(of: 0)?.sentBytes["relay request"]
         world.inject(.sessionWanted(member.certificate.staticKey), into: 0)
         world.run(until: world.now + .milliseconds(100))
         #expect(world.node(of: 0)?.members[id]?.sending != nil)
-        #expect(world.status(of: 0)?.sentBytes["relay request"] == nil)
+        #expect(world.status(of: 0)?.sentBytes["relay request"] == relayRequests)
     }
 
     @Test("The survivors of a power cut detect every dead machine, and only those")

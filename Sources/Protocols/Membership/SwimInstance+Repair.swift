@@ -34,6 +34,25 @@ extension SwimInstance {
         }
     }
 
+    /// When to ask for rows, because the table is changing and some members' states are unknown.
+    /// Probes also do that, but they slow down on a busy node.
+    var nextTableRequest: BootInstant? {
+        let due = lastTableRequest + timing.probeInterval
+        let isNeeded = unknownCount > 0 && presentCount > 0 && !plan.isAllMetered
+        return isNeeded && !isSettled(at: due) ? due : nil
+    }
+
+    mutating func requestRowsIfDue(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
+    ) {
+        guard let due = nextTableRequest, due <= now else { return }
+        lastTableRequest = now
+        guard let target = probeTargets.randomElement(using: &random) else { return }
+        var message = SwimMessage(kind: .gossip, incarnation: incarnation)
+        message.summary = summary
+        actions.append(.send(to: target, message.encode()))
+    }
+
     /// Applies a row of a peer's table.
     mutating func mergeRow(_ row: Rumor, at now: BootInstant, into actions: inout [SwimAction]) {
         var row = row

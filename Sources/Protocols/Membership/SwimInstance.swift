@@ -31,6 +31,7 @@ package struct SwimInstance: Sendable {
     var order: [NodeID] = []
     /// The number of members that are alive or suspect.
     var presentCount = 0
+    var unknownCount = 0
     /// Covers `members` and this node.
     var summary = TableSummary()
     var suspects: Set<NodeID> = []
@@ -54,6 +55,7 @@ package struct SwimInstance: Sendable {
     var fillerCursor = 0
     var repairCursor = 0
     var lastRepair: BootInstant?
+    var lastTableRequest: BootInstant
     /// When a member's state last changed.
     var lastChange: BootInstant
     /// Nodes that are reported alive but not admitted, oldest first.
@@ -70,6 +72,7 @@ package struct SwimInstance: Sendable {
         nextProbe = now + timing.probeInterval
         nextRevive = now + timing.reviveInterval
         lastChange = now
+        lastTableRequest = now
         summary.toggle(local, .alive)
     }
 }
@@ -79,7 +82,8 @@ extension SwimInstance {
     package init(copying other: SwimInstance, as local: NodeID, at now: BootInstant) {
         self.init(local: local, timing: other.timing, at: now)
         (members, order) = (other.members, other.order)
-        (presentCount, suspects) = (other.presentCount, other.suspects)
+        (presentCount, unknownCount) = (other.presentCount, other.unknownCount)
+        suspects = other.suspects
         for (node, member) in members { summary.toggle(node, member.state) }
         expel(local)
     }
@@ -145,6 +149,7 @@ extension SwimInstance {
         guard node != local, members[node] == nil else { return true }
         guard members.count < SwimLimits.members else { return false }
         members[node] = SwimMember(state: .unknown)
+        unknownCount += 1
         order.insert(node, at: order.firstIndex { node < $0 } ?? order.count)
         return true
     }
@@ -159,6 +164,7 @@ extension SwimInstance {
     package mutating func expel(_ node: NodeID) {
         guard let member = members.removeValue(forKey: node) else { return }
         updateCounts(of: node, from: member.state, to: .unknown)
+        unknownCount -= 1
         order.removeAll { $0 == node }
         urgentProbes.removeAll { $0 == node }
         queue[node] = nil
@@ -196,6 +202,7 @@ extension SwimInstance {
     ) {
         if state == .suspect { suspects.insert(node) } else { suspects.remove(node) }
         presentCount += (state.isPresent ? 1 : 0) - (former.isPresent ? 1 : 0)
+        unknownCount += (state == .unknown ? 1 : 0) - (former == .unknown ? 1 : 0)
         summary.toggle(node, former)
         summary.toggle(node, state)
     }
@@ -211,6 +218,10 @@ extension SwimInstance {
     /// When to call ``timeout(at:random:into:)`` next.
     package var deadline: BootInstant? {
         guard !hasLeft else { return nextGossip }
+        return earlier(probingDeadline, nextTableRequest)
+    }
+
+    private var probingDeadline: BootInstant? {
         var next = earlier(nextGossip, nextProbe)
         next = earlier(next, nextRevive)
         if let probe { next = earlier(next, probe.indirectAt ?? probe.failsAt) }
@@ -224,7 +235,9 @@ extension SwimInstance {
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
     ) {
-        if let due = deadline, now - due > SwimLimits.stall { restartTimers(at: now) }
+        if !hasLeft, let due = probingDeadline, now - due > SwimLimits.stall {
+            restartTimers(at: now)
+        }
         gossipIfDue(at: now, random: &random, into: &actions)
         guard !hasLeft else { return }
         expireSuspicions(at: now, into: &actions)
@@ -232,6 +245,7 @@ extension SwimInstance {
         advanceIndirectProbes(at: now, into: &actions)
         advanceProbe(at: now, random: &random, into: &actions)
         reviveIfDue(at: now, random: &random, into: &actions)
+        requestRowsIfDue(at: now, random: &random, into: &actions)
     }
 
     /// Restarts the timers after this node stalled. Their expiry is no evidence against peers, so
@@ -302,6 +316,7 @@ extension SwimInstance {
         for node in plan.targets.sorted() + probeRound + urgentProbes { fingerprint.mix(node) }
         fingerprint.mix(nextIdleProbe)
         fingerprint.mix(lastRepair)
+        fingerprint.mix(lastTableRequest)
         if let probe {
             fingerprint.mix(probe.target)
             fingerprint.mix(UInt64(probe.sequence))

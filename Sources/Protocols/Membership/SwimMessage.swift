@@ -50,7 +50,7 @@ package struct Rumor: Hashable, Sendable {
 ///     32    target (ping request only)
 ///     1     number of rumors
 ///     ...   rumors: state, subject, incarnation, and for a suspicion its accuser
-///     1     optional flags: 1 = a summary follows, 2 = the rumors are table rows
+///     1     optional extension: 1 = a summary follows, 2 = the rumors are table rows
 ///     16    a ``TableSummary``
 ///     ...   skipped: fields of later releases
 package struct SwimMessage: Hashable, Sendable {
@@ -67,11 +67,11 @@ package struct SwimMessage: Hashable, Sendable {
     package var incarnation: UInt32
     package var rumors: [Rumor] = []
     package var summary: TableSummary?
-    /// Whether the rumors are rows of the sender's table, which may be old.
+    /// Whether the rumors are rows of the sender's table, which may be old. Excludes a summary.
     package var isRepair: Bool = false
 
-    private static let summaryFlag: UInt8 = 1
-    private static let repairFlag: UInt8 = 2
+    private static let summaryTag: UInt8 = 1
+    private static let repairTag: UInt8 = 2
 
     /// The encoded size without the rumors.
     var overhead: Int {
@@ -96,9 +96,12 @@ package struct SwimMessage: Hashable, Sendable {
         }
         writer.write(UInt8(rumors.count))
         for rumor in rumors { rumor.encode(into: &writer) }
-        let flags = (summary == nil ? 0 : Self.summaryFlag) | (isRepair ? Self.repairFlag : 0)
-        if flags != 0 { writer.write(flags) }
-        summary?.encode(into: &writer)
+        if let summary {
+            writer.write(Self.summaryTag)
+            summary.encode(into: &writer)
+        } else if isRepair {
+            writer.write(Self.repairTag)
+        }
         return writer.bytes
     }
 
@@ -125,9 +128,9 @@ package struct SwimMessage: Hashable, Sendable {
         for _ in 0..<(try reader.readByte()) {
             rumors.append(try Rumor(from: &reader, sender: sender))
         }
-        guard let flags = try? reader.readByte() else { return }
-        isRepair = flags & Self.repairFlag != 0
-        if flags & Self.summaryFlag != 0 { summary = try? TableSummary(from: &reader) }
+        let extensionTag = try? reader.readByte()
+        isRepair = extensionTag == Self.repairTag
+        if extensionTag == Self.summaryTag { summary = try? TableSummary(from: &reader) }
     }
 
     private func writeHead(_ tag: UInt8, _ sequence: UInt32?, into writer: inout ByteWriter) {

@@ -1,6 +1,6 @@
 import MeshBase
 
-/// A checksum of which members are present and which are absent, in eight buckets of node IDs.
+/// A checksum of the members' states, in eight buckets of node IDs.
 ///
 /// Probes carry it, so two nodes find the rows on which they disagree without sending any.
 package struct TableSummary: Hashable, Sendable {
@@ -19,7 +19,8 @@ package struct TableSummary: Hashable, Sendable {
         let checksum: UInt64 =
             switch state {
             case .unknown: 0
-            case .alive, .suspect: bits >> 16
+            case .alive: bits >> 16
+            case .suspect: bits >> 48
             case .dead, .left: bits >> 32
             }
         buckets[Self.bucket(of: node)] ^= UInt16(truncatingIfNeeded: checksum)

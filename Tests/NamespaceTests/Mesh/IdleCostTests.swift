@@ -7,7 +7,7 @@
 // limit, so raise it first:
 //
 //     sysctl -w net.ipv4.neigh.default.gc_thresh3=16384 net.ipv6.neigh.default.gc_thresh3=16384
-//     IDLE_NODES=50 IDLE_SECONDS=60 IDLE_BYTES=1000 .scripts/test --filter IdleCostTests
+//     IDLE_NODES=50 IDLE_SECONDS=60 IDLE_BYTES=200 .scripts/test --filter IdleCostTests
 
 import Foundation
 import Testing
@@ -52,8 +52,8 @@ extension MeshTests {
                     print(
                         "measured: \(count) idle nodes, DHT \(dht), each send \(Int(mean)) bytes a "
                             + "second on the wire (\(Int(rates[0])) to \(Int(rates[count - 1])))")
-                    // Allow twice the target: a busy CPU delays responses and causes retries.
-                    return mean <= Double(setting("IDLE_BYTES", default: 2_000))
+                    // The default accepts a mesh that is still settling, which saves a minute.
+                    return mean <= Double(setting("IDLE_BYTES", default: 1_000))
                 }
                 let world = try await gateway.run(["nft", "list", "table", "ip", "world"])
                 #expect(world.contains("packets 0 "), "somebody called the world:\n\(world)")

@@ -71,6 +71,19 @@ extension MeshTests {
             }
         }
 
+        @Test("A metered node stays reachable through a relay")
+        func meteredNode() async throws {
+            try await withMesh { mesh in
+                let trio = try await mesh.startNATTrio(.symmetricRandom, .symmetricRandom)
+                try await trio.anna.waitForDirectPath(to: "rosa")
+                let result = try await trio.anna.ask(["set", "--metered"])
+                try #require(result.status == 0, "\(result.output)")
+                #expect(try await trio.anna.ask(["status"]).output.contains("(metered)"))
+                try await trio.bert.reaches(trio.anna)
+                #expect(try await trio.bert.peer("anna").relay == "rosa")
+            }
+        }
+
         @Test("A relay enforces its bandwidth limit")
         func aRelayCarriesNoMoreThanItWasTold() async throws {
             try await withMesh { mesh in

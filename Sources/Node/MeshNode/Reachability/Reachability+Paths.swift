@@ -138,11 +138,15 @@ extension Reachability {
         recordActivity(of: member, found.activity)
     }
 
-    /// The configured peers may be the only relays that all members share.
+    /// Keeps the paths to the configured peers alive, because they may be the only relays that all
+    /// members share. A metered node stops contacting them instead.
     mutating func maintainConfiguredPaths(at now: BootInstant) {
-        for address in configured.peers.sorted() where !isDiscoveryPaused {
-            guard let member = paths.member(at: address, now: now) else { continue }
-            paths.keepAlive(member, candidates: [], at: now)
+        for address in configured.peers.sorted() {
+            if isDiscoveryPaused {
+                paths.removeConfigured(address)
+            } else if let member = paths.member(at: address, now: now) {
+                paths.keepAlive(member, candidates: [], at: now)
+            }
         }
     }
 

@@ -237,10 +237,7 @@ extension PathFinder {
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         peers[node]?.expectProbes(until: now + Self.peerKeepaliveWindow)
-        let capabilities = configuration.capabilities | (peers[node]?.capabilities ?? 0)
-        if !localEndpoints.isOnLink(address), capabilities & PathCapability.isMetered == 0,
-            peers.scheduledCount <= Self.returnedKeepaliveLimit
-        {
+        if !localEndpoints.isOnLink(address), returnsKeepalives(to: node) {
             keepAlive(node, candidates: [], for: Self.peerKeepaliveWindow, at: now)
         }
         guard let peer = peers[node], !peer.isUsable(address, at: now),
@@ -248,6 +245,14 @@ extension PathFinder {
         else { return }
         keepAlive(node, candidates: [], for: Self.validationWindow, at: now)
         probe(node, at: address, now: now, random: &random, into: &actions)
+    }
+
+    /// Whether to maintain the paths to a member only because that member does. Two nodes that both
+    /// do this keep their paths indefinitely.
+    func returnsKeepalives(to node: NodeID) -> Bool {
+        let capabilities = configuration.capabilities | (peers[node]?.capabilities ?? 0)
+        return capabilities & PathCapability.isMetered == 0
+            && peers.scheduledCount <= Self.returnedKeepaliveLimit
     }
 
     /// Searches for a member at these addresses. A usable path is probed instead, at a tenth of the

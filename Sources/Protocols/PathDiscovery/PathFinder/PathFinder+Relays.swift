@@ -31,7 +31,7 @@ extension PathFinder {
         }
         removeChannelPaths(ended, into: &actions)
         peers[node]?.addPath(address, at: now)
-        keepAlive(node, candidates: [], at: now)
+        if isNew || returnsKeepalives(to: node) { keepAlive(node, candidates: [], at: now) }
         guard let peer = peers[node], isNew || !peer.isUsable(address, at: now) else { return }
         if isNew { actions.append(.channelsChanged) }
         // The peer may not know this node yet.

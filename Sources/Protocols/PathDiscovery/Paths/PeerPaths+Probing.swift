@@ -37,7 +37,7 @@ extension PeerPaths {
             if address == selected, use.isDirect, !use.isActive, isOnLink(address) {
                 interval = Self.onLinkInterval
             }
-            return (address, (path.lastProbe ?? .zero) + interval)
+            return (address, path.lastProbe.map { $0 + interval } ?? now)
         }
     }
 

@@ -11,8 +11,8 @@ const config = new Resource("/v1/config", 10);
  * An option belongs to the last group that matches its name.
  * @type {[string, RegExp][]}
  */
-const groups = [["Node", /./], ["Discovery and paths", /^(peer|dht|mdns|relay|birthday|metered)/], ["Routing", /route|exit/],
-  ["DNS", /^dns/]];
+const groups = [["Node", /./],
+  ["Discovery and paths", /^(peer|dht|mdns|relay|birthday|metered)/], ["Routing", /route|exit/], ["DNS", /^dns/]];
 const [booleans, switches] = [["true", "false"], ["on", "off"]];
 /** @type {Record<string, string[] | undefined>} options without an entry take any text */
 const choices = {
