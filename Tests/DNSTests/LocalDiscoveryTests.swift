@@ -80,6 +80,25 @@ struct DiscoveryTests {
         #expect((3..<45).contains(link.found[newcomer].count))
     }
 
+    @Test("A node that restarts often counts as one member")
+    func restartsAreNoCrowd() {
+        var link = DiscoveryLink()
+        for _ in 0..<2 { link.start() }
+        for run in 0..<12 {
+            link.nodes[1] = LocalDiscovery(
+                configuration: LocalDiscoveryConfiguration(
+                    serviceType: DiscoveryLink.serviceType, port: 4001,
+                    texts: [Array("n=\(run)".utf8)]),
+                random: &link.random)
+            var actions: [LocalDiscoveryAction] = []
+            link.nodes[1].setInterfaces(
+                [DiscoveryLink.interface(1)], at: link.now, random: &link.random, into: &actions)
+            link.perform(actions, by: 1)
+            link.run(.seconds(3))
+        }
+        #expect(link.found[0].count >= 12 && link.nodes[0].memberCount == 1)
+    }
+
     @Test("A service is lost one second after its goodbye")
     func aGoodbyeIsHeardAfterASecond() {
         var link = DiscoveryLink()

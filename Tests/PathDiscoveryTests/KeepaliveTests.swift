@@ -51,7 +51,6 @@ func spareOnLink(hasData: Bool) throws {
     #expect(network.sentTo[selected, default: 0] > 8, "\(network.sentTo)")
 
     if hasData {
-
         network.finders[0].recordTraffic(
             with: network.node(1), sent: network.now, received: network.now)
         network.run(.seconds(2))

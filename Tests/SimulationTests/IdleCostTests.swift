@@ -1,3 +1,4 @@
+import Consensus
 import Foundation
 import MeshBase
 import Simulator
@@ -32,6 +33,25 @@ func anIdleMemberIsSeldomWoken(machines: Int) {
     let rates = zip(before, world.wakes).map { Double($1 - $0) / 60 }
     #expect(rates.allSatisfy { $0 < 3 }, "wake-ups per second: \(rates)")
     print("measured: \(machines) idle members, wake-ups per second: \(rates)")
+}
+
+@Test("A mesh whose token could bootstrap a cluster is quiet while no node runs a datastore")
+func unusedBootstrapIsQuiet() {
+    let options = SimulationOptions(seed: 1, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+    let world = Simulation(options: options)
+    for index in 0..<4 { world.changeSettings(of: index) { $0.clusterKind = .none } }
+    world.run(until: world.now + .seconds(250))
+    let cost = IdleCost(of: world, machines: 4, seconds: 150)
+    #expect(cost.mean < 200, "bytes per second: \(cost)")
+
+    for index in 0..<3 {
+        world.changeSettings(of: index) { $0.clusterKind = .etcd }
+        world.shutDown(index, downTime: .seconds(1))
+    }
+    let isKnown = world.run(until: world.now + .seconds(120)) {
+        $0.clusterMembers == (3, 0) && $0.status(of: 3)?.founding.phase == .ready
+    }
+    #expect(isKnown, "\(world.traceTail())")
 }
 
 @Test("Neighbors stay connected while their idle sessions expire, and still replicate at once")

@@ -137,6 +137,7 @@ extension Node {
                 { $0.updateHomeRelay() },
                 { $0.membership.searchMissingMembers(&$0.context) },
                 { $0.updateProbePlan() },
+                { $0.updateMeteredReplication() },
                 { $0.membership.savePeerCache(&$0.context) },
                 { $0.reachability.maintainConfiguredPaths(at: $0.context.now.boot) },
                 { $0.records.endAddressProbation($0.mesh, &$0.context) },

@@ -64,8 +64,10 @@ extension Founding {
     ) {
         guard now >= nextProbe, !reachable.isEmpty else { return }
         let isBusy = record.claim.certificate == nil || isOwner
+        let isIdle = configuration.isBystander && record.claim.certificate == nil
         let interval =
-            isBusy && !isPastDiscovery(at: now) ? timing.probeInterval : timing.slowProbeInterval
+            isBusy && !isPastDiscovery(at: now)
+            ? timing.probeInterval : isIdle ? timing.idleProbeInterval : timing.slowProbeInterval
         nextProbe = now + interval * Double.random(in: 0.9...1.1, using: &random)
         lastProbe = now
         let status = ownStatus

@@ -15,6 +15,8 @@ package struct FoundingConfiguration: Sendable {
     package var isVoter: Bool
     /// The token allows this node to become a voter when the bootstrap needs one.
     package var mayBecomeVoter = false
+    /// The machine runs no datastore, so it does not wait for a bootstrap.
+    package var isBystander: Bool = false
     /// The state directory survives a power cut.
     package var isDurable: Bool
     /// A datastore is configured, and the role allows this node to bootstrap it.
@@ -57,6 +59,8 @@ package struct FoundingTiming: Hashable, Sendable {
     package var probeInterval: Duration = .seconds(1)
     /// The probe interval when nothing is urgent.
     package var slowProbeInterval: Duration = .seconds(5)
+    /// The probe interval of a bystander that knows of no bootstrap. Many meshes never have one.
+    package var idleProbeInterval: Duration = .seconds(3_600)
     /// A voter whose last status is older than this counts as unresponsive.
     package var statusLifetime: Duration = .seconds(15)
     /// How long to wait for a node that was seen and has become unreachable.

@@ -103,8 +103,9 @@ extension LeaseManager {
         guard let next = voterQueryDue, now >= next else { return }
         let others = voterPreferences.candidates.filter { $0 != node }
         guard let server = others.randomElement(using: &random) else { return }
+        let interval = isMetered ? timing.meteredInquiry : timing.inquiry
         voterPreferences.nextVoterQuery =
-            now + timing.inquiry * Double.random(in: 0.5...1.5, using: &random)
+            now + interval * Double.random(in: 0.5...1.5, using: &random)
         send(.want, to: server, into: &actions)
     }
 

@@ -11,8 +11,9 @@ package struct MulticastBrowser {
     private var services: [DNSName: BrowsedService] = [:]
     private var queriesSent = 0
     private var nextQuery: BootInstant?
-    /// The services that were resolved once and not rejected.
-    private var members: Set<DNSName> = []
+    /// The services that were resolved once and not rejected, with an address of each. A node has a
+    /// new name after each restart, so only the latest service at an address counts.
+    private var members: [DNSName: IPAddress] = [:]
     /// A lower bound on the services' deadlines.
     private var nextServiceCheck: BootInstant?
 
@@ -41,7 +42,9 @@ package struct MulticastBrowser {
     var isCrowded: Bool { members.count > MulticastDNS.crowdSize }
 
     /// The resolved services of members, sorted by instance.
-    var memberServices: [LocalService] { members.sorted().compactMap { services[$0]?.reported } }
+    var memberServices: [LocalService] {
+        members.keys.sorted().compactMap { services[$0]?.reported }
+    }
 
     /// Makes the next query due immediately, to look for a missing peer.
     mutating func queryNow(at now: BootInstant) {
@@ -69,7 +72,7 @@ package struct MulticastBrowser {
 
     /// Marks `instance` as a non-member. It is no longer reported and is evicted first.
     package mutating func reject(_ instance: DNSName) {
-        members.remove(instance)
+        members[instance] = nil
         services[instance]?.isRejected = true
         services[instance]?.nextResolveAt = nil
     }
@@ -78,7 +81,7 @@ package struct MulticastBrowser {
         services = services.filter {
             $0.value.reported?.addresses.contains(where: addresses.contains) != true
         }
-        members = members.filter { services[$0] != nil }
+        members = members.filter { services[$0.key] != nil }
     }
 
     // MARK: Receiving
@@ -183,7 +186,7 @@ package struct MulticastBrowser {
         }
         guard let (instance, entry) = first else { return }
         services[instance] = nil
-        members.remove(instance)
+        members[instance] = nil
         if entry.reported != nil, !entry.isRejected { actions.append(.lost(instance: instance)) }
     }
 
@@ -232,7 +235,9 @@ package struct MulticastBrowser {
         if entry.reported == nil { entry.nextResolveAt = nil }
         entry.reported = service
         services[instance] = entry
-        members.insert(instance)
+        let address = service.addresses.first?.ip
+        if let former = members.first(where: { $0.value == address }) { members[former.key] = nil }
+        members[instance] = address
         actions.append(.found(service))
     }
 
@@ -292,7 +297,7 @@ package struct MulticastBrowser {
         guard var entry = services[instance], entry.nextExpiry <= now else { return }
         if entry.expiry <= now {
             services[instance] = nil
-            members.remove(instance)
+            members[instance] = nil
             if entry.reported != nil { actions.append(.lost(instance: instance)) }
             return
         }
@@ -309,7 +314,7 @@ package struct MulticastBrowser {
         guard var entry = services[instance], let due = entry.nextResolveAt, due <= now else {
             return
         }
-        guard !isCrowded || !members.contains(instance) else {
+        guard !isCrowded || members[instance] == nil else {
             services[instance]?.nextResolveAt = nil
             return
         }

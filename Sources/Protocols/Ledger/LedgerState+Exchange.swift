@@ -179,7 +179,6 @@ extension LedgerState {
             peer.syncAt.flatMap { $0 <= now ? ($0, node) : nil }
         }
         for (_, node) in waiting.sorted(by: <) where digestsResumeAt <= now {
-
             sendDigest(to: node, at: now, into: &actions)
         }
     }

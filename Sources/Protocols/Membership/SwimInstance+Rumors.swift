@@ -71,8 +71,9 @@ extension SwimInstance {
                 merge(rumor, at: now, into: &actions)
             }
         }
+        // A member can be rolled back to a release without summaries.
+        if message.kind != .gossip { members[sender]?.sendsSummaries = message.summary != nil }
         if let theirs = message.summary {
-            members[sender]?.sendsSummaries = true
             repair(sender, whoseSummaryIs: theirs, at: now, into: &actions)
         }
         switch message.kind {

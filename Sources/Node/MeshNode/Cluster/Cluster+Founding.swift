@@ -179,6 +179,7 @@ extension FoundingConfiguration {
             hasLocalData: configuration.hasClusterData, hasLostVotes: configuration.hasLostVotes,
             root: configuration.token.root)
         mayBecomeVoter = isParticipating && configuration.token.grantsVoters
+        isBystander = !configuration.settings.runsDatastore
     }
 }
 

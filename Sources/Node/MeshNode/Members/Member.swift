@@ -37,6 +37,8 @@ package struct Member: Sendable {
     /// Whether the ledger and bootstrap protocols send to the member. A neighbor stays connected when
     /// its idle session expires, and the next frame starts a handshake.
     package var isConnected = false
+    /// Whether the ledger skips this connected member, to save traffic on a metered link.
+    var isReplicationPaused = false
     /// Whether packets are waiting for a session.
     var hasQueuedPackets = false
     /// When a long-absent neighbor is next searched for.

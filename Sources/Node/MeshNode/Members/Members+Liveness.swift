@@ -131,6 +131,7 @@ extension Members {
     mutating func disconnect(_ member: NodeID, _ context: inout StepContext) {
         guard known[member]?.isConnected == true else { return }
         known[member]?.isConnected = false
+        known[member]?.isReplicationPaused = false
         connected.remove(member)
         known[member]?.pathMTU?.end()
         known[member]?.segmentation.pathChanged()

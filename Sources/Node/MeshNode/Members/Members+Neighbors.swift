@@ -80,6 +80,10 @@ extension Members {
         member.facts.homeRelay.flatMap { $0 == node || known[$0]?.isPresent == true ? $0 : nil }
     }
 
+    func isLinkMetered(to member: Member) -> Bool {
+        homeRelay != nil || homeRelay(of: member) != nil
+    }
+
     // MARK: - Monitoring
 
     /// Tells the failure detector which members to probe.
@@ -93,7 +97,7 @@ extension Members {
         var plan = ProbePlan(targets: connected.union(established))
         for member in plan.targets {
             guard let found = known[member], found.isPresent else { continue }
-            if homeRelay != nil || homeRelay(of: found) != nil {
+            if isLinkMetered(to: found) {
                 plan.metered.insert(member)
             } else if runsDatastore || found.facts.offeredExit != nil
                 || !found.facts.offeredNetworks.isEmpty

@@ -19,7 +19,6 @@ extension Members {
         let hasData = found.activity?.sent.map { now - $0 < Self.searchInterval } ?? false
         guard isSmall || hasData || found.hasQueuedPackets else {
             known[member]?.pathMTU?.end()
-
             return
         }
         if found.pathMTU == nil { known[member]?.pathMTU = PathMTUSearch(full: full) }
@@ -53,7 +52,6 @@ extension Members {
         guard let due = pathMTUDeadline, due <= now else { return }
         pathMTUDeadline = nil
         for member in connected.sorted() {
-
             guard let found = known[member], let due = found.pathMTU?.deadline else { continue }
             guard due <= now else {
                 pathMTUDeadline = earlier(pathMTUDeadline, due)

@@ -16,9 +16,26 @@ extension Node {
         let relay = settings.isMetered && !settings.runsDatastore ? bestHomeRelay : nil
         guard relay != membership.homeRelay, !membership.isLeaving else { return }
         membership.homeRelay = relay
+        cluster.leases.isMetered = relay != nil
         membership.scheduleSearch(at: context.now.boot)
         if let relay { context.log(.info, "the home relay is \(membership.label(of: relay))") }
         records.updateFacts(&context) { $0.homeRelay = relay }
+    }
+
+    /// Replicates the ledger over a metered link only between neighbors, so that other sessions expire.
+    mutating func updateMeteredReplication() {
+        for member in membership.connected.sorted() {
+            guard let found = members[member] else { continue }
+            let isPaused =
+                membership.isLinkMetered(to: found) && membership.neighbors[member] == nil
+            guard isPaused != found.isReplicationPaused else { continue }
+            membership.known[member]?.isReplicationPaused = isPaused
+            if isPaused {
+                records.disconnected(member)
+            } else {
+                records.connected(member, pullsOwners: found.pullsOwners, &context)
+            }
+        }
     }
 
     private var bestHomeRelay: NodeID? {

@@ -77,6 +77,7 @@ extension LogHeader {
             node: node, staticPublicKey: StaticPublicKey(try words.bytes32()),
             serverLimit: try words.number(), hostname: try words.text(), zone: try words.text())
         try words.finish()
+        founding.isBystander = kind == .none || cluster.role == .none
         words = try next("start")
         start = try words.instant()
         record = try words.optional { words throws(LogParseError) in try words.bytes() }
