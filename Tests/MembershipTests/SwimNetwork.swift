@@ -68,7 +68,10 @@ struct SwimNetwork {
     mutating func restart(_ node: Int) {
         let others = ids.filter { $0 != ids[node] }.sorted()
         nodes[node] = SwimInstance(local: ids[node], at: now)
-        for other in others { nodes[node].admit(other) }
+        for other in others {
+            nodes[node].admit(other)
+            nodes[node].setReadsSummaries(true, for: other)
+        }
         let targets = SessionGraph.ringNeighbors(of: ids[node], in: others).union(
             others.filter { SessionGraph.areLinkedByHash(ids[node], $0, members: ids.count) })
         nodes[node].follow(

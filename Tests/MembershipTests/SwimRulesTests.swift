@@ -352,6 +352,21 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(2)) == .alive)
     }
 
+    @Test(
+        "Only a member that reads summaries gets one, and any other gets table rows",
+        arguments: [true, false])
+    func summaries(reads: Bool) throws {
+        var swim = instance(count: 5)
+        swim.setReadsSummaries(reads, for: node(1))
+        let ping = SwimMessage(kind: .ping(sequence: 9), incarnation: 0).encode()
+        var unused: [SwimAction] = []
+        // Drain the queued rumors.
+        for _ in 0..<10 { swim.receive(ping, from: node(1), at: start, into: &unused) }
+        let bytes = try onlyMessage { swim.receive(ping, from: node(1), at: start, into: &$0) }
+        let ack = try SwimMessage(decoding: bytes, sender: node(0))
+        #expect((ack.summary != nil) == reads && ack.rumors.isEmpty == reads)
+    }
+
     @Test("An expelled member is removed from the table immediately")
     func expel() {
         var swim = instance(count: 3)

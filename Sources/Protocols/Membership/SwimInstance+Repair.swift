@@ -2,6 +2,11 @@ import MeshBase
 
 /// Transfers the table to a new member, and repairs the tables of members that missed a rumor.
 extension SwimInstance {
+    /// Records whether a member understands summaries. Early 0.1.0 builds reject a message with one.
+    package mutating func setReadsSummaries(_ reads: Bool, for node: NodeID) {
+        members[node]?.readsSummaries = reads
+    }
+
     /// Sends `peer` the rows of the buckets in which its summary differs.
     mutating func repair(
         _ peer: NodeID, whoseSummaryIs theirs: TableSummary, at now: BootInstant,
@@ -47,7 +52,8 @@ extension SwimInstance {
     ) {
         guard let due = nextTableRequest, due <= now else { return }
         lastTableRequest = now
-        guard let target = probeTargets.randomElement(using: &random) else { return }
+        let readers = probeTargets.filter { members[$0]?.readsSummaries == true }
+        guard let target = readers.randomElement(using: &random) else { return }
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)
         message.summary = summary
         actions.append(.send(to: target, message.encode()))

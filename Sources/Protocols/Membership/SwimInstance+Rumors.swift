@@ -71,8 +71,6 @@ extension SwimInstance {
                 merge(rumor, at: now, into: &actions)
             }
         }
-        // A member can be rolled back to a release without summaries.
-        if message.kind != .gossip { members[sender]?.sendsSummaries = message.summary != nil }
         if let theirs = message.summary {
             repair(sender, whoseSummaryIs: theirs, at: now, into: &actions)
         }
@@ -316,7 +314,8 @@ extension SwimInstance {
         into actions: inout [SwimAction]
     ) {
         var message = SwimMessage(kind: kind, incarnation: incarnation)
-        if kind != .gossip { message.summary = summary }
+        let readsSummaries = members[target]?.readsSummaries == true
+        if kind != .gossip, readsSummaries { message.summary = summary }
         var room = SwimLimits.messageBytes - message.overhead
         func add(_ rumor: Rumor) -> Bool {
             guard rumor.encodedCount <= room,
@@ -341,7 +340,7 @@ extension SwimInstance {
                 queue[subject] = nil
             }
         }
-        if kind != .gossip, members[target]?.sendsSummaries == false {
+        if kind != .gossip, !readsSummaries {
             for rumor in nextFillers(at: now) { _ = add(rumor) }
         }
         actions.append(.send(to: target, message.encode()))

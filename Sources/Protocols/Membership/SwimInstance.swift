@@ -96,7 +96,7 @@ struct SwimMember: Sendable {
     var lastHeard: BootInstant?
     var suspicion: Suspicion?
     var leftAt: BootInstant?
-    var sendsSummaries = false
+    var readsSummaries = false
 }
 
 /// The one probe in progress.

@@ -33,7 +33,7 @@ extension Members {
     func wantsSession(withIntroduced member: NodeID) -> Bool {
         guard let found = known[member], !isLeaving else { return false }
         return wantsSession(with: member) || found.state != .alive
-            || homeRelay == nil && connected.count < Self.minimumConnections
+            || !isLinkMetered(to: found) && connected.count < Self.minimumConnections
     }
 
     /// The neighbors according to the current member table.
@@ -96,8 +96,13 @@ extension Members {
             : neighbors.filter { now - $0.value >= Self.contactTime }.map(\.key)
         var plan = ProbePlan(targets: connected.union(established))
         for member in plan.targets {
-            guard let found = known[member], found.isPresent else { continue }
-            if isLinkMetered(to: found) {
+            guard let found = known[member] else { continue }
+            if isLinkMetered(to: found), !wantsSession(with: member) {
+                // Its path is not kept alive, so a probe would be lost.
+                plan.targets.remove(member)
+            } else if !found.isPresent {
+                continue
+            } else if isLinkMetered(to: found) {
                 plan.metered.insert(member)
             } else if runsDatastore || found.facts.offeredExit != nil
                 || !found.facts.offeredNetworks.isEmpty

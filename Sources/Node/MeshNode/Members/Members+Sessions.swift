@@ -276,7 +276,9 @@ extension Members {
         if known[member]?.facts.release == .unnumbered {
             setEphemeral(capabilities & Members.isEphemeral != 0, member)
         }
-        known[member]?.pullsOwners = capabilities & Members.pullsOwners != 0
+        let pulls = capabilities & Members.pullsMissingState != 0
+        known[member]?.pullsOwners = pulls
+        swim.setReadsSummaries(pulls, for: member)
         let propagates = capabilities & Members.propagatesECN != 0
         if let found = known[member], found.propagatesECN != propagates {
             known[member]?.propagatesECN = propagates
@@ -302,6 +304,7 @@ extension Members {
     /// The capability bit of a node that supports pod routes. Its facts also report this, but the
     /// bootstrap may be decided before they arrive.
     static let routesPods: UInt32 = 32
-    /// The capability bit of a node that requests the ledger owners that a peer lists.
-    static let pullsOwners: UInt32 = 1 << 14
+    /// The capability bit of a node that reads SWIM summaries, and requests the ledger owners that a
+    /// peer lists.
+    static let pullsMissingState: UInt32 = 1 << 14
 }

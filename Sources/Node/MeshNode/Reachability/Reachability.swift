@@ -186,7 +186,7 @@ struct Reachability {
 extension NodeSettings {
     fileprivate var capabilities: UInt32 {
         Members.reassemblesFragments | Members.propagatesECN | Members.routesPods
-            | Members.pullsOwners | Cluster.namesVoters | PathCapability.sendsClaims
+            | Members.pullsMissingState | Cluster.namesVoters | PathCapability.sendsClaims
             | (relayBudget == .off ? 0 : PathCapability.relays)
             | (isMetered ? PathCapability.isMetered : 0)
             | (guessesPorts ? PathCapability.guessesPorts : 0)

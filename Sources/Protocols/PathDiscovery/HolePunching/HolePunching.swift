@@ -219,7 +219,9 @@ struct HolePunching {
         for address in paths.provenAddresses where !result.contains(address) {
             result.append(address)
         }
-        guard isPredicting else { return result }
+        // A peer behind a NAT has a local and an external address. Guesses for any other peer would
+        // only use up the local NAT's ports, which another peer may be predicting.
+        guard isPredicting, paths.candidates.count(where: \.ip.isIPv4) > 1 else { return result }
         let offsets = Self.portOffsets(step: peers[node]?.portStep ?? 0)
         // Leave room for existing paths.
         let limit = PeerPaths.pathLimit - 8

@@ -109,6 +109,11 @@ extension PathFinder {
             else { continue }
             punching.pathBroke(to: node)
             relayClient.retryNow(for: node)
+            // This node's external address may have changed, and idle paths would report that late.
+            for relay in relays(at: now).prefix(2) where relay != node {
+                guard let selected = peers[relay]?.selected else { continue }
+                _ = peers[relay]?.requestProbe(of: selected, at: now)
+            }
             // The peer may have restarted and no longer know this node.
             if !address.isVirtual { retryHello(to: address, at: now) }
         }
