@@ -92,7 +92,7 @@ package struct MulticastBrowser {
         random: inout SeededGenerator, into actions: inout [LocalDiscoveryAction]
     ) {
         let isProbe = !message.isResponse
-        // Another node's query stands in for this node's next one (RFC 6762 section 7.3).
+        // Duplicate question suppression (RFC 6762 section 7.3): postpone this node's query.
         if isProbe, isCrowded, nextQuery != nil,
             message.questions.contains(where: { $0.name == serviceType && !$0.recordClass.isMarked }
             )

@@ -79,17 +79,17 @@ extension SwimInstance {
     ) -> NodeID? {
         while !urgentProbes.isEmpty {
             let target = urgentProbes.removeFirst()
-            if hasBeenSilent(target, for: timing.probeInterval, at: now) { return target }
+            if hasBeenIdle(target, for: timing.probeInterval, at: now) { return target }
         }
         for _ in 0..<plan.targets.count {
             if probeRound.isEmpty { probeRound = probeTargets.shuffled(using: &random) }
             guard let target = probeRound.popLast() else { return nil }
             let isRoutine = isSettled(at: now) && !plan.critical.contains(target)
-            let patience =
+            let idleTime =
                 plan.metered.contains(target)
                 ? timing.meteredProbeInterval
                 : isRoutine ? timing.idleProbeInterval : timing.probeInterval
-            guard plan.targets.contains(target), hasBeenSilent(target, for: patience, at: now)
+            guard plan.targets.contains(target), hasBeenIdle(target, for: idleTime, at: now)
             else { continue }
             return isRoutine && now < nextIdleProbe ? nil : target
         }
@@ -97,8 +97,7 @@ extension SwimInstance {
     }
 
     /// Whether a present member has sent nothing for `duration`.
-    private func hasBeenSilent(_ node: NodeID, for duration: Duration, at now: BootInstant) -> Bool
-    {
+    private func hasBeenIdle(_ node: NodeID, for duration: Duration, at now: BootInstant) -> Bool {
         guard let member = members[node], member.isPresent else { return false }
         return member.lastHeard.map { now - $0 >= duration } ?? true
     }
@@ -129,8 +128,8 @@ extension SwimInstance {
         nextRevive =
             now + timing.reviveInterval * (now - lastChange < SwimLimits.longAbsence ? 1 : 6)
         guard presentCount < members.count, !plan.isAllMetered else { return }
-        let silent = order.filter { members[$0]?.isPresent == false }
-        guard let node = silent.randomElement(using: &random) else { return }
+        let absent = order.filter { members[$0]?.isPresent == false }
+        guard let node = absent.randomElement(using: &random) else { return }
         sequence &+= 1
         send(.ping(sequence: sequence), to: node, at: now, into: &actions)
     }

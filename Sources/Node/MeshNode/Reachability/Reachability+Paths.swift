@@ -226,14 +226,14 @@ extension Reachability {
     mutating func setConfigured(_ addresses: [SocketAddress], _ context: inout StepContext) {
         let removed = configured.peers.subtracting(addresses)
         // The list is repeated after each DNS lookup. A peer that responds needs no further hello.
-        let silent = addresses.filter { address in
+        let targets = addresses.filter { address in
             !configured.peers.contains(address)
                 || !isDiscoveryPaused && paths.member(at: address, now: context.now.boot) == nil
         }
         configured.peers = Set(addresses)
         for address in removed { paths.removeConfigured(address) }
         dht?.agent.removeBootstrap(removed.subtracting(configured.dht))
-        for address in silent {
+        for address in targets {
             paths.addCandidate(address, source: .configured, at: context.now.boot)
         }
         addMemberNodes(addresses, at: context.now.boot)

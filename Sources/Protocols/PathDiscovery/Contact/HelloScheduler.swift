@@ -34,7 +34,7 @@ struct HelloScheduler {
     private static let maximumWelcomeLatency = Duration.seconds(2)
 
     /// How long to wait for a response that nothing urgent depends on.
-    var patience: Duration { max(welcomeLatency, isCrowded ? .seconds(1) : .zero) }
+    var helloTimeout: Duration { max(welcomeLatency, isCrowded ? .seconds(1) : .zero) }
 
     var isEmpty: Bool { targets.isEmpty }
 
@@ -139,7 +139,7 @@ struct HelloScheduler {
         target.hellos += 1
         target.firstHello = target.firstHello ?? now
         // If responses are slow, more hellos would only slow them further.
-        let pause = max(target.source.pause(afterHello: target.hellos), patience)
+        let pause = max(target.source.pause(afterHello: target.hellos), helloTimeout)
         target.nextHello = now + pause + random.duration(in: .zero...(pause / 8))
         targets[address] = target
         return target.transaction

@@ -66,7 +66,7 @@ extension PathFinder {
         guard let peer = peers[node], peer.paths.values.allSatisfy({ $0.lastResponse == nil }),
             peer.candidates.contains(where: localEndpoints.isOnLink)
         else { return .zero }
-        return peer.neededSince + .milliseconds(300) + firstContact.patience * 3
+        return peer.neededSince + .milliseconds(300) + firstContact.helloTimeout * 3
     }
 
     /// Stops path maintenance for a member that is no longer needed.
@@ -97,10 +97,11 @@ extension PathFinder {
         to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
         guard let peer = peers[node] else { return }
-        let patience =
-            firstContact.isCrowded && !peer.isActive(at: now) ? firstContact.patience * 2 : .zero
+        let minimumTimeout =
+            firstContact.isCrowded && !peer.isActive(at: now)
+            ? firstContact.helloTimeout * 2 : .zero
         for address in peer.paths.keys {
-            peers[node]?.paths[address]?.patience = patience
+            peers[node]?.paths[address]?.minimumTimeout = minimumTimeout
             guard peers[node]?.paths[address]?.expireProbes(at: now) == true else { continue }
             if address == peer.selected { actions.append(.pathBroke(node)) }
             guard address.isDirect,

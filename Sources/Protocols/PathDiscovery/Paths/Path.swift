@@ -51,7 +51,7 @@ struct Path {
     /// How many probes ``history`` holds.
     private(set) var probed = 0
     /// The minimum ``responseTimeout``.
-    var patience = Duration.zero
+    var minimumTimeout = Duration.zero
     /// Probes that have not timed out yet, oldest first.
     private var outstanding: [Probe] = []
     /// Probes that timed out but may still get a late response, oldest first.
@@ -175,7 +175,7 @@ struct Path {
 
     /// The time after which a probe without a response counts as lost.
     var responseTimeout: Duration {
-        max(min(max(estimate * 3, .milliseconds(200)), .seconds(2)), patience)
+        max(min(max(estimate * 3, .milliseconds(200)), .seconds(2)), minimumTimeout)
     }
 
     /// The delay after a lost probe: short, but not while half of the responses may be in flight.
@@ -193,7 +193,7 @@ struct Path {
     /// Whether the oldest outstanding probe has waited well beyond the usual RTT.
     func isResponseOverdue(at now: BootInstant) -> Bool {
         guard let oldestProbe else { return false }
-        return now - oldestProbe >= max(estimate * 3 / 2 + .milliseconds(50), patience)
+        return now - oldestProbe >= max(estimate * 3 / 2 + .milliseconds(50), minimumTimeout)
     }
 
     func fingerprint(into hash: inout Fingerprint) {

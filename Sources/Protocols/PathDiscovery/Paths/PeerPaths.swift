@@ -52,9 +52,9 @@ struct PeerPaths {
         at now: BootInstant, nextProbe: BootInstant?, fastCheckInterval: Duration
     ) {
         var due = now.nextMultiple(of: .seconds(1))
-        let isPatient = paths.values.allSatisfy { $0.patience > .zero }
+        let hasLongTimeouts = paths.values.allSatisfy { $0.minimumTimeout > .zero }
         if paths.values.contains(where: { $0.oldestProbe != nil }) {
-            due = isPatient ? due : now + fastCheckInterval
+            due = hasLongTimeouts ? due : now + fastCheckInterval
         } else if isActive(at: now) {
             due = now + fastCheckInterval * 2
         } else if let nextProbe, let selected, !selected.isVirtual,
