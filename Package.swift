@@ -61,7 +61,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
         // C: system libraries and shims
@@ -78,6 +77,9 @@ let package = Package(
         .systemLibrary(
             name: "CQRCode", path: "Sources/C/CQRCode", pkgConfig: "qrcodegen",
             providers: [.apt(["libqrcodegen-dev"])]),
+        .systemLibrary(
+            name: "CYaml", path: "Sources/C/CYaml", pkgConfig: "yaml-0.1",
+            providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(
             name: "CSeccomp", path: "Sources/C/CSeccomp", pkgConfig: "libseccomp",
             providers: [.apt(["libseccomp-dev"])]),
@@ -119,8 +121,7 @@ let package = Package(
         module("Node/MeshNode", values + cores),
         module("Node/Simulator", values + cores + ["MeshNode"]),
         module("Node/Configuration", values + ["ClusterPlan", "MeshNode", logging]),
-        // Yams is here for libyaml, which it contains.
-        module("Node/YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
+        module("Node/YAML", ["CYaml", "Configuration"]),
         module(
             "Node/PolicyFile",
             values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
@@ -435,7 +436,7 @@ let package = Package(
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
-                "mesh-client", "AccessFixtures", "AccessPolicy", logging,
+                "mesh-client", "AccessFixtures", "AccessPolicy", "HTTPAPI", logging,
             ], exclude: ["HostileMember", "Routing/access_probe.py"]),
         tests(
             "SandboxTests",

@@ -4,7 +4,7 @@ import Testing
 /// The layers of docs/development/architecture.md. Add a new target in both places.
 private let layers: [String: Int] = [
     "MeshBase": 0, "CSodium": 0, "CLinux": 0, "CNetlink": 0, "CPacketCipher": 0,
-    "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0,
+    "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0, "CYaml": 0,
     "CQRCode": 0, "CLwIP": 0, "CLwIPSystem": 0, "CWebAssets": 0, "CSeccomp": 0, "CSandbox": 0,
     "Cryptography": 1, "NetAddress": 1,
     "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,
@@ -125,16 +125,6 @@ struct LayeringTests {
         for target in rule.targets {
             for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
                 #expect(!rule.modules.contains(module), "\(place) imports \(module). \(rule)")
-            }
-        }
-    }
-
-    /// The Yams package is a dependency only for its CYaml module, which is libyaml.
-    @Test("No module imports Yams, which needs all of Foundation")
-    func yamsIsNotImportedSinceItNeedsAllOfFoundation() throws {
-        for target in SourceTree.targets {
-            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
-                #expect(module != "Yams", "\(place) imports Yams; import CYaml instead")
             }
         }
     }

@@ -2,9 +2,6 @@ internal import CYaml
 import Configuration
 
 /// A stream of libyaml parser events.
-///
-/// libyaml comes from the Yams package. Yams' Swift API is not used, because it needs all of
-/// Foundation (docs/development/decisions/0002-what-the-daemon-links.md).
 struct YAMLEvents: ~Copyable {
     struct Event {
         enum Kind {
