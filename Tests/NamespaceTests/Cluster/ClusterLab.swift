@@ -313,9 +313,7 @@ final class ClusterNode {
 
     /// Returns `nil` if the daemon does not respond.
     func status() async throws -> ClusterStatus? {
-        let (code, text) = try await ask(["status", "--json"])
-        return code == 0
-            ? try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8)) : nil
+        try await nodeStatus(at: "\(directory)/api")
     }
 
     // MARK: - Processes

@@ -83,7 +83,8 @@ struct MeshMachine: Sendable {
     var name: String { host.name }
     var directory: String { host.lab.directory }
     var state: String { "\(directory)/state-\(name)" }
-    var api: String { "unix:\(directory)/\(name).sock" }
+    var socket: String { "\(directory)/\(name).sock" }
+    var api: String { "unix:\(socket)" }
 
     /// The default `up` command. Options that a test appends override it.
     var upCommand: [String] {
@@ -119,7 +120,7 @@ struct MeshMachine: Sendable {
             if let code = process.exitCode {
                 throw LabFailure("\(name) ended with exit code \(code)\n\(process.output)")
             }
-            return try await ask(["status", "--json"]).status == 0
+            return try await nodeStatus(at: socket) as MeshStatus? != nil
         }
     }
 
@@ -129,11 +130,8 @@ struct MeshMachine: Sendable {
     }
 
     func status() async throws -> MeshStatus {
-        let answer = try await ask(["status", "--json"])
-        guard answer.status == 0 else {
-            throw LabFailure("no status of \(name): \(answer.output)")
-        }
-        return try JSONDecoder().decode(MeshStatus.self, from: Data(answer.output.utf8))
+        if let status: MeshStatus = try await nodeStatus(at: socket) { return status }
+        throw LabFailure("no status of \(name): \(try await ask(["status"]).output)")
     }
 
     /// The state of the peer called `peer` as this node sees it.
