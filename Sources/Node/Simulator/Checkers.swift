@@ -30,7 +30,7 @@ extension Simulation {
     private func checkFounderAgreement() {
         var founders: Set<NodeID> = []
         for machine in machines {
-            guard let view = machine.node?.foundingView else { continue }
+            guard let view = machine.withNode({ $0.foundingView }) else { continue }
             if view.phase == .ready, let owner = view.owner { founders.insert(owner) }
             if let alarm = view.alarm, !options.expectsAlarm {
                 report("\(machine.name) raises an alarm: \(alarm)")
@@ -103,7 +103,7 @@ extension Simulation {
     /// The address in a server's certificates never changes.
     private func checkAddresses() {
         for machine in machines {
-            guard let node = machine.node, case .server(let cluster) = machine.disk.datastore,
+            guard case .server(let cluster) = machine.disk.datastore, let node = machine.node,
                 let members = datastores.clusters[cluster]?.members,
                 let own = members.first(where: {
                     $0.id == node.configuration.identity.node.bytes.prefix64

@@ -36,7 +36,7 @@ struct SimulatedDisk {
             signingSeed: SecretBytes(keys.bytes32()), staticSecret: SecretBytes(keys.bytes32()))
     }
 
-    mutating func write(_ record: DurableRecord, of node: Node?) {
+    mutating func write(_ record: DurableRecord, of node: @autoclosure () -> Node?) {
         switch record {
         case .founding(let bytes): founding = bytes
         case .leases(let bytes): leases = bytes
@@ -45,7 +45,7 @@ struct SimulatedDisk {
             certificate = try? MembershipCertificate(decoding: bytes)
         case .ledgerEntry(let bytes):
             let added = ledgerEntries.count - rewrittenCount
-            if added > max(rewrittenCount, Self.rewriteCount), let node {
+            if added > max(rewrittenCount, Self.rewriteCount), let node = node() {
                 ledgerEntries = Array(node.durableLedgerEntries)
                 rewrittenCount = ledgerEntries.count
             }

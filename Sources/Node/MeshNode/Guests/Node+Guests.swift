@@ -34,7 +34,7 @@ extension Node {
     /// Rechecks guest keys after a membership change: a guest entry may use a member's tunnel key.
     mutating func updateGuestKeys() {
         let book = guests.book
-        guard
+        guard !book.guests.isEmpty || !book.memberKeys.isEmpty,
             book.guests.keys.contains(where: isMemberKey)
                 || !book.memberKeys.allSatisfy(isMemberKey)
         else { return }

@@ -12,7 +12,7 @@ extension MachineFacts {
             var reader = ByteReader(self[.offeredNetworks] ?? [])
             let offered = offeredNetworks
             var mapped: [IPPrefix: IPPrefix] = [:]
-            while let entry = try? reader.readShortBytes() {
+            while reader.remaining > 0, let entry = try? reader.readShortBytes() {
                 guard let network = offered.first(where: { entry.starts(with: Self.entry($0)) })
                 else {
                     continue

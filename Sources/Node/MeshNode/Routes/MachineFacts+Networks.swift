@@ -36,7 +36,9 @@ extension MachineFacts {
     private func networks(_ tag: Tag) -> [IPPrefix] {
         var reader = ByteReader(self[tag] ?? [])
         var networks: [IPPrefix] = []
-        while networks.count < Self.networkLimit, let bytes = try? reader.readShortBytes() {
+        while networks.count < Self.networkLimit, reader.remaining > 0,
+            let bytes = try? reader.readShortBytes()
+        {
             if let network = IPPrefix(fact: bytes), !networks.contains(network) {
                 networks.append(network)
             }

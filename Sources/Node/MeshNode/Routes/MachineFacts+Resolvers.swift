@@ -30,7 +30,7 @@ extension MachineFacts {
         get {
             var reader = ByteReader((self[.networkResolvers] ?? []).prefix(Self.resolverBytes))
             var resolvers: [NetworkResolver] = []
-            while let bytes = try? reader.readShortBytes() {
+            while reader.remaining > 0, let bytes = try? reader.readShortBytes() {
                 if let resolver = NetworkResolver(fact: bytes), !resolvers.contains(resolver) {
                     resolvers.append(resolver)
                 }

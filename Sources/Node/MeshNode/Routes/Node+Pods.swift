@@ -17,7 +17,7 @@ extension Node {
         guard former != claimed else { return }
         context.act(.forwardingChanged)
         // Bootstrap and admission depend on which members support pod routes.
-        if former == nil || claimed == nil { context.emit(.machinesChanged) }
+        if former == nil || claimed == nil { records.zoneContent.membersChanged = true }
     }
 
     /// Logs once that a machine must be upgraded to join the cluster. Its own release cannot report
