@@ -8,20 +8,20 @@ extension SwimInstance {
     }
 
     /// Sends `peer` the rows of the buckets in which its summary differs.
+    ///
+    /// - Parameter isRequest: whether the peer asked for rows. A probe's summary gets only a few.
     mutating func repair(
-        _ peer: NodeID, whoseSummaryIs theirs: TableSummary, at now: BootInstant,
+        _ peer: NodeID, whoseSummaryIs theirs: TableSummary, isRequest: Bool, at now: BootInstant,
         into actions: inout [SwimAction]
     ) {
-        guard theirs != summary else { return }
-        let pause = isSettled(at: now) ? SwimLimits.idleRepairInterval : timing.probeInterval
-        if let lastRepair, now - lastRepair < pause { return }
-        lastRepair = now
+        guard theirs != summary, beginRepair(isRequest: isRequest, at: now) else { return }
+        let limit = isRequest ? SwimLimits.requestedRows : SwimLimits.repairRows
 
         // Start at another bucket each time, so that one that never agrees does not block the rest.
         let differing = summary.buckets(differingFrom: theirs)
         repairCursor += 1
         var rows: [Rumor] = []
-        for offset in differing.indices where rows.count < SwimLimits.repairRows {
+        for offset in differing.indices where rows.count < limit {
             let bucket = differing[(repairCursor + offset) % differing.count]
             rows += order.filter { TableSummary.bucket(of: $0) == bucket }.compactMap(row)
         }
@@ -39,10 +39,25 @@ extension SwimInstance {
         }
     }
 
+    /// Returns whether the rate limit allows a repair, and charges it.
+    private mutating func beginRepair(isRequest: Bool, at now: BootInstant) -> Bool {
+        let interval = timing.probeInterval
+        if isRequest {
+            guard tableRequests.allows(at: now, interval: interval, burst: SwimLimits.requestBurst)
+            else { return false }
+            tableRequests.charge(at: now, interval: interval)
+        } else {
+            let pause = isSettled(at: now) ? SwimLimits.idleRepairInterval : interval
+            if let lastRepair, now - lastRepair < pause { return false }
+            lastRepair = now
+        }
+        return true
+    }
+
     /// When to ask for rows, because the table is changing and some members' states are unknown.
     /// Probes also do that, but they slow down on a busy node.
     var nextTableRequest: BootInstant? {
-        let due = lastTableRequest + timing.probeInterval
+        let due = lastTableRequest + timing.probeInterval / 2
         let isNeeded = unknownCount > 0 && presentCount > 0 && !plan.isAllMetered
         return isNeeded && !isSettled(at: due) ? due : nil
     }
@@ -52,6 +67,9 @@ extension SwimInstance {
     ) {
         guard let due = nextTableRequest, due <= now else { return }
         lastTableRequest = now
+        // Rows of members that are not admitted yet would be discarded.
+        defer { countAtTableRequest = members.count }
+        guard members.count <= countAtTableRequest else { return }
         let readers = probeTargets.filter { members[$0]?.readsSummaries == true }
         guard let target = readers.randomElement(using: &random) else { return }
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)

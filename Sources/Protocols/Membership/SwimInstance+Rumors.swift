@@ -72,7 +72,9 @@ extension SwimInstance {
             }
         }
         if let theirs = message.summary {
-            repair(sender, whoseSummaryIs: theirs, at: now, into: &actions)
+            repair(
+                sender, whoseSummaryIs: theirs, isRequest: message.kind == .gossip, at: now,
+                into: &actions)
         }
         switch message.kind {
         case .gossip: break

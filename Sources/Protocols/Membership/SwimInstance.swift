@@ -55,7 +55,10 @@ package struct SwimInstance: Sendable {
     var fillerCursor = 0
     var repairCursor = 0
     var lastRepair: BootInstant?
+    /// Limits the responses to peers' requests for rows.
+    var tableRequests = RateLimit()
     var lastTableRequest: BootInstant
+    var countAtTableRequest = 0
     /// When a member's state last changed.
     var lastChange: BootInstant
     /// Nodes that are reported alive but not admitted, oldest first.
@@ -316,7 +319,9 @@ extension SwimInstance {
         for node in plan.targets.sorted() + probeRound + urgentProbes { fingerprint.mix(node) }
         fingerprint.mix(nextIdleProbe)
         fingerprint.mix(lastRepair)
+        tableRequests.fingerprint(into: &fingerprint)
         fingerprint.mix(lastTableRequest)
+        fingerprint.mix(countAtTableRequest)
         if let probe {
             fingerprint.mix(probe.target)
             fingerprint.mix(UInt64(probe.sequence))

@@ -18,6 +18,10 @@ enum SwimLimits {
     static let idleFillerRumors = 1
     /// A repair sends whole buckets until it has this many rows, which take four messages.
     static let repairRows = 48
+    /// The same limit for a member that asked for rows.
+    static let requestedRows = 512
+    /// Members choose a random neighbor for each request, so several may arrive at once.
+    static let requestBurst = 8
     /// The pause between repairs of a settled table. Two nodes that admit different members never
     /// agree.
     static let idleRepairInterval: Duration = .seconds(30)
