@@ -367,6 +367,54 @@ struct SwimRulesTests {
         #expect((ack.summary != nil) == reads && ack.rumors.isEmpty == reads)
     }
 
+    @Test("A new node asks for the table once it stops admitting members, and gets all of it")
+    func tableTransfer() throws {
+        var full = instance(count: 200)
+        var (new, request) = try newNode(members: 200)
+        var rows: [SwimAction] = []
+        full.receive(request, from: node(1), at: start, into: &rows)
+        var unused: [SwimAction] = []
+        for case .send(_, let bytes) in rows {
+            new.receive(bytes, from: node(0), at: start + .seconds(1), into: &unused)
+        }
+        #expect(new.table.count { $0.state == .alive } == 200)
+    }
+
+    @Test("A flood of requests for the table gets eight responses")
+    func tableRequestLimit() throws {
+        var full = instance(count: 200)
+        let request = try newNode(members: 200).request
+        let responses = (0..<100).count { _ in
+            var rows: [SwimAction] = []
+            full.receive(request, from: node(1), at: start, into: &rows)
+            return !rows.isEmpty
+        }
+        #expect(responses == 8)
+    }
+
+    /// Returns node 1, which has seen only node 0, and its first request for the table.
+    private func newNode(members: UInt64) throws -> (swim: SwimInstance, request: [UInt8]) {
+        var swim = SwimInstance(local: node(1), at: start)
+        for number in 0...members where number != 1 { swim.admit(node(number)) }
+        swim.setReadsSummaries(true, for: node(0))
+        swim.follow(ProbePlan(targets: [node(0)]), at: start)
+        var actions: [SwimAction] = []
+        swim.heard(from: node(0), at: start, into: &actions)
+        var random = SeededGenerator(seed: 1)
+        func requests(after milliseconds: Int) throws -> [[UInt8]] {
+            actions = []
+            swim.timeout(at: start + .milliseconds(milliseconds), random: &random, into: &actions)
+            return try actions.compactMap { action in
+                guard case .send(_, let bytes) = action else { return nil }
+                let message = try SwimMessage(decoding: bytes, sender: node(1))
+                return message.kind == .gossip && message.summary != nil ? bytes : nil
+            }
+        }
+        #expect(try requests(after: 500).isEmpty)
+        let request = try #require(try requests(after: 1_000).first)
+        return (swim, request)
+    }
+
     @Test("An expelled member is removed from the table immediately")
     func expel() {
         var swim = instance(count: 3)

@@ -1,3 +1,4 @@
+import DNS
 import Foundation
 import MeshBase
 import MeshNode
@@ -32,6 +33,21 @@ struct LargeSiteTests {
         }
         #expect(connections.allSatisfy { $0 <= 26 }, "\(connections)")
         print("measured: \(count) idle machines, per node and second: \(cost)")
+    }
+
+    @Test("A node rebuilds its DNS table for bursts of new members, not for each one")
+    func namesAreRebuiltInBatches() throws {
+        let count = 60
+        let world = Simulation(options: SimulationOptions(seed: 3, machines: count))
+        world.run(until: world.now + .seconds(15))
+        let serials: [UInt32] = try (0..<count).map { index in
+            let names = try #require(world.node(of: index)).names
+            let answer = names.answer(DNSQuestion(names.zone, .soa))
+            guard case .soa(let record)? = answer?.answers.first?.data else { return 1_000 }
+            return record.serial
+        }
+        #expect(world.allSeeEachOther)
+        #expect(serials.reduce(0, +) / UInt32(count) < 25, "\(serials)")
     }
 
     @Test("The first packet to a member that is no neighbor opens a session within 100 ms")

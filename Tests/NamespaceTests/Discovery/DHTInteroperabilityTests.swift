@@ -68,7 +68,7 @@ extension MeshTests {
         /// have stored.
         @Test("Our DHT nodes store and serve items written by libtorrent", arguments: [0, 20])
         func weKeepWhatLibtorrentWrites(_ lossPercent: Int) async throws {
-            try await withMesh { mesh in
+            try await withMesh(.waiting) { mesh in
                 let nat = try await NATLab(mesh)
                 let machines = try await nat.strangers(1...4)
                 try await eventually("the machines know each other") {

@@ -11,6 +11,9 @@ struct LabLoad: Sendable {
     let kind: Kind
     let weight: Int
 
+    /// Waits minutes for a protocol timer and uses almost no CPU time, so it starts at once.
+    static let waiting = LabLoad(kind: .mesh, weight: 0)
+
     /// A few mostly idle nodes.
     static let usual = LabLoad(kind: .mesh, weight: 1)
 
@@ -72,6 +75,7 @@ actor LabScheduler {
 
     /// Waits for capacity and reserves it until ``end(_:in:)``.
     func begin(_ load: LabLoad, in suite: String) async {
+        guard load.weight > 0 else { return }
         await withCheckedContinuation { begin in
             let request = Request(
                 weight: weight(of: load), continuesSuite: startedSuites.contains(suite),

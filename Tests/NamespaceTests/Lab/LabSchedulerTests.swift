@@ -50,6 +50,15 @@ struct LabSchedulerTests {
         #expect(await used == [3, 5])
     }
 
+    @Test("A lab that only waits is not queued, and its end frees no capacity")
+    func waitingLab() async {
+        await request([.busy, .usual])
+        await scheduler.begin(.waiting, in: "")
+        await scheduler.end(.waiting, in: "")
+        #expect(await used == [3, 0])
+        #expect(await scheduler.waitingCount == 1)
+    }
+
     @Test("The next lab of a started suite goes first, and then the heaviest")
     func order() async {
         await request([.usual, .cluster(machines: 6), .cluster(machines: 3), large])

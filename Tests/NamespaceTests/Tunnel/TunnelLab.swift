@@ -114,13 +114,13 @@ final class TunnelLab {
 func withTunnel(
     _ pair: TunnelPair, presharedKeys: TunnelPresharedKeys = .none,
     outside: TunnelOuterFamily = .ipv4,
-    options: [String] = [], _ body: (TunnelLab) async throws -> Void
+    options: [String] = [], load: LabLoad = .usual, _ body: (TunnelLab) async throws -> Void
 ) async throws {
     _ = try Lab.binary()
     try Lab.requireTool("wg", package: "wireguard-tools")
     try Lab.requireTool("wireguard-go", package: "wireguard-go")
     try Lab.requireTool("ping", package: "iputils-ping")
-    try await withLab { lab in
+    try await withLab(load) { lab in
         let hosts = [try await lab.host("left"), try await lab.host("right")]
         try await lab.cable("e0", hosts[0], hosts[1])
         var keys: [(secret: String, open: String)] = []

@@ -139,7 +139,7 @@ struct TunnelTests {
     /// parallel with the other tests.
     @Test("No packet is lost across rekeys", arguments: TunnelPair.all)
     func rekeysLoseNothing(_ pair: TunnelPair) async throws {
-        try await withTunnel(pair) { tunnel in
+        try await withTunnel(pair, load: .waiting) { tunnel in
             try await tunnel.expectPing(from: .left)
             let requests = 500
             let left = try tunnel.left.host.start(
