@@ -22,6 +22,9 @@ package struct Fingerprint: Sendable {
         mix(UInt64(flag ? 1 : 2))
     }
 
+    /// Other modules cannot specialize the generic overload.
+    package mutating func mix(_ bytes: [UInt8]) { mix(bytes[...]) }
+
     package mutating func mix(_ bytes: some Collection<UInt8>) {
         // The top bit distinguishes a length from a number.
         mix(UInt64(bytes.count) | 1 << 63)

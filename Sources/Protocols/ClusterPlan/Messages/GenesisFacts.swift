@@ -47,7 +47,9 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
     /// Ignores unknown tags, so that this node can join a later release's cluster.
     package init(certified bytes: [UInt8]) {
         var reader = ByteReader(bytes)
-        while let tag = try? reader.readByte(), let value = try? reader.readShortBytes() {
+        while reader.remaining > 0, let tag = try? reader.readByte(),
+            let value = try? reader.readShortBytes()
+        {
             if tag == GenesisFacts.settingsTag { settings = Bytes32(value) }
             if tag == GenesisFacts.serversTag, value.count == 1, value[0] % 2 == 1 {
                 servers = Int(value[0])
