@@ -62,7 +62,11 @@ extension MeshTests {
         func narrowLinesCarryLargePackets(_ kind: SiteKind) async throws {
             try Lab.requireTool("iperf3", package: "iperf3")
             try await withMesh { mesh in
-                let trio = try await mesh.startNATTrio(kind, kind, line: SiteUplink(mtu: 1_280))
+                // After a pause on a busy machine, iperf3 catches up with a burst. Neither the
+                // relay's rate limit nor iperf3's own socket may drop it.
+                let trio = try await mesh.startNATTrio(
+                    kind, kind, line: SiteUplink(mtu: 1_280), relay: "unlimited")
+                let buffer = try Self.largestSocketBuffer()
                 try await trio.anna.reaches(trio.bert)
                 let isDirect = kind == .portRestricted
                 if isDirect {
@@ -78,7 +82,7 @@ extension MeshTests {
                         ]).status == 0
                     }
                 }
-                for way in [[], ["-R"], ["-u", "-b", "5M", "-l", "1392"]] {
+                for way in [[], ["-R"], ["-u", "-b", "5M", "-l", "1392", "-w", "\(buffer)"]] {
                     let server = try trio.bert.host.start(["iperf3", "-s", "-1", "--forceflush"])
                     try await server.waitForOutput("Server listening")
                     let text = try await trio.anna.host.run(
@@ -96,6 +100,14 @@ extension MeshTests {
                 }
                 #expect(try await trio.anna.path(to: "bert") == (isDirect ? "direct" : "relay"))
             }
+        }
+
+        private static func largestSocketBuffer() throws -> Int {
+            func limit(_ name: String) throws -> Int {
+                let text = try String(contentsOfFile: "/proc/sys/net/core/\(name)", encoding: .utf8)
+                return try #require(Int(text.dropLast()))
+            }
+            return min(try limit("rmem_max"), try limit("wmem_max"))
         }
 
         @Test("Port prediction gets a direct path through a sequential symmetric NAT")
