@@ -123,7 +123,7 @@ extension MaintenanceReport {
         }
         return MaintenanceFinding(
             problem: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
-            remedy: "search its datastore log for `snapshot`, and check whether the disk is full")
+            remedy: "search the datastore log there for `snapshot`, and check for a full disk")
     }
 
     private func certificateFinding(_ now: UInt64, _ host: String) -> MaintenanceFinding? {
