@@ -100,18 +100,31 @@ struct RestoreHostTests {
     }
 
     @Test("A large restore number counts only with a server's proof")
-    func onlyAServerCanUseUpTheNumbersOfRestores() throws {
+    func onlyAServerCanUseUpTheNumbersOfRestores() async throws {
         let machine = Machine()
         let cluster = try #require(machine.restore.cluster)
         func order(_ number: UInt32, proof: Bytes32 = .zero) -> ClusterRestoreRequest {
             ClusterRestoreRequest(
                 cluster: cluster, number: number, phase: .cancelled, members: [], proof: proof)
         }
+        let settings = ClusterExecutor.Settings(
+            directory: machine.restore.directory, privateKey: StaticPrivateKey(SecretBytes(.zero)),
+            clusterToken: "")
+        let executor = ClusterExecutor(settings: settings) { _ in }
+        defer { executor.shutDown() }
+        let access = DatastoreAccess(
+            DatastoreServer(executor: executor, k3s: nil, restore: machine.restore))
+        func lastNumber(among orders: [NodeID: ClusterRestoreRequest]) async -> UInt32? {
+            guard case .inspected(let found) = await access.perform(.inspect(orders)) else {
+                return nil
+            }
+            return found.lastNumber(among: orders)
+        }
         var orders = [testNode(2): order(3), testNode(3): order(.max - 1)]
-        #expect(machine.restore.lastNumber(among: orders) == 3)
+        #expect(await lastNumber(among: orders) == 3)
         let proof = try machine.restore.proof(cluster, number: 100_000, restorer: testNode(4))
         orders[testNode(4)] = order(100_000, proof: proof)
-        #expect(machine.restore.lastNumber(among: orders) == 100_000)
+        #expect(await lastNumber(among: orders) == 100_000)
     }
 
     /// The CA certificate spans two read chunks.

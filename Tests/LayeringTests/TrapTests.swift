@@ -171,7 +171,6 @@ struct TrapTests {
             Place("NetAddress/IPAddress.swift", widened),
             Place("NetAddress/IPPrefix.swift", "a length is compared with its family's", times: 2),
             Place("Operations/ClusterModel.swift", widened),
-            Place("Operations/RestoreService+Restoring.swift", compared),
             Place("Operations/ShowCluster.swift", widened),
             Place("Pairing/Configurator.swift", "bytes are joined, and 32 bits widened", times: 2),
             Place("Pairing/Enrollee.swift", widened),

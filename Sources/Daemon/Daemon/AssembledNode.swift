@@ -86,11 +86,6 @@ package struct AssembledNode: Sendable {
                 services.append(
                     MaintenanceService(runtime: service.runtime, host: access, logger: logger))
             }
-            if datastore.k3s != nil {
-                let upgrade = UpgradeService(runtime: service.runtime, host: access, logger: logger)
-                node.k3s = K3sServices(upgrade: upgrade)
-                services.append(upgrade)
-            }
             services += node.attach(datastore, access: access, logger: logger)
         }
         self.settings = settings.map {

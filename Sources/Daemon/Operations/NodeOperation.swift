@@ -29,10 +29,8 @@ package struct RunningNode: Sendable {
     package var firewall: FirewallService?
     /// `nil` unless the node has no interface and a proxy is configured.
     package var proxy: MeshProxy?
-    /// `nil` where K3s is not the datastore.
-    package var k3s: K3sServices?
-    /// `nil` where the datastore cannot be restored.
-    var restore: RestoreService?
+    /// `nil` without a datastore.
+    var maintenance: MaintenanceExecutor?
     /// `nil` where plain etcd is not the datastore.
     var etcd: DatastoreAccess?
     /// `nil` unless the node was started as root.

@@ -42,7 +42,7 @@ extension NodeAction {
         case .persist(.ledgerEntry), .send, .sendUnfragmented, .sendSegmented, .sendWithTTL,
             .forwardingChanged, .namesChanged, .log, .record, .pong:
             false
-        case .persist, .socket, .gateway, .sendMulticast, .addressesChanged, .host:
+        case .persist, .socket, .gateway, .sendMulticast, .addressesChanged, .host, .maintenance:
             true
         }
     }

@@ -88,6 +88,8 @@ package actor NodeRuntime {
     nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
     /// Gets one element when the node gives up its identity: why that was not stored, or `nil`.
     nonisolated let concessions = AsyncStream<StorageError?>.makeStream()
+    /// Holds at most one task for each ``MaintenancePart``, and one reply for each API call.
+    package nonisolated let maintenanceOutputs = AsyncStream<MaintenanceOutput>.makeStream()
 
     package nonisolated var unownedExecutor: UnownedSerialExecutor {
         thread.asUnownedSerialExecutor()
@@ -295,6 +297,8 @@ package actor NodeRuntime {
                 namesAreDirty = true
             case .host(let command):
                 executor.execute(command)
+            case .maintenance(let output):
+                maintenanceOutputs.continuation.yield(output)
             case .pong(let identifier, let roundTrip):
                 pingDeadlines[identifier] = nil
                 waitingPings.removeValue(forKey: identifier)?.resume(returning: roundTrip)

@@ -11,6 +11,7 @@ extension Node {
         cluster.founding.fingerprint(into: &fingerprint)
         cluster.leases.fingerprint(into: &fingerprint)
         cluster.coordinator.fingerprint(into: &fingerprint)
+        cluster.maintenance.fingerprint(into: &fingerprint)
         routes.fingerprint(into: &fingerprint)
         guests.fingerprint(into: &fingerprint)
         joins.fingerprint(into: &fingerprint)

@@ -93,6 +93,7 @@ extension Node {
         { $0.cluster.runFoundingTimers(&$0.context) },
         { $0.cluster.runLeaseTimers(&$0.context) },
         { $0.cluster.runDatastoreTimers(&$0.context) },
+        { $0.runMaintenanceTimers() },
         { $0.membership.runPathMTUTimers(&$0.context) },
         { $0.membership.runSegmentationTimers(&$0.context) },
         { $0.membership.runSearchTimer(&$0.context) },

@@ -129,6 +129,7 @@ package enum NodeAction: Sendable {
     /// The zone changed: publish ``Node/names``.
     case namesChanged
     case host(HostCommand)
+    case maintenance(MaintenanceOutput)
     case pong(id: UInt32, roundTrip: Duration)
     case log(LogLevel, String)
     /// Lines for the bootstrap log: the input, the actions and the resulting state. They precede

@@ -13,6 +13,31 @@ package struct SimulatedDatastores {
         var members: [DatastoreMember] = []
         var agents: [ClusterAgent] = []
         var isReleased = false
+        /// The servers whose data predates a restore. They are cut off from the others.
+        var outdated: [DatastoreMember] = []
+    }
+
+    /// What one machine stores besides its data.
+    struct Installation {
+        /// The servers' addresses at the last probe.
+        var servers: [IPAddress] = []
+        var checkpoint: RestoreCheckpoint?
+        /// How a start fails while a restore keeps the datastore stopped.
+        var pause: StartFailure?
+        /// Whether a reset waits for its commit.
+        var isReset: Bool = false
+        private(set) var version: String = "v1.30.0+k3s1"
+        private var previous: (version: String, until: BootInstant) = ("", .zero)
+
+        /// A kubelet reports its version well after K3s has restarted.
+        mutating func install(_ next: String, at now: BootInstant) {
+            previous = (kubeletVersion(at: now), now + .seconds(12))
+            version = next
+        }
+
+        func kubeletVersion(at now: BootInstant) -> String {
+            now < previous.until ? previous.version : version
+        }
     }
 
     /// Grants are padded to this size with filler that represents their secrets.
@@ -22,6 +47,13 @@ package struct SimulatedDatastores {
     private(set) var known: Set<NodeID> = []
     /// The invariants that host commands have violated.
     private(set) var violations: [String] = []
+
+    private var installations: [NodeID: Installation] = [:]
+
+    subscript(node: NodeID) -> Installation {
+        get { installations[node] ?? Installation() }
+        set { installations[node] = newValue }
+    }
 
     /// The clusters released by a certified outcome. More than one is a split brain.
     var released: [ClusterIdentity] {
@@ -39,6 +71,14 @@ package struct SimulatedDatastores {
         isRunning: inout Bool, random: inout SeededGenerator
     ) -> HostReport? {
         switch command {
+        case .probe where isOutdated(node):
+            return .unobservable(reason: "no quorum")
+        case .admit where isOutdated(node), .expel where isOutdated(node),
+            .evict where isOutdated(node):
+            return .failed(reason: "no quorum")
+        case .probe where isRemoved(node, from: data):
+            isRunning = false
+            return .exited(reason: "removed from the cluster")
         case .inspect:
             return .inspected(data)
         case .found(let identity, let generation, _):
@@ -58,9 +98,15 @@ package struct SimulatedDatastores {
             isRunning = false
             return nil
         case .setAside:
-            if case .server(let cluster) = data, clusters[cluster]?.isReleased == true {
+            if case .server(let cluster) = data, clusters[cluster]?.isReleased == true,
+                !isOutdated(node), !isRemoved(node, from: data)
+            {
                 violations.append("\(node.short) moves the certified cluster's data to a backup")
             }
+            for cluster in clusters.keys {
+                clusters[cluster]?.outdated.removeAll { $0.id == node.bytes.prefix64 }
+            }
+            self[node].pause = nil
             data = .none
             isRunning = false
             return .asideSet
@@ -73,9 +119,16 @@ package struct SimulatedDatastores {
         case .startAgent(let delivery):
             return start(delivery, as: .agent, data: &data, isRunning: &isRunning)
         case .restartExisting:
+            if let failure = self[node].pause ?? (isRemoved(node, from: data) ? .removed : nil) {
+                return .startFailed(failure, reason: "paused or removed")
+            }
             return restart(data, isRunning: &isRunning)
         case .probe:
-            return observe(data)
+            let report = observe(data)
+            if case .observed(let found) = report {
+                self[node].servers = found.members.filter(\.isStarted).compactMap(\.ipv4)
+            }
+            return report
         case .evict(let memberID):
             for cluster in clusters.keys {
                 clusters[cluster]?.members.removeAll { $0.id == memberID && !$0.isStarted }
@@ -92,6 +145,24 @@ package struct SimulatedDatastores {
             isRunning = false
             return .retired
         }
+    }
+
+    /// Makes `node` the only server, if it has reset its data.
+    mutating func commitReset(of identity: ClusterIdentity, on node: NodeID) {
+        guard self[node].isReset, let cluster = clusters[identity] else { return }
+        self[node].isReset = false
+        let all = cluster.members.filter(\.isStarted) + cluster.outdated
+        clusters[identity]?.members = all.filter { $0.id == node.bytes.prefix64 }
+        clusters[identity]?.outdated = all.filter { $0.id != node.bytes.prefix64 }
+    }
+
+    private func isOutdated(_ node: NodeID) -> Bool {
+        clusters.values.contains { $0.outdated.contains { $0.id == node.bytes.prefix64 } }
+    }
+
+    private func isRemoved(_ node: NodeID, from data: LocalDatastore) -> Bool {
+        guard case .server(let cluster) = data, !isOutdated(node) else { return false }
+        return clusters[cluster]?.members.contains { $0.id == node.bytes.prefix64 } == false
     }
 
     private func member(_ identity: HostIdentity, isStarted: Bool = true) -> DatastoreMember {

@@ -33,6 +33,7 @@ final class SimulatedMachine {
     /// If set, the machine crashes after this many more actions.
     var actionsUntilCrash: Int?
     var host = SimulatedHost()
+    var maintenance: SubmittedMaintenance?
     var pongs = 0
     var traffic = SimulatedTraffic()
     var inbox = SimulatedInbox()
@@ -132,6 +133,7 @@ final class SimulatedMachine {
             restored: disk.restored(configuration.adminLogConfiguration), seed: seed,
             at: clock.now(now),
             into: &actions)
+        if settings.clusterKind != .none { node?.enableMaintenance(restores: true, upgrades: true) }
         isUp = true
     }
 

@@ -48,6 +48,8 @@ package final class Simulation {
     private var recorded: [(machine: Int, bytes: [UInt8], source: SocketAddress)] = []
     /// Called with every input before the node receives it.
     package var observer: ((_ machine: Int, NodeInput) -> Void)?
+    /// Called when a maintenance task has taken effect, before the node receives its result.
+    package var maintenanceObserver: ((_ machine: Int, MaintenanceTask) -> Void)?
     private var queue = EventQueue<SimulatedEvent>()
     /// A cache of machine indexes, by public address.
     var machineByAddress: [IPAddress: Int] = [:]
@@ -184,6 +186,8 @@ package final class Simulation {
         case .hostDone(let index, let life, let ticket):
             guard machines[index].life == life, machines[index].isUp else { return }
             finishStep(on: machines[index], ticket: ticket)
+        case .maintenance(let index, let life, let task, let part):
+            if machines[index].life == life { finish(task, for: part, on: machines[index]) }
         case .hostReport(let index, let life, let report):
             guard machines[index].life == life else { return }
             step(machines[index], .host(report))
@@ -277,6 +281,8 @@ package final class Simulation {
                 machine.disk.write(record, of: machine.node)
             case .host(let command):
                 order(command, on: machine)
+            case .maintenance(let output):
+                execute(output, of: machine)
             case .log(let level, let text):
                 if level != .debug { tell("\(machine.name): \(text)") }
             case .pong:
@@ -348,5 +354,6 @@ enum SimulatedEvent {
     case extraSocketDatagram(machine: Int, [UInt8], port: UInt16, source: SocketAddress)
     case socket(machine: Int, life: Int, SocketEvent)
     case hostDone(machine: Int, life: Int, ticket: Int)
+    case maintenance(machine: Int, life: Int, MaintenanceTask, MaintenancePart)
     case hostReport(machine: Int, life: Int, HostReport)
 }

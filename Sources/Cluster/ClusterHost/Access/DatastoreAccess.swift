@@ -44,15 +44,6 @@ package struct DatastoreAccess: Sendable {
 
     package func execute(_ command: HostCommand) { try? send(.execute(command)) }
     package func shutDown() { try? send(.shutDown) }
-    package func resume() { try? send(.resume) }
-
-    package func pause(_ pause: DatastorePause) async throws(HostFailure) {
-        try await runBlocking { () throws(HostFailure) in try send(.pause(pause)) }
-    }
-
-    package func restart(reason: String) async throws(HostFailure) {
-        try await runBlocking { () throws(HostFailure) in try send(.restart(reason: reason)) }
-    }
 
     // MARK: - See DatastoreMaintenance and the functions for etcd
 
@@ -69,56 +60,62 @@ package struct DatastoreAccess: Sendable {
         try query(.etcdClientAccess)
     }
 
-    // MARK: - See DatastoreRestore
+    // MARK: - See DatastoreRestore and K3sUpgrade
 
-    package var cluster: ClusterIdentity? { try? query(.cluster) }
-    package var servers: [IPAddress] { (try? query(.servers)) ?? [] }
-    package var isReady: Bool { (try? query(.isReady)) ?? false }
-    package var note: RestoreCheckpoint? { try? query(.checkpoint) }
-
-    package func serves(_ address: IPAddress) throws(HostFailure) -> Bool {
-        try query(.serves(address))
+    /// Runs a step of a restore or an upgrade on a thread of its own.
+    package func perform(_ task: MaintenanceTask) async -> MaintenanceResult {
+        do {
+            return try await runBlocking { () throws(HostFailure) in try result(of: task) }
+        } catch {
+            return .failed(error.description)
+        }
     }
 
-    package func remember(_ note: RestoreCheckpoint) throws(HostFailure) {
-        try send(.remember(note))
+    private func result(of task: MaintenanceTask) throws(HostFailure) -> MaintenanceResult {
+        switch task {
+        case .inspect(let requests): return .inspected(inspect(requests))
+        case .checkSnapshot(let snapshot, let allowsForeign):
+            try send(.checkRestore(snapshot: snapshot, allowsForeign: allowsForeign))
+        case .checkStopped(let address):
+            if try query(.serves(address)) { return .failed("the datastore runs at \(address)") }
+        case .proveRestore(let cluster, let number, let restorer):
+            return .proof(try query(.restoreProof(cluster, number: number, restorer: restorer)))
+        case .save(let checkpoint): try send(.remember(checkpoint))
+        case .hold(let reason): try send(.pause(DatastorePause(.held, reason: reason)))
+        case .discard(let reason): try send(.pause(DatastorePause(.outdated, reason: reason)))
+        case .resume: try send(.resume)
+        case .reset(let snapshot, let number): try send(.reset(snapshot: snapshot, number: number))
+        case .commit: try send(.commit)
+        case .checkReady:
+            guard try query(.isReady) else { return .failed("the datastore is not ready") }
+        case .checkBinary(let path, let hash):
+            let file: UpgradeFile = try query(.checkUpgrade(path: path, hash: hash))
+            return .binary(file.version, hash: file.hash)
+        case .readInstalledVersion: return .version(try query(.installedVersion))
+        case .proveUpgrade(let request, let owner):
+            let proof: Bytes32? = try? query(
+                .upgradeProof(
+                    number: request.number, hash: request.hash, path: request.path, owner: owner))
+            guard let proof else { return .servers(try query(.servers)) }
+            return .proof(proof)
+        case .install(let path, let hash): return .version(try query(.upgrade(path: path, hash: hash)))
+        case .restart(let reason): try send(.restart(reason: reason))
+        case .readKubelet: return .kubelet(try query(.kubeletStatus))
+        case .readReport: return .report(try query(.maintenanceReport))
+        }
+        return .done
     }
 
-    package func proof(
-        _ cluster: ClusterIdentity, number: UInt32, restorer: NodeID
-    ) throws(HostFailure) -> Bytes32 {
-        try query(.restoreProof(cluster, number: number, restorer: restorer))
-    }
-
-    package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
-        try send(.checkRestore(snapshot: snapshot, allowsForeign: allowsForeign))
-    }
-
-    package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
-        try send(.reset(snapshot: snapshot, number: number))
-    }
-
-    package func commit() throws(HostFailure) { try send(.commit) }
-
-    // MARK: - See K3sUpgrade
-
-    package func installed() throws(HostFailure) -> K3sVersion { try query(.installedVersion) }
-
-    package func proof(of order: ClusterUpgradeRequest, owner: NodeID) throws(HostFailure)
-        -> Bytes32
-    {
-        try query(
-            .upgradeProof(number: order.number, hash: order.hash, path: order.path, owner: owner))
-    }
-
-    package func check(_ path: String, expecting hash: Bytes32?) throws(HostFailure) -> UpgradeFile
-    {
-        try query(.checkUpgrade(path: path, hash: hash))
-    }
-
-    package func replace(with path: String, hash: Bytes32) throws(HostFailure) -> K3sVersion {
-        try query(.upgrade(path: path, hash: hash))
+    private func inspect(_ requests: [NodeID: ClusterRestoreRequest]) -> RestoreInspection {
+        var found = RestoreInspection()
+        found.cluster = try? query(.cluster)
+        found.servers = (try? query(.servers)) ?? []
+        found.checkpoint = try? query(.checkpoint)
+        for (owner, request) in requests {
+            let proof: Bytes32? = try? query(
+                .restoreProof(request.cluster, number: request.number, restorer: owner))
+            if proof == request.proof { found.authentic.insert(owner) }
+        }
+        return found
     }
 }
-
-extension DatastoreAccess: RestoreProofs {}

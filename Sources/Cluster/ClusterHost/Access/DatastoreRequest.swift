@@ -30,6 +30,7 @@ package enum DatastoreRequest: Codable, Sendable {
     case commit
 
     case installedVersion
+    case kubeletStatus
     case upgradeProof(number: UInt64, hash: Bytes32, path: String, owner: NodeID)
     case checkUpgrade(path: String, hash: Bytes32?)
     case upgrade(path: String, hash: Bytes32)
@@ -56,7 +57,7 @@ package enum DatastoreRequest: Codable, Sendable {
             isSafeArgument(path)
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
-            .commit, .installedVersion:
+            .commit, .installedVersion, .kubeletStatus:
             true
         }
     }

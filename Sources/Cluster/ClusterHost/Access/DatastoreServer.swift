@@ -64,6 +64,7 @@ package struct DatastoreServer: Sendable {
         case .reset(let snapshot, let number): try restorable().reset(to: snapshot, number: number)
         case .commit: try restorable().commit()
         case .installedVersion: return try upgrade().installed()
+        case .kubeletStatus: return try upgrade().kubeletStatus()
         case .upgradeProof(let number, let hash, let path, let owner):
             let order = ClusterUpgradeRequest(number: number, phase: .check, hash: hash, path: path)
             return try K3sRestore(k3s: k3sSettings(), directory: directory)

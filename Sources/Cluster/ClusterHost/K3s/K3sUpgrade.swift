@@ -13,6 +13,7 @@ import Synchronization
 /// The copy is next to the binary because that file system allows execution and an atomic rename.
 package struct K3sUpgrade: Sendable {
     private let k3s: K3sSettings
+    private let directory: String
     private let upkeep: DatastoreMaintenance
 
     private static let stagingPrefix = ".k3s-upgrade-"
@@ -21,6 +22,7 @@ package struct K3sUpgrade: Sendable {
 
     package init(k3s: K3sSettings, directory: String) {
         self.k3s = k3s
+        self.directory = directory
         upkeep = DatastoreMaintenance(k3s: k3s, directory: directory)
     }
 
@@ -49,6 +51,24 @@ package struct K3sUpgrade: Sendable {
             throw HostFailure("\(k3s.program) does not report its version")
         }
         return version
+    }
+
+    /// Reads this machine's Node. K3s' kubelet reports the same version as `k3s --version`.
+    func kubeletStatus() throws(HostFailure) -> KubeletStatus {
+        let record = try HostRecord(in: directory)
+        let control = K3sControl(
+            program: k3s.program,
+            kubeconfig: record.role == .server ? k3s.kubeconfig : k3s.agentKubeconfig, interrupt: -1)
+        let columns =
+            "custom-columns=VERSION:.status.nodeInfo.kubeletVersion,"
+            + "READY:.status.conditions[?(@.type==\"Ready\")].status"
+        let result = control.run(
+            ["get", "node", record.name, "--no-headers", "-o", columns], limit: K3sControl.limit)
+        let fields = result.output.split(whereSeparator: \.isWhitespace)
+        guard result.succeeded, fields.count == 2 else {
+            throw HostFailure("get node: \(result.problem)")
+        }
+        return KubeletStatus(version: String(fields[0].prefix(64)), isReady: fields[1] == "True")
     }
 
     /// Installs the file. K3s keeps running from the previous binary until it restarts.

@@ -9,7 +9,7 @@ import NetAddress
 ///     STATE/cluster.restore     the progress of the last restore; see RestoreCheckpoint
 ///     STATE/cluster/paused      keeps the datastore from starting meanwhile
 ///     STATE/cluster/reset/      what is needed to undo a reset that is not committed
-package protocol DatastoreRestore: RestoreProofs {
+package protocol DatastoreRestore: Sendable {
     /// `state-dir/cluster`
     var directory: String { get }
 
@@ -88,30 +88,6 @@ extension DatastoreRestore {
         let result = runCommand(
             [locateProgram("cp") ?? "/bin/cp", "-a", path, target], limit: 600_000, interrupt: -1)
         guard result.succeeded else { throw HostFailure("copy \(path): \(result.problem)") }
-    }
-}
-
-/// Authenticates restore orders without revealing the servers' secret.
-package protocol RestoreProofs: Sendable {
-    var note: RestoreCheckpoint? { get }
-
-    func proof(_ cluster: ClusterIdentity, number: UInt32, restorer: NodeID) throws(HostFailure)
-        -> Bytes32
-}
-
-extension RestoreProofs {
-    /// Whether an order's owner knows the servers' secret. Any member can publish an order.
-    package func isOfServer(_ order: ClusterRestoreRequest, owner: NodeID) -> Bool {
-        (try? proof(order.cluster, number: order.number, restorer: owner)) == order.proof
-    }
-
-    /// The number of the latest restore; 0 before the first.
-    ///
-    /// A small number counts without a proof, because rotating the servers' secret invalidates proofs.
-    /// A large number needs one, or any member could exhaust the numbers.
-    package func lastNumber(among orders: [NodeID: ClusterRestoreRequest]) -> UInt32 {
-        orders.filter { $1.number <= UInt16.max || isOfServer($1, owner: $0) }
-            .map(\.value.number).reduce(note?.number ?? 0, max)
     }
 }
 

@@ -1,4 +1,7 @@
+import ClusterPlan
 import HTTPAPI
+import MeshNode
+import Runtime
 
 /// Starts restoring the datastore; ``ShowRestore`` reports the progress. A request is rejected before
 /// anything is stopped.
@@ -19,12 +22,11 @@ package struct RestoreCluster: NodeOperation, Codable {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
-        guard let restore = node.restore else {
-            throw APIError(
-                .refused, "this node does not run a datastore that can be restored",
-                fix: "run the command on a server of an etcd or K3s cluster")
-        }
-        return try await restore.begin(self)
+        guard let maintenance = node.maintenance else { throw APIError(.notRestorable) }
+        let command = RestoreCommand(
+            snapshot: snapshot, without: without, allowsForeign: allowForeign ?? false)
+        try await maintenance.submit(.restore(command))
+        return await ShowRestore().perform(on: node)
     }
 }
 
@@ -34,7 +36,7 @@ package struct ShowRestore: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> ProgressModel {
-        await node.restore?.state ?? ProgressModel(state: .none)
+        ProgressModel(await node.runtime.read { $0.restoreProgress })
     }
 }
 
@@ -53,21 +55,14 @@ package struct ProgressModel: Codable, Hashable, Sendable {
     package var problem: String?
 }
 
-/// The services that manage a K3s cluster.
-package struct K3sServices: Sendable {
-    package let upgrade: UpgradeService
-
-    package init(upgrade: UpgradeService) {
-        self.upgrade = upgrade
-    }
-}
-
-extension RunningNode {
-    func requireK3s() throws(APIError) -> K3sServices {
-        guard let k3s else {
-            throw APIError(
-                .refused, "this node does not run K3s", fix: "run the command on a K3s server")
+extension ProgressModel {
+    init(_ progress: MaintenanceProgress?) {
+        let steps = progress?.steps ?? []
+        switch progress?.state {
+        case nil: self.init(state: .none)
+        case .running: self.init(state: .running, steps: steps)
+        case .done: self.init(state: .done, steps: steps)
+        case .failed(let reason): self.init(state: .failed, steps: steps, problem: reason)
         }
-        return k3s
     }
 }

@@ -1,4 +1,7 @@
+import ClusterPlan
 import HTTPAPI
+import MeshNode
+import Runtime
 
 /// Starts upgrading K3s on all machines; ``ShowUpgrade`` reports the progress. A request is
 /// rejected before anything changes.
@@ -16,7 +19,10 @@ package struct UpgradeCluster: NodeOperation, Codable {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
-        try await node.requireK3s().upgrade.begin(self)
+        guard let maintenance = node.maintenance else { throw APIError(.notK3s) }
+        try await maintenance.submit(
+            .upgrade(UpgradeCommand(file: file, allowsAnyVersion: anyVersion)))
+        return await ShowUpgrade().perform(on: node)
     }
 }
 
@@ -26,6 +32,6 @@ package struct ShowUpgrade: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> ProgressModel {
-        await node.k3s?.upgrade.state ?? ProgressModel(state: .none)
+        ProgressModel(await node.runtime.read { $0.upgradeProgress })
     }
 }

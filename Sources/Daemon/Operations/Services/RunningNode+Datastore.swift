@@ -4,18 +4,15 @@ import Logging
 import Runtime
 
 extension RunningNode {
-    /// Enables the operations that `datastore` supports: restores and client configuration.
+    /// Enables the operations that `datastore` supports: restores, upgrades and client configuration.
     ///
     /// - Returns: the services that must run for them.
     package mutating func attach(
         _ datastore: Datastore, access: DatastoreAccess, logger: Logger
     ) -> [any Service] {
-        var services: [any Service] = []
-        if datastore.restore != nil {
-            let service = RestoreService(runtime: runtime, host: access, logger: logger)
-            restore = service
-            services.append(service)
-        }
+        let executor = MaintenanceExecutor(runtime: runtime, host: access, datastore: datastore)
+        maintenance = executor
+        var services: [any Service] = [executor]
         if datastore.servesEtcdClients {
             etcd = access
             services.append(

@@ -157,6 +157,7 @@ extension Cluster {
     mutating func entryChanged(_ entry: LedgerEntry, _ context: inout StepContext) {
         let isDecision = entry.key.hasPrefix(Cluster.decisionPrefix)
         guard isDecision || Cluster.isOrder(entry) else {
+            maintenance.entryChanged(key: entry.key)
             let value = entry.isTombstone ? nil : entry.value
             stepCoordinator(.fact(owner: entry.owner, key: entry.key, value: value), &context)
             return

@@ -23,6 +23,8 @@ struct Cluster: Sendable {
     var founding: Founding
     var coordinator: ClusterCoordinator
     var leases: LeaseManager
+    /// Restores and upgrades; see Node+Maintenance.
+    var maintenance = Maintenance()
     /// Records the steps of `founding` and `coordinator`, if the bootstrap log is enabled.
     let log: NodeLog?
     /// The bootstrap summary last passed to the coordinator.
@@ -58,7 +60,8 @@ struct Cluster: Sendable {
 
     var deadline: BootInstant? {
         earlier(
-            earlier(holdsFounding ? nil : founding.deadline, leases.deadline), coordinator.deadline)
+            earlier(holdsFounding ? nil : founding.deadline, leases.deadline),
+            earlier(coordinator.deadline, maintenanceDeadline))
     }
 
     /// Whether this machine may run a datastore, as a server or an agent.
