@@ -173,6 +173,20 @@ struct RestoreHostTests {
         #expect(own.contains("server:"), "the files themselves stay")
     }
 
+    @Test(
+        "A reset of the current data requests a Raft snapshot if K3s has the option",
+        arguments: ["--etcd-arg", "--etcd-s3"])
+    func resetRequestsARaftSnapshot(option: String) throws {
+        let machine = Machine(
+            script: """
+                [ "$2" = --help ] && echo "   \(option) value" && exit
+                cat "$3".d/* >$D/configuration
+                """)
+        try machine.restore.reset(to: nil, number: 1)
+        let configuration = machine.text(machine.databases + "/configuration")
+        #expect(configuration.contains("snapshot-count=") == (option == "--etcd-arg"))
+    }
+
     @Test("A failed reset restores the previous data", arguments: [true, false])
     func aFailedResetPutsTheDataBack(hasSnapshot: Bool) {
         let machine = Machine(

@@ -1,3 +1,4 @@
+import ClusterPlan
 import Consensus
 import MeshBase
 import MeshNode
@@ -20,6 +21,24 @@ struct ClusterChangesTests {
             }
         }
         return logs
+    }
+
+    @Test("A joiner whose first probes get no response logs no warning")
+    func slowFirstProbe() throws {
+        var options = SimulationOptions(seed: 11, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+        (options.agents, options.startDelays) = (1, [3: .seconds(40)])
+        let world = Simulation(options: options)
+        var observer = ClusterChanges()
+        while world.status(of: 3)?.cluster.phase != .joined, world.now < .zero + .seconds(90) {
+            if let node = world.node(of: 3) {
+                _ = observer.observe(node, at: world.clock(of: 3).boot)
+            }
+            world.run(until: world.now + .milliseconds(5))
+        }
+        let (node, now) = (try #require(world.node(of: 3)), world.clock(of: 3).boot)
+        try #require(node.clusterFindings(at: now).map(\.issue) == [.starting])
+        let log = (0..<60).flatMap { observer.observe(node, at: now + .seconds($0)) }
+        #expect(log.allSatisfy { $0.level == .notice }, "\(log)")
     }
 
     @Test("A server and an agent each log a lost quorum and its return once, and a start is quiet")

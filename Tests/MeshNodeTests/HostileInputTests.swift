@@ -57,7 +57,8 @@ extension NodeAction {
         switch self {
         case .log(let level, _): level == .debug
         case .send, .sendWithTTL, .sendUnfragmented, .sendSegmented, .sendMulticast, .persist,
-            .forwardingChanged, .addressesChanged, .namesChanged, .host, .maintenance, .pong, .socket, .gateway,
+            .forwardingChanged, .addressesChanged, .namesChanged, .host, .maintenance, .pong,
+            .socket, .gateway,
             .record:
             false
         }

@@ -29,7 +29,8 @@ extension Simulation {
     package func restore(on index: Int, without excluded: [Int] = []) {
         let names = excluded.map { machines[$0].settings.hostname }
         submit(
-            .restore(RestoreCommand(snapshot: nil, without: names, allowsForeign: false)), on: index)
+            .restore(RestoreCommand(snapshot: nil, without: names, allowsForeign: false)), on: index
+        )
     }
 
     /// Runs `cluster upgrade` on a machine. All machines begin with `v1.30.0+k3s1`.
@@ -45,7 +46,9 @@ extension Simulation {
         guard machine.life == submitted.life, let node = machine.node else { return .interrupted }
         guard submitted.isAccepted else { return .running }
         let progress =
-            if case .restore = submitted.command { node.restoreProgress } else { node.upgradeProgress }
+            if case .restore = submitted.command { node.restoreProgress } else {
+                node.upgradeProgress
+            }
         return switch progress?.state {
         case .done: .done
         case .failed(let reason): .failed(reason)
@@ -78,7 +81,9 @@ extension Simulation {
                 case .reset, .install: random.duration(in: .seconds(1)...(.seconds(4)))
                 default: .milliseconds(20)
                 }
-            add(.maintenance(machine: machine.index, life: machine.life, task, part), after: duration)
+            add(
+                .maintenance(machine: machine.index, life: machine.life, task, part),
+                after: duration)
         }
     }
 
@@ -108,7 +113,8 @@ extension Simulation {
             found.checkpoint = datastores[node].checkpoint
             for (owner, request) in requests {
                 let proof = ClusterRestoreRequest.proof(
-                    cluster: request.cluster, number: request.number, restorer: owner, secret: secret)
+                    cluster: request.cluster, number: request.number, restorer: owner,
+                    secret: secret)
                 if proof == request.proof { found.authentic.insert(owner) }
             }
             return .inspected(found)
@@ -144,10 +150,12 @@ extension Simulation {
             datastores[node].install(String(path.dropFirst()), at: now)
             fallthrough
         case .readInstalledVersion:
-            return K3sVersion(datastores[node].version).map { .version($0) } ?? .failed("no version")
+            return K3sVersion(datastores[node].version).map { .version($0) }
+                ?? .failed("no version")
         case .proveUpgrade(let request, let owner):
             return cluster == nil
-                ? .servers(datastores[node].servers) : .proof(request.proof(of: owner, secret: secret))
+                ? .servers(datastores[node].servers)
+                : .proof(request.proof(of: owner, secret: secret))
         case .restart(let reason): stopDatastore(of: machine, reason: reason)
         case .readKubelet:
             return .kubelet(
@@ -170,7 +178,8 @@ extension Simulation {
     private func checkServersStopped(for restorer: SimulatedMachine, _ node: NodeID) {
         let entry = restorer.node?.ledgerEntries(bucket: "cluster")
             .first { $0.owner == node && $0.key == RestoreKey.order }
-        let members = entry.flatMap { try? ClusterRestoreRequest(decoding: $0.value) }?.members ?? []
+        let members =
+            entry.flatMap { try? ClusterRestoreRequest(decoding: $0.value) }?.members ?? []
         let excluded = datastores[node].checkpoint?.excluded ?? []
         for machine in machines where machine.host.isRunning {
             guard let id = machine.node?.configuration.identity.node,

@@ -67,6 +67,27 @@ import Testing
         }
     }
 
+    @Test("After a power loss and a restore, a joining server has the last write too")
+    func restoreAfterPowerLoss() async throws {
+        let policy = ["--nodes", "2", "--servers", "3"]
+        try await withClusterLab(count: 2, policy: policy, kind: .k3s) { cluster in
+            let nodes = cluster.nodes
+            try await cluster.start(nodes)
+            try await cluster.settle(nodes, servers: 2, agents: 0, within: .seconds(240))
+            try await nodes[0].keep("last")
+            // etcd saves its database after 100 ms, but its commit index only with the next write.
+            try await Task.sleep(for: .milliseconds(200))
+            for node in nodes { node.killAllProcesses() }
+            try await nodes[0].daemon?.end(within: .seconds(5))
+            try nodes[0].start()
+            try await eventually("the restore succeeds", within: .seconds(120)) {
+                try await nodes[0].restore(["--without", nodes[1].name]).status == 0
+            }
+            try nodes[1].start()
+            for node in nodes { try await node.holds(["last"]) }
+        }
+    }
+
     @Test("cluster upgrade upgrades K3s on every machine and rejects unsafe versions")
     func oneCommandMovesEveryMachineToAnotherK3s() async throws {
         try await withClusterLab(
@@ -85,6 +106,13 @@ import Testing
             let done = try await server.upgrade(to: next)
             let story = await cluster.story()
             #expect(done.status == 0, "\(done.output)\n\(story)")
+            let kubelets = try await server.kubectl([
+                "get", "nodes", "--no-headers", "-o",
+                "custom-columns=V:.status.nodeInfo.kubeletVersion",
+            ])
+            #expect(kubelets.output == "v1.1.0+standin\nv1.1.0+standin\n")
+            let doctor = try await server.ask(["doctor"]).output
+            #expect(!doctor.contains("v1.0.0+standin"), "\(doctor)")
             let executed = server.text(of: "\(cluster.lab.directory)/executed")
             #expect(!executed.isEmpty && !executed.contains(next), "only copies run: \(executed)")
             for (node, old) in zip(nodes, before) {
@@ -104,6 +132,7 @@ extension ClusterLab {
     fileprivate func k3s(version: String) throws -> String {
         let text = try String(contentsOfFile: standInK3s, encoding: .utf8)
         let said = """
+            VERSION = '\(version)'
             if sys.argv[1:] == ['--version']:
                 print(sys.argv[0], file=open('\(lab.directory)/executed', 'a'), flush=True)
                 sys.exit(print(os.path.basename(sys.argv[0]), 'version \(version) (1)'))

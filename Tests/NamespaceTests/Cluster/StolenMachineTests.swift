@@ -233,6 +233,13 @@ extension ClusterNode {
 
     /// Writes to etcd until it is killed, and prints `OK` or `FAILED` for each write.
     fileprivate func startWriting(to endpoints: [String]) throws -> LabProcess {
+        // An agent that is promoted to the free server slot moves its own files away.
+        let files = "\(directory)/writer"
+        try FileManager.default.createDirectory(atPath: files, withIntermediateDirectories: true)
+        for name in ["ca.crt", "node.crt", "node.key"] {
+            try FileManager.default.copyItem(
+                atPath: "\(self.files)/\(name)", toPath: "\(files)/\(name)")
+        }
         let urls = endpoints.map { "https://\($0):2379" }.joined(separator: ",")
         let put =
             "ETCDCTL_API=3 etcdctl --endpoints \(urls) --cacert \(files)/ca.crt --cert "

@@ -98,7 +98,8 @@ package struct DatastoreAccess: Sendable {
                     number: request.number, hash: request.hash, path: request.path, owner: owner))
             guard let proof else { return .servers(try query(.servers)) }
             return .proof(proof)
-        case .install(let path, let hash): return .version(try query(.upgrade(path: path, hash: hash)))
+        case .install(let path, let hash):
+            return .version(try query(.upgrade(path: path, hash: hash)))
         case .restart(let reason): try send(.restart(reason: reason))
         case .readKubelet: return .kubelet(try query(.kubeletStatus))
         case .readReport: return .report(try query(.maintenanceReport))

@@ -142,6 +142,8 @@ package struct K3sRestore: DatastoreRestore {
         if let snapshot {
             // With `etcd-s3: true`, K3s downloads the path from the bucket (`Reset` in pkg/etcd/etcd.go).
             words += ["--cluster-reset-restore-path=\(snapshot)", "--etcd-s3=false"]
+        } else {
+            try requestRaftSnapshot(from: program)
         }
         let result = runCommand(words, limit: K3sRestore.resetLimit, interrupt: -1)
         guard !result.succeeded else { return }
@@ -150,6 +152,23 @@ package struct K3sRestore: DatastoreRestore {
         }
         let last = text?.split(separator: "\n").last.map { String($0.prefix(300)) }
         throw HostFailure("k3s --cluster-reset: \(last ?? result.problem)")
+    }
+
+    /// Makes etcd take a Raft snapshot during the reset, so that joining servers receive the database
+    /// and do not replay the log.
+    ///
+    /// After a crash, the database can contain a write that the log does not mark as committed. The
+    /// reset drops that write from the log only (etcd pull request 20055), and the servers would then
+    /// have different data permanently. By default, K3s' first snapshot comes after 10,000 entries.
+    private func requestRaftSnapshot(from program: String) throws(HostFailure) {
+        // Releases before November 2021 lack the option. Captured output would be truncated.
+        let script = "case $(\"$0\" server --help) in *--etcd-arg*) ;; *) exit 1 ;; esac"
+        let words = [locateProgram("sh") ?? "/bin/sh", "-c", script, program]
+        guard runCommand(words, limit: 60_000, interrupt: -1).succeeded else { return }
+        // Any cluster of several servers has more entries than this.
+        try writeFile(
+            resetDirectory + "/config.yaml.d/zzz-edgevpn-reset.yaml",
+            Array("etcd-arg+:\n  - snapshot-count=16\n".utf8))
     }
 
     /// Writes a copy of all configuration files without the `server` key, with which K3s rejects a

@@ -58,7 +58,8 @@ package struct K3sUpgrade: Sendable {
         let record = try HostRecord(in: directory)
         let control = K3sControl(
             program: k3s.program,
-            kubeconfig: record.role == .server ? k3s.kubeconfig : k3s.agentKubeconfig, interrupt: -1)
+            kubeconfig: record.role == .server ? k3s.kubeconfig : k3s.agentKubeconfig, interrupt: -1
+        )
         let columns =
             "custom-columns=VERSION:.status.nodeInfo.kubeletVersion,"
             + "READY:.status.conditions[?(@.type==\"Ready\")].status"

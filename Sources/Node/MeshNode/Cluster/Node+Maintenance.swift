@@ -69,7 +69,8 @@ extension Node {
                 }
                 cluster.maintenance.commands[.restore] = id
             case .upgrade(let command):
-                guard try cluster.maintenance.upgrade?.submit(command, random: &context.random) != nil
+                guard
+                    try cluster.maintenance.upgrade?.submit(command, random: &context.random) != nil
                 else { throw .notK3s }
                 cluster.maintenance.commands[.upgrade] = id
             }
@@ -92,7 +93,8 @@ extension Node {
                     state.restore?.finishTask(result, into: &results)
                     state.restore?.advance(view, into: &results)
                 case .upgrade: state.upgrade?.finishTask(result, view, into: &results)
-                case .upgradeParticipant: state.participant?.finishTask(result, view, into: &results)
+                case .upgradeParticipant:
+                    state.participant?.finishTask(result, view, into: &results)
                 }
             }
         }
@@ -122,7 +124,8 @@ extension Node {
         let lease = session.map { requestUpgradeLease($0) }
         stepMaintenance(.upgrade) { $0.upgrade?.advance($1, lease: lease, into: &$2) }
         if let session, cluster.maintenance.upgrade?.leaseSession == nil {
-            _ = cluster.lease(UpgradeCoordinator.leaseName, session: session, isOver: true, &context)
+            _ = cluster.lease(
+                UpgradeCoordinator.leaseName, session: session, isOver: true, &context)
         }
     }
 
@@ -150,7 +153,9 @@ extension Node {
                 guard view.entries[key]?[id] != value else { continue }
                 context.emit(.clusterFact(key: key, value: value))
             case .reply(let rejection):
-                guard let id = cluster.maintenance.commands.removeValue(forKey: part) else { continue }
+                guard let id = cluster.maintenance.commands.removeValue(forKey: part) else {
+                    continue
+                }
                 context.act(.maintenance(.reply(id: id, rejection)))
             case .notice(let text): context.log(.notice, text)
             case .warning(let text): context.log(.warning, text)
@@ -160,7 +165,8 @@ extension Node {
     }
 
     private var maintenanceView: MaintenanceView {
-        var view = MaintenanceView(node: id, cluster: cluster.coordinator.view, at: context.now.boot)
+        var view = MaintenanceView(
+            node: id, cluster: cluster.coordinator.view, at: context.now.boot)
         view.hostnames = hostnames
         view.addresses = members.compactMapValues(\.ipv4)
         view.addresses[id] = ipv4

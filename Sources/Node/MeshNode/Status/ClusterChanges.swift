@@ -128,7 +128,7 @@ package struct ClusterChanges: Sendable {
     /// A growing cluster lacks servers, and datastores need a moment after the quorum returns.
     private func isUsuallyBrief(_ finding: ClusterFinding, at now: BootInstant) -> Bool {
         let isRecovering = quorumReturnedAt.map { now - $0 < Self.startupSettlingTime } ?? false
-        return !hasWorked || Subject(finding) == .size
+        return !hasWorked || Subject(finding) == .size || finding.issue == .starting
             || isRecovering && [.serverFails, .agentFails].contains(finding.issue)
     }
 
@@ -145,8 +145,10 @@ package struct ClusterChanges: Sendable {
     }
 
     private static func level(of finding: ClusterFinding) -> LogLevel {
-        if [.leaving, .joinFails(.becomesServer)].contains(finding.issue) { return .notice }
-        if finding.issue == .starting { return .warning }
+        // A start that fails or takes too long becomes another finding.
+        if [.starting, .leaving, .joinFails(.becomesServer)].contains(finding.issue) {
+            return .notice
+        }
         return switch finding.level {
         case .note: .notice
         case .problem: .warning

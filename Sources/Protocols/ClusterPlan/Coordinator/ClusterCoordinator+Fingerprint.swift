@@ -15,6 +15,7 @@ extension ClusterCoordinator {
         print.mix(lifecycle.notBefore)
         print.mix(mesh.startedAt)
         print.mix(lifecycle.startFailures)
+        print.mix(lifecycle.isFirstStartSlow)
         print.mix(health.outage?.since)
         print.mix(health.outage?.failures ?? 0)
         print.mix(health.outage?.othersHaveQuorum ?? false)
@@ -63,6 +64,7 @@ extension MeshView {
             print.mix(owner)
             print.mix(roleFacts[owner]?.encoded ?? [])
         }
+        for member in confirmedList?.members ?? [] { print.mix(member.id) }
         for owner in memberFacts.keys.sorted() {
             print.mix(owner)
             print.mix(memberFacts[owner]?.encoded ?? [])

@@ -280,6 +280,7 @@ package struct ClusterCoordinator: Sendable {
         if lifecycle.stage.isAlarmed, !wasAlarmed {
             publisher.publishNotReady(mesh: mesh, into: &actions)
         }
+        mesh.confirmedList = members.confirmedList
         promoteIfDue(at: now, random: &random, into: &actions)
         // Retract a "ready" fact that this run has not confirmed.
         if mesh.roleFacts[configuration.node]?.isReady == true, !members.isServing {

@@ -95,6 +95,9 @@ extension ClusterFinding {
         case .serversMissing(_, _, let agentPromotion):
             switch agentPromotion {
             case .complete: ""
+            case .joining: "no action is needed: a machine is joining as a server"
+            case .postponed where !hasAgents, .nobody where !hasAgents:
+                "add a machine to the cluster"
             case .postponed:
                 "an agent will be promoted once all servers are responding and no other node is "
                     + "joining"
@@ -161,7 +164,7 @@ extension JoinObstacle {
         case .refused: "cannot join the datastore: the servers rejected its request"
         case .startFails: "cannot join the datastore: its local datastore process failed to start"
         case .foreignDatastore: "has a datastore that this mesh did not bootstrap"
-        case .becomesServer: "is being promoted from agent to server"
+        case .becomesServer: "is joining as a server"
         case .alarm: "stopped bootstrapping: a safety check failed"
         case .other: "cannot join the datastore"
         }

@@ -60,6 +60,8 @@ package struct ClusterFinding: Hashable, Sendable {
     package var detail: String = ""
     /// The hostnames of the unreachable servers when the quorum is lost.
     package var unreachableServers: [String] = []
+    /// Whether a cluster that lacks servers has any agent.
+    var hasAgents: Bool = false
     /// The destructive step that the remedy may suggest, if the evidence justifies one.
     package var lastResort: DestructiveStep?
 }
@@ -93,7 +95,7 @@ extension ClusterHealthState {
                         issue: .serversMissing(
                             present: members.count, wanted: serverLimit, agentPromotion),
                         machine: promotionCandidate, name: promotionCandidate.map(name) ?? "",
-                        isOwn: promotionCandidate == node))
+                        isOwn: promotionCandidate == node, hasAgents: !agents.isEmpty))
             }
         }
         result += joinFindings

@@ -154,6 +154,8 @@ package enum AgentPromotion: Hashable, Sendable {
     case complete
     /// Membership changes only while all voters respond and no node is joining.
     case postponed
+    /// A machine is joining as a server.
+    case joining
     /// No agent is eligible.
     case nobody
     case promotionCandidate(NodeID)
@@ -168,7 +170,8 @@ extension ClusterHealthState {
         let isUnderWay = machines.values.contains {
             $0.presence == .here && $0.standing?.obstacle == .becomesServer
         }
-        guard isMemberListReliable, !isUnderWay,
+        if isUnderWay { return .joining }
+        guard isMemberListReliable,
             members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
         else { return .postponed }
         let promotionCandidates = machines.filter { _, machine in

@@ -7,7 +7,8 @@ extension RestoreCoordinator {
     package mutating func submit(_ command: RestoreCommand) throws(MaintenanceRejection) {
         guard self.command == nil else {
             throw MaintenanceRejection(
-                .refused, "another restore request is being validated", fix: "wait for it to finish")
+                .refused, "another restore request is being validated", fix: "wait for it to finish"
+            )
         }
         guard run?.stage != .resetting, run?.stage != .starting else {
             throw MaintenanceRejection(
@@ -37,7 +38,8 @@ extension RestoreCoordinator {
     ) throws(MaintenanceRejection) {
         var members = view.cluster.members.map { (node: $0.node, name: $0.name, ipv4: $0.ipv4) }
         for address in local.servers where !members.contains(where: { $0.ipv4 == address }) {
-            members.append((view.addresses.filter { $1 == address }.keys.min(), "\(address)", address))
+            members.append(
+                (view.addresses.filter { $1 == address }.keys.min(), "\(address)", address))
         }
         var unused = Set(command.without)
         var machines: [RestoreRun.Machine] = []
@@ -122,7 +124,8 @@ extension RestoreCoordinator {
             .run(
                 .proveRestore(cluster, number: checkpoint.number, restorer: checkpoint.restorer),
                 failure),
-            .run(.save(checkpoint), failure), .start(cluster, checkpoint, machines), .announce(.stop),
+            .run(.save(checkpoint), failure), .start(cluster, checkpoint, machines),
+            .announce(.stop),
         ]
     }
 }

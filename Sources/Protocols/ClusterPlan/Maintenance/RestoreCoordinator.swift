@@ -109,7 +109,8 @@ package struct RestoreCoordinator: Sendable {
     }
 
     /// Takes steps until a task is outstanding or nothing is due.
-    package mutating func advance(_ view: MaintenanceView, into actions: inout [MaintenanceAction]) {
+    package mutating func advance(_ view: MaintenanceView, into actions: inout [MaintenanceAction])
+    {
         while let deadline, deadline <= view.now {
             if !steps.isEmpty {
                 take(steps.removeFirst(), view, into: &actions)
@@ -157,7 +158,9 @@ package struct RestoreCoordinator: Sendable {
             actions.append(.reply(nil))
         case .announce(let phase):
             request?.phase = phase
-            if let request { actions.append(.publish(key: RestoreKey.order, value: request.encoded)) }
+            if let request {
+                actions.append(.publish(key: RestoreKey.order, value: request.encoded))
+            }
         case .endReset: schedule(run?.resetEnded(problem: nil))
         case .complete:
             run?.serves()
@@ -166,7 +169,8 @@ package struct RestoreCoordinator: Sendable {
 
     // MARK: - After a crash
 
-    private mutating func recover(_ view: MaintenanceView, into actions: inout [MaintenanceAction]) {
+    private mutating func recover(_ view: MaintenanceView, into actions: inout [MaintenanceAction])
+    {
         let last = requests[view.node]
         guard var checkpoint = local.checkpoint, checkpoint.restorer == view.node else {
             // This machine gave up its own restore for another one, and did not announce that.
@@ -251,7 +255,8 @@ package struct RestoreCoordinator: Sendable {
             ]
         case .join:
             actions.append(
-                .warning("\(name) restored the cluster; moving the local data to a backup directory"))
+                .warning(
+                    "\(name) restored the cluster; moving the local data to a backup directory"))
             let reason = "the cluster was restored on \(name)"
             return abandonRun(for: name) + [
                 .run(.discard(reason: reason), .followAgain), save(.joined),
@@ -295,7 +300,8 @@ package struct RestoreCoordinator: Sendable {
             steps = [
                 .run(.hold(reason: "the datastore is being restored here"), .failRestore),
                 .run(.save(checkpoint), .failRestore),
-                .run(.reset(snapshot: snapshot, number: checkpoint.number), .failRestore), .endReset,
+                .run(.reset(snapshot: snapshot, number: checkpoint.number), .failRestore),
+                .endReset,
             ]
         case .publishRestored:
             checkpoint.stage = .restored

@@ -80,13 +80,18 @@ package struct UpgradeCoordinator: Sendable {
         switch stage {
         case .idle, .checking, .comparing, .proving: break
         case .submitted(let command, let number):
-            guard view.cluster.role == .server else { return reject(Self.notServer, into: &actions) }
+            guard view.cluster.role == .server else {
+                return reject(Self.notServer, into: &actions)
+            }
             stage = .checking(command, number: number)
             actions.append(.run(.checkBinary(path: command.file, hash: nil)))
         case .acquiring(let request, let machines, _) where lease == .held:
             stage = .running(request)
-            run = UpgradeRun(number: request.number, machines: machines, own: view.node, at: view.now)
-            actions += [.publish(key: ClusterUpgradeRequest.key, value: request.encoded), .reply(nil)]
+            run = UpgradeRun(
+                number: request.number, machines: machines, own: view.node, at: view.now)
+            actions += [
+                .publish(key: ClusterUpgradeRequest.key, value: request.encoded), .reply(nil),
+            ]
         case .acquiring(_, _, let limit):
             guard limit <= view.now, case .missing(let reason) = lease else { return }
             let rejection = MaintenanceRejection(
@@ -108,7 +113,8 @@ package struct UpgradeCoordinator: Sendable {
 
     /// Handles the result of the outstanding task.
     package mutating func finishTask(
-        _ result: MaintenanceResult, _ view: MaintenanceView, into actions: inout [MaintenanceAction]
+        _ result: MaintenanceResult, _ view: MaintenanceView,
+        into actions: inout [MaintenanceAction]
     ) {
         let fix = "nothing was changed; specify another file"
         switch (stage, result) {
@@ -151,7 +157,9 @@ package struct UpgradeCoordinator: Sendable {
         -> [UpgradeRun.Machine]
     {
         let (members, ready) = (view.cluster.members, view.ready)
-        let agents = view.cluster.agents.filter { agent in !members.contains { $0.node == agent.node } }
+        let agents = view.cluster.agents.filter { agent in
+            !members.contains { $0.node == agent.node }
+        }
         let listed: [(NodeID?, String, Bool)] =
             members.map { ($0.node, $0.name, true) } + agents.map { ($0.node, $0.name, false) }
         var machines: [UpgradeRun.Machine] = []

@@ -42,7 +42,8 @@ package struct UpgradeParticipant: Sendable {
         if key == ClusterUpgradeRequest.key { hasOpenRequests = true }
     }
 
-    package mutating func advance(_ view: MaintenanceView, into actions: inout [MaintenanceAction]) {
+    package mutating func advance(_ view: MaintenanceView, into actions: inout [MaintenanceAction])
+    {
         guard let deadline, deadline <= view.now else { return }
         checkAt = view.now + MaintenanceView.retryInterval
         unverified = openRequests(view).keys.sorted()
@@ -86,7 +87,8 @@ package struct UpgradeParticipant: Sendable {
 
     /// Handles the result of the outstanding task.
     package mutating func finishTask(
-        _ result: MaintenanceResult, _ view: MaintenanceView, into actions: inout [MaintenanceAction]
+        _ result: MaintenanceResult, _ view: MaintenanceView,
+        into actions: inout [MaintenanceAction]
     ) {
         guard let task = pending.take() else { return }
         if case .proveUpgrade(let request, let owner) = task {
@@ -149,7 +151,8 @@ package struct UpgradeParticipant: Sendable {
     }
 
     private mutating func respond(
-        _ state: ClusterUpgradeResponse.State, _ text: String, into actions: inout [MaintenanceAction]
+        _ state: ClusterUpgradeResponse.State, _ text: String,
+        into actions: inout [MaintenanceAction]
     ) {
         guard let request = job?.request else { return }
         if state == .failed { actions.append(.warning("K3s upgrade failed: \(text)")) }

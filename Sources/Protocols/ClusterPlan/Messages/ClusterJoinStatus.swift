@@ -20,7 +20,7 @@ package enum JoinObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case foreignDatastore = 8
     /// Its bootstrap stopped because a safety check failed.
     case alarm = 9
-    /// Not an error: the agent is rejoining as a server.
+    /// Not an error: the machine, which may have been an agent, is joining as a server.
     case becomesServer = 10
     /// The access policy does not allow the role that it requests.
     case deniedByPolicy = 11

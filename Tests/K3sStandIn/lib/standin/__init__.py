@@ -1,7 +1,7 @@
 """The command line of the stand-in."""
 import os, subprocess, sys, time
 
-from .config import Failure, fatal, parse
+from .config import FLAGS, LISTS, VALUES, Failure, fatal, parse
 
 
 def main(words):
@@ -10,6 +10,8 @@ def main(words):
         if verb in ("--version", "-v"):
             # K3s v1.34 pkg/cli/cmds/root.go: the first word is the name of the executable.
             print(f"{os.path.basename(sys.argv[0])} version v1.0.0+standin (0000000)")
+        elif words == ["server", "--help"]:
+            print("\n".join("   --" + name for name in sorted(FLAGS | LISTS | VALUES)))
         elif verb == "server":
             from .server import Server
             Server(parse(rest)).run()

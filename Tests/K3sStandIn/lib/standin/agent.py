@@ -2,6 +2,7 @@
 import ipaddress
 import json
 import os
+import sys
 import time
 
 from .client import LoadBalancer, Remote, validated
@@ -15,6 +16,8 @@ class Agent:
         self.options, self.server = options, server
         self.root = options.data + "/agent"
         self.flannel = None
+        # The kubelet has K3s' version (K3s scripts/build). A test's copy of `k3s` may set its own.
+        self.version = getattr(sys.modules["__main__"], "VERSION", "v1.0.0+standin")
 
     def run(self):
         from .server import kubeconfig, say
@@ -118,6 +121,6 @@ class Agent:
         return {"kind": "Node", "apiVersion": "v1",
                 "metadata": {"name": options.node_name, "labels": labels,
                              "annotations": annotations},
-                "status": {"addresses": [
+                "status": {"nodeInfo": {"kubeletVersion": self.version}, "addresses": [
                     *({"type": "InternalIP", "address": text} for text in self.addresses()),
                     {"type": "Hostname", "address": options.node_name}]}}

@@ -28,7 +28,7 @@ FLAGS = {"cluster-init", "cluster-reset", "disable-agent", "secrets-encryption",
          "disable-network-policy", "disable-cloud-controller", "disable-helm-controller",
          "flannel-external-ip", "flannel-ipv6-masq", "embedded-registry", "debug",
          "supervisor-metrics", "etcd-s3"}
-LISTS = {"tls-san", "node-label", "disable", "node-ip", "kubelet-arg"}
+LISTS = {"tls-san", "node-label", "disable", "node-ip", "kubelet-arg", "etcd-arg"}
 VALUES = {
     "config", "data-dir", "server", "token", "token-file", "agent-token", "agent-token-file",
     "advertise-address", "flannel-iface", "node-name", "write-kubeconfig",

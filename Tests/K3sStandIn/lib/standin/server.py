@@ -312,6 +312,9 @@ class Server:
             etcd.start(name, "unused=%s" % peer, "new")
             etcd.stop()
             config = read(etcd.data + "/config").decode() + "force-new-cluster: true\n"
+            # pkg/etcd/etcd.go, `ExtraEtcdArgs` (since November 2021)
+            for argument in self.options.list("etcd-arg"):
+                config += argument.replace("=", ": ", 1) + "\n"
             write(etcd.data + "/config", config)
             etcd.process = subprocess.Popen(
                 ["etcd", "--config-file", etcd.data + "/config"], stdout=etcd.log,

@@ -37,10 +37,31 @@ struct JoinProgress: Sendable {
             return (ClusterJoinStatus(preference: preference, obstacle: .becomesServer), nil)
         }
         let isDue = due.map { $0 <= now } ?? true
-        return (
-            ClusterJoinStatus(preference: preference, obstacle: isDue ? obstacle : .none),
-            isDue ? nil : due
-        )
+        var shown = isDue ? obstacle : .none
+        if shown == .none, isFillingServerSlot(lifecycle, mesh: mesh, at: now) {
+            shown = .becomesServer
+        }
+        return (ClusterJoinStatus(preference: preference, obstacle: shown), isDue ? nil : due)
+    }
+
+    /// Whether this machine is about to become one of the servers that the cluster lacks.
+    private func isFillingServerSlot(_ lifecycle: Lifecycle, mesh: MeshView, at now: BootInstant)
+        -> Bool
+    {
+        let own = mesh.configuration
+        guard own.role != .agent, lifecycle.stage.role != .agent,
+            mesh.peers[own.node]?.mayServe == true, mesh.founding.readyCluster != nil
+        else { return false }
+        let isJoining =
+            switch lifecycle.stage {
+            // A request without a response must not delay a promotion forever.
+            case .empty, .requesting: now - (waitingSince ?? now) < ClusterTiming.postponementLimit
+            case .starting: true
+            // A slow first start passes through these stages.
+            case .inspecting, .restarting: lifecycle.isFirstStartSlow
+            case .founding, .halted, .running, .archivingData, .leaving, .retired, .alarmed: false
+            }
+        return isJoining && lifecycle.members(in: mesh).knownMembers.count < mesh.wantedServers
     }
 
     /// What blocks this machine from joining, and when to start reporting it.

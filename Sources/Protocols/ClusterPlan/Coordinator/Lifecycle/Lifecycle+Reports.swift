@@ -45,6 +45,7 @@ extension Lifecycle {
         case .running(let cluster, let role):
             lastErrorMessage = ""
             startFailures = 0
+            isFirstStartSlow = false
             enter(.running(cluster, role), at: now)
         case .startFailed(let failure, let reason):
             handleStartFailure(
@@ -91,6 +92,8 @@ extension Lifecycle {
         into actions: inout [ClusterAction]
     ) {
         lastErrorMessage = reason
+        if case .starting = stage { isFirstStartSlow = true }
+        if failure != .inProgress { isFirstStartSlow = false }
         if failure == .dataLost, case .restarting(let cluster, let role) = stage,
             mayReplaceLostData(mesh: mesh, at: now.boot)
         {
@@ -112,7 +115,9 @@ extension Lifecycle {
                 if role == .server { limit = ClusterTiming.startBackoffLimit }
                 enter(.inspecting, at: now)
                 for _ in 0..<startFailures { pause *= ClusterTiming.startBackoffFactor }
-                startFailures = min(startFailures + 1, ClusterTiming.startFailureLimit)
+                if failure != .inProgress {
+                    startFailures = min(startFailures + 1, ClusterTiming.startFailureLimit)
+                }
             } else if case .restarting = stage, failure == .badGrant {
                 enter(.inspecting, at: now)
             }

@@ -8,6 +8,8 @@ struct Lifecycle: Sendable {
     var notBefore: BootInstant?
     /// Consecutive failures to start as a new member.
     var startFailures = 0
+    /// Whether the start from a grant has outlasted its command, and has not failed.
+    var isFirstStartSlow = false
     /// The generation in which older data was last archived.
     var archivedInGeneration: UInt32 = 0
     var lastErrorMessage = ""

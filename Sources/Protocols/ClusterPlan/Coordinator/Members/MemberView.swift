@@ -100,6 +100,9 @@ struct MemberView {
         {
             return (fact.members, .ownFact)
         }
+        if let confirmed = mesh.confirmedList, confirmed.cluster == shownCluster {
+            return (confirmed.members, .thisRun)
+        }
         // A replaced server's list stays in the ledger, but its successors outnumber it.
         let credible = trustedServers(among: publishers)
         let lists = credible.map { mesh.memberFacts[$0]?.members ?? [] }
@@ -110,6 +113,17 @@ struct MemberView {
             list == members && mesh.peers[publisher]?.isPresent == true
         }
         return (members, isVouchedFor ? .earlierRun : .absentServers)
+    }
+
+    /// The next value of ``MeshView/confirmedList``. After a restore, the lists of the removed
+    /// servers outnumber the valid one, so this node must remember which that is.
+    var confirmedList: (cluster: ClusterIdentity?, members: [DatastoreMember])? {
+        // A stored fact can claim readiness after a cold start. A grant or a probe proves it.
+        let hasGrant = if case .starting = stage { true } else { false }
+        guard hasGrant || isServing || mesh.confirmedList != nil,
+            case (let members, .current) = memberList
+        else { return mesh.confirmedList }
+        return (shownCluster, members)
     }
 
     /// Since Kubernetes 1.32, an agent can list only its own Node, so it relies on the servers'

@@ -15,6 +15,8 @@ struct MeshView: Sendable {
     /// One small fact per owner; the ledger bounds the owners.
     private(set) var roleFacts: [NodeID: RoleFact] = [:]
     private(set) var memberFacts: [NodeID: MemberListFact] = [:]
+    /// The last member list that was current, once the datastore has worked in this run.
+    var confirmedList: (cluster: ClusterIdentity?, members: [DatastoreMember])?
     /// The role preference and join obstacle that each node published.
     private(set) var joinStatuses: [NodeID: ClusterJoinStatus] = [:]
     private(set) var conflictAlarms = RateLimit()
