@@ -45,6 +45,7 @@ struct ClusterChangesTests {
     func outageAndRecovery() throws {
         let world = Simulation(
             options: SimulationOptions(seed: 11, machines: 4, policy: GenesisPolicy(voterLimit: 3)))
+        world.requireDatastoreQuorum()
         var observers = [ClusterChanges](repeating: ClusterChanges(), count: 4)
         for log in messages(&observers, in: world, seconds: 120) {
             #expect(log.allSatisfy { $0.hasPrefix("notice: ") }, "\(log)")

@@ -12,6 +12,7 @@ struct MaintenanceSimulationTests {
         var options = SimulationOptions(seed: 1, machines: 4, policy: GenesisPolicy(voterLimit: 3))
         options.agents = 1
         let world = Simulation(options: options)
+        world.requireDatastoreQuorum()
         try settle(world)
         return world
     }

@@ -42,6 +42,7 @@ package struct SimulatedDatastores {
 
     /// Grants are padded to this size with filler that represents their secrets.
     var grantBytes = 0
+    var needsQuorum: Bool = false
     private(set) var clusters: [ClusterIdentity: Cluster] = [:]
     /// Every node that has bootstrapped a datastore or been admitted to one.
     private(set) var known: Set<NodeID> = []
@@ -284,5 +285,19 @@ package struct SimulatedDatastores {
         case .none, .foreign, .retired:
             return .unobservable(reason: "no datastore")
         }
+    }
+}
+
+extension Simulation {
+    /// Makes probes fail while no majority of the servers runs. Partitions have no effect on that.
+    package func requireDatastoreQuorum() { datastores.needsQuorum = true }
+
+    var lacksQuorum: Bool {
+        guard datastores.needsQuorum, let cluster = datastores.released.last else { return false }
+        let voters = datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
+        let running = machines.filter(\.host.isRunning).compactMap { machine in
+            machine.withNode { $0.configuration.identity.node.bytes.prefix64 }
+        }
+        return voters.count { running.contains($0.id) } * 2 <= voters.count
     }
 }

@@ -136,6 +136,7 @@ extension Simulation {
                 return .foundingFailed(generation: generation, reason: "the deadline passed")
             }
         }
+        if case .probe = command, lacksQuorum { return .unobservable(reason: "no quorum") }
         let wasRunning = machine.host.isRunning
         let report = datastores.execute(
             command, of: node, data: &machine.disk.datastore, isRunning: &machine.host.isRunning,

@@ -69,11 +69,10 @@ import Testing
 
     @Test("After a power loss and a restore, a joining server has the last write too")
     func restoreAfterPowerLoss() async throws {
-        let policy = ["--nodes", "2", "--servers", "3"]
-        try await withClusterLab(count: 2, policy: policy, kind: .k3s) { cluster in
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             let nodes = cluster.nodes
             try await cluster.start(nodes)
-            try await cluster.settle(nodes, servers: 2, agents: 0, within: .seconds(240))
+            try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(240))
             try await nodes[0].keep("last")
             // etcd saves its database after 100 ms, but its commit index only with the next write.
             try await Task.sleep(for: .milliseconds(200))
@@ -81,10 +80,10 @@ import Testing
             try await nodes[0].daemon?.end(within: .seconds(5))
             try nodes[0].start()
             try await eventually("the restore succeeds", within: .seconds(120)) {
-                try await nodes[0].restore(["--without", nodes[1].name]).status == 0
+                try await nodes[0].restore(["--without", "n2", "--without", "n3"]).status == 0
             }
             try nodes[1].start()
-            for node in nodes { try await node.holds(["last"]) }
+            for node in nodes[..<2] { try await node.holds(["last"]) }
         }
     }
 

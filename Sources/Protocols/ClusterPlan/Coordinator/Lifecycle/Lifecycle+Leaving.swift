@@ -41,10 +41,12 @@ extension Lifecycle {
         guard case .running(let cluster, let role) = stage else { throw .notInside }
         if role == .server {
             let own = (name: mesh.ownName, address: mesh.peers[mesh.configuration.node]?.ipv4)
-            let others =
-                observed.last?.members.filter { member in
-                    !member.isLearner && member.name != own.name && member.ipv4 != own.address
-                } ?? []
+            // Before its first probe, a new server knows the members from another server.
+            let list = members(in: mesh).memberList
+            let known = observed.last?.members ?? (list.source == .current ? list.members : [])
+            let others = known.filter { member in
+                !member.isLearner && member.name != own.name && member.ipv4 != own.address
+            }
             guard !others.isEmpty else { throw .lastServer }
         }
         enter(
