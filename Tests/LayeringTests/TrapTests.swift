@@ -162,6 +162,7 @@ struct TrapTests {
             Place(
                 "Kademlia/Rendezvous.swift", "widened, compared before, or this machine's clock",
                 times: 4),
+            Place("ClusterPlan/RestoreCoordinator.swift", compared),
             Place("Kademlia/RendezvousSlot.swift", namesake),
             Place("Ledger/LedgerState+Accepting.swift", key, times: 2),
             Place("Ledger/LedgerMessage.swift", compared),
