@@ -264,7 +264,7 @@ struct DaemonOptionsTests {
             (.relay, "1k"),
             (.relay, "99999999999G"), (.initSystem, "runit"), (.tokenFile, ""),
             (.relayTLS, "some"), (.portMapping, "some"), (.birthdayPunching, "auto"),
-            (.openFirewall, "some"),
+            (.openFirewall, "some"), (.site, "a b"), (.site, "a-"),
         ])
     func aValueThatIsNotOneIsRefusedByName(_ option: NodeOption, _ value: String) {
         let found = problems(flags: [option: [value]])

@@ -29,7 +29,10 @@ struct TroubleshootingTests {
         let cases: String = try capture(
             #"var code: String \{([^}]+)\}"#,
             inFile: "Protocols/ClusterPlan/Findings/ClusterFinding+Messages.swift")
-        var codes: Set<String> = Set(try captures(#""([^"]+)""#, in: cases))
+        let placement: String = try capture(
+            #"var code: String \{([^}]+)\}"#,
+            inFile: "Protocols/ClusterPlan/Placement/PlacementReport.swift")
+        var codes: Set<String> = Set(try captures(#""([^"]+)""#, in: cases + placement))
         for path in SourceTree.files(in: "Sources/Daemon/Operations", suffixes: [".swift"]) {
             for value in try captures(#"\bcode: ([^,\s]+),\s+level:"#, in: SourceTree.text(path)) {
                 codes.insert(try code(for: value))

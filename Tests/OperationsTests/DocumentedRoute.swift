@@ -118,6 +118,13 @@ extension DocumentedRoute {
                 RemoveMachine.self, "removeMachine", "Remove a dead machine from the cluster",
                 "Returns the machine's name in the datastore, or 404 once it has been removed."),
             Self(
+                MoveServers.self, "moveServers", "Move the server role to other machines",
+                "Starts to replace the servers in `from` with the agents in `to`. Call it on a server.",
+                request: MoveServers.self),
+            Self(
+                ShowServerMove.self, "showServerMove", "Show the progress of a server move",
+                "Reports the last move that started on this node."),
+            Self(
                 RequestLease.self, "requestLease", "Acquire, renew or release a lease",
                 "`session` is a random ID of 16 hexadecimal digits. Repeat the request within "
                     + "seconds to keep the lease. Set `isOver` to release it.",

@@ -17,7 +17,7 @@ struct TestNode {
     static let operations: [any NodeOperation.Type] = [
         ShowStatus.self, ListPeers.self, PingMachine.self,
         ShowCluster.self, CommandFounding.self, LeaveCluster.self, RejoinCluster.self,
-        RemoveMachine.self,
+        RemoveMachine.self, MoveServers.self, ShowServerMove.self,
         RestoreCluster.self, ShowRestore.self, UpgradeCluster.self, ShowUpgrade.self,
         ShowMaintenance.self, RequestLease.self,
         ListNames.self, ListRecords.self, PublishRecord.self, DeleteRecords.self,

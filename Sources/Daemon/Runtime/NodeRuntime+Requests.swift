@@ -30,6 +30,7 @@ extension NodeRuntime {
         var status = status()
         let health = node.clusterHealth(at: SystemClock.boot())
         status.cluster.findings = health.findings
+        status.placement = health.placement
         if !health.voters.isEmpty { status.servers = (health.voters.count, health.responding) }
         return status
     }

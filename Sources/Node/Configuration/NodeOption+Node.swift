@@ -1,3 +1,4 @@
+import ClusterPlan
 import MeshBase
 import MeshNode
 import NetAddress
@@ -49,6 +50,14 @@ extension NodeOption {
         "Set the node's hostname in the mesh. (default: the machine's hostname)",
         takes: "one DNS label", hostLabel
     ) { $0.hostname = $1 }
+
+    package static let site = NodeOption(
+        "site", "name",
+        "Set the machine's site, which guides the placement of servers and is its Kubernetes "
+            + "zone. (default: inferred from the LAN and the public address)",
+        takes: "1 to 63 letters and digits, with '-', '_' or '.' between them",
+        { SiteFact.isValidName($0) ? $0 : nil }
+    ) { $0.site = $1 }
 
     package static let ephemeral = NodeOption.flag(
         "ephemeral",

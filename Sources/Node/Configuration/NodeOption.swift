@@ -131,6 +131,7 @@ extension NodeOption: CaseIterable {
         portMapping, birthdayPunching, metered,
         openFirewall, route, acceptRoutes, routeMasquerade, routeDNS, offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, packetCipher, cluster, role,
+        site,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
         sandbox, logLevel, logFormat,
     ]
@@ -141,7 +142,7 @@ extension NodeOption: CaseIterable {
     private static let live: Set<NodeOption> = [
         hostname, peer, dhtBootstrap, mdns, route, acceptRoutes, routeMasquerade, routeDNS,
         offerExit, exitNode, exitFallback, dns, dnsUpstream, dnsRoute, dnsClient, dnsQueryLog,
-        dnsIntegration, relay, birthdayPunching, metered, logLevel,
+        dnsIntegration, relay, birthdayPunching, metered, site, logLevel,
     ]
 
     /// Whether `set` can store this option. An API client must not be able to choose the files that

@@ -65,6 +65,7 @@ extension Node {
                     let pullsOwners = $0.members[member]?.pullsOwners == true
                     $0.records.connected(member, pullsOwners: pullsOwners, &$0.context)
                 },
+                { $0.publishSite() },
                 Node.connectionsChanged,
             ]
         case .memberDisconnected(let member):
@@ -138,6 +139,7 @@ extension Node {
                 { $0.membership.searchMissingMembers(&$0.context) },
                 { $0.updateProbePlan() },
                 { $0.updateMeteredReplication() },
+                { $0.publishSite() },
                 { $0.membership.savePeerCache(&$0.context) },
                 { $0.reachability.maintainConfiguredPaths(at: $0.context.now.boot) },
                 { $0.records.endAddressProbation($0.mesh, &$0.context) },
@@ -150,6 +152,7 @@ extension Node {
             [
                 { $0.searchForTwinsOnFirstNetwork() },
                 { $0.reachability.updateLocalDiscovery(&$0.context) },
+                { $0.publishSite() },
                 {
                     let addresses = $0.reachability.announcedAddresses
                     $0.records.setLocalAddresses(addresses, &$0.context)
@@ -373,6 +376,7 @@ extension Node {
                     $0.membership.election = $0.cluster.election
                     guard let news else { return }
                     $0.cluster.stepCoordinator(.founding(news), &$0.context)
+                    $0.publishSite()
                 },
                 { $0.cluster.beginLeases(&$0.context) },
             ]

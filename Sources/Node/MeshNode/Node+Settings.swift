@@ -26,6 +26,7 @@ extension Node {
         { $0.updateHomeRelay() },
         { $0.updateProbePlan() },
         { $0.publishNetworks() },
+        { $0.publishSite() },
         { $0.runRouteTimer() },
         { $0.runExitTimer() },
         { $0.context.act(.forwardingChanged) },

@@ -41,6 +41,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// The datastore that the mesh bootstraps.
     package var clusterKind = DatastoreKind.none
     package var clusterRole = RolePreference.auto
+    /// The machine's site; `nil` infers it.
+    package var site: String?
     /// How much traffic this machine relays for members that have no direct path.
     package var relay = RelayBudget.usual
     /// Whether this machine pays for its traffic, and minimizes its overhead.
@@ -82,6 +84,7 @@ package struct NodeSettings: Hashable, Sendable {
         if !runsDatastore { settings.hostname = requested.hostname }
         settings.usesLocalDiscovery = requested.usesLocalDiscovery
         settings.relay = requested.relay
+        settings.site = requested.site
         settings.isMetered = requested.isMetered
         settings.guessesPorts = requested.guessesPorts
         settings.offeredNetworks = requested.offeredNetworks

@@ -66,7 +66,8 @@ extension Simulation {
             report("datastores of \(running.count) different bootstraps run at once")
         }
         for (_, cluster) in datastores.clusters {
-            guard let policy = options.policy, cluster.members.count > policy.servers else {
+            guard let policy = options.policy, cluster.members.count > policy.servers + extraServers
+            else {
                 continue
             }
             report("a cluster has \(cluster.members.count) servers")

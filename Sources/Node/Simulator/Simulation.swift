@@ -33,6 +33,8 @@ package final class Simulation {
     /// The machines that ignore the admin log, as earlier releases do.
     package var machinesWithoutAdminLog: Set<Int> = []
     var diskLosses = 0
+    /// How many servers a cluster may have above its target, as during `cluster move`.
+    package var extraServers: Int = 0
     /// The sender and receiver pairs whose first handshake initiation has been dropped.
     var initiationsLost: Set<[Int]> = []
     /// The identities that were lost with their disks.

@@ -6,12 +6,14 @@ struct VoterPreferences: Hashable, Sendable {
     var candidates: [NodeID] = []
     /// When each absent voter became unreachable.
     var absent: [NodeID: BootInstant] = [:]
+    /// Voters that are alive but are no longer servers.
+    var demoted: [NodeID] = []
     var nextTry = BootInstant.zero
     /// When to next query a server for voter changes.
     var nextVoterQuery = BootInstant.zero
 
     func fingerprint(into fingerprint: inout Fingerprint) {
-        for node in candidates { fingerprint.mix(node) }
+        for node in candidates + demoted { fingerprint.mix(node) }
         for node in absent.keys.sorted() {
             fingerprint.mix(node)
             fingerprint.mix(absent[node])
@@ -27,12 +29,14 @@ extension LeaseManager {
     /// - Parameters:
     ///   - candidates: ready servers with durable state, in order of preference.
     ///   - alive: all nodes that appear to be alive, including this one.
+    ///   - demoted: voters that are no longer servers.
     package mutating func voterCandidatesChanged(
-        candidates: [NodeID], alive: Set<NodeID>, at now: BootInstant,
+        candidates: [NodeID], alive: Set<NodeID>, demoted: [NodeID] = [], at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LeaseAction]
     ) {
         guard chain != nil else { return }
         voterPreferences.candidates = Array(candidates.filter(alive.contains).prefix(64))
+        voterPreferences.demoted = demoted
         for voter in voters {
             if alive.contains(voter) {
                 voterPreferences.absent[voter] = nil
@@ -59,8 +63,12 @@ extension LeaseManager {
         let gone = members.first { member in
             voterPreferences.absent[member].map { now >= $0 + timing.absence } ?? false
         }
-        guard let gone, members.count > 1 else { return nil }
-        return members.filter { $0 != gone }
+        // While a voter is absent, the majority may need a demoted one.
+        let demoted = voterPreferences.absent.isEmpty ? voterPreferences.demoted : []
+        guard let removed = gone ?? members.last(where: demoted.contains), members.count > 1 else {
+            return nil
+        }
+        return members.filter { $0 != removed }
     }
 
     /// The earliest time to accept a voter change: all holds granted under the previous voter set

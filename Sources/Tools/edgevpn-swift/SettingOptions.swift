@@ -8,6 +8,7 @@ import Configuration
 struct SettableOptions: ParsableArguments {
     @Option(.address) var address: Setting?
     @Option(.hostname) var hostname: Setting?
+    @Option(.site) var site: Setting?
     @Option(.listen) var listen: Setting?
     @Option(.peer) var peer: [Setting] = []
     @Option(.dht) var dht: Setting?

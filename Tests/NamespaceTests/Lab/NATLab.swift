@@ -161,6 +161,40 @@ final class NATLab: Sendable {
         return site
     }
 
+    /// Adds machines to the LAN of a site with a port-restricted or symmetric NAT. Call it once.
+    func addMachines(_ names: some Sequence<String>, to site: NATSite) async throws -> [MeshMachine]
+    {
+        guard let router = site.router else { return [] }
+        let subnet = "192.168.\(site.index)"
+        try await router.shell(
+            """
+            ip link add switch up type bridge
+            ip addr flush dev lan\(site.index)
+            ip link set lan\(site.index) master switch
+            ip addr add \(subnet).1/24 dev switch
+            """)
+        var machines: [MeshMachine] = []
+        for (number, name) in zip(3..., names) {
+            let machine = try await mesh.machine(name)
+            try await mesh.lab.cable("port\(number)", router, machine.host)
+            try await router.ip("link set port\(number) master switch")
+            try await attach(
+                machine.host, "port\(number)", "\(subnet).\(number)/24", via: "\(subnet).1")
+            machines.append(machine)
+        }
+        return machines
+    }
+
+    /// Blocks all traffic between a site and the others.
+    func isolate(_ site: NATSite) async throws {
+        try await impairCore("iifname wan\(site.index) drop\noifname wan\(site.index) drop")
+    }
+
+    /// Blocks one direction between two sites.
+    func cut(from source: NATSite, to target: NATSite) async throws {
+        try await impairCore("iifname wan\(source.index) oifname wan\(target.index) drop")
+    }
+
     /// Makes the core randomly drop `permille` of every 1,000 packets.
     func lose(permille: Int) async throws {
         try await impairCore("numgen random mod 1000 < \(permille) drop")

@@ -56,6 +56,8 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     package var members: [String]?
     /// The agents by node id.
     package var agents: [String]?
+    /// The sites, sorted by name; absent if none is known.
+    package var sites: [SiteModel]?
     /// The node IDs of the lease voters (`elect`, `lock`); absent until the cluster exists.
     package var leaseVoters: [String]?
     /// The age of the newest datastore snapshot on any machine; absent if there is none.
@@ -152,7 +154,10 @@ extension ClusterModel {
         if !status.leaseVoters.isEmpty {
             leaseVoters = status.leaseVoters.sorted().map { "\($0)" }
         }
-        if !cluster.findings.isEmpty { findings = cluster.findings.map(FindingModel.init) }
+        if !status.placement.sites.isEmpty { sites = SiteModel.list(status.placement) }
+        let notes = status.placement.findings.map(FindingModel.init)
+        let all = cluster.findings.map(FindingModel.init) + notes
+        if !all.isEmpty { findings = all }
     }
 
     /// On a machine that has joined, the most severe problem elsewhere comes first.
@@ -175,6 +180,13 @@ extension FindingModel {
             }
         machine = finding.machine.map { "\($0)" }
         hostname = finding.name.isEmpty ? nil : finding.name
+        text = finding.text
+        fix = finding.remedy
+    }
+
+    init(_ finding: PlacementReport.Finding) {
+        code = finding.code
+        level = .note
         text = finding.text
         fix = finding.remedy
     }

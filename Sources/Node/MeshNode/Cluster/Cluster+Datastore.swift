@@ -91,7 +91,7 @@ extension Cluster {
         switch stepCoordinator(.remove(machine: machine), &context) {
         case .success(let name): return name ?? machine
         case .failure(.removing(let problem)): throw problem
-        case .failure(.leaving), .failure(.rejoining): throw .notServing
+        case .failure(.leaving), .failure(.rejoining), .failure(.moving): throw .notServing
         }
     }
 }

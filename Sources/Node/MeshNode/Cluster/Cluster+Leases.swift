@@ -53,11 +53,12 @@ extension Cluster {
         guard !leases.voters.isEmpty else { return }
         let servers = coordinator.view.members.filter { $0.isStarted && $0.isVoter }
             .compactMap(\.node)
+        let demoted = leases.voters.filter { !servers.contains($0) && coordinator.isReadyAgent($0) }
         var alive: Set<NodeID> = [node]
         for (node, member) in members where member.state == .alive { alive.insert(node) }
         var results: [LeaseAction] = []
         leases.voterCandidatesChanged(
-            candidates: servers.sorted(), alive: alive, at: context.now.boot,
+            candidates: servers.sorted(), alive: alive, demoted: demoted, at: context.now.boot,
             random: &context.random, into: &results)
         apply(results, &context)
     }

@@ -68,6 +68,7 @@ extension Node {
             identityCheck.phase = .passed
             reachability.paths.seniority.activeSince = now.boot
             step(at: now, into: &actions) { $0.cluster.endHold(&$0.context) }
+            step(at: now, into: &actions) { $0.publishSite() }
         }
         if reachability.paths.seniority.connectedSince == nil, identityCheck.phase == .passed,
             !reachability.connected.isEmpty

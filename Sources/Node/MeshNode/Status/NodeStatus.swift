@@ -54,6 +54,8 @@ package struct NodeStatus: Sendable {
     package var takenAt: BootInstant
     /// The datastore's voting servers. Set together with the cluster's findings, if any is known.
     package var servers: (voting: Int, responding: Int)?
+    /// Set together with the cluster's findings.
+    package var placement: PlacementReport = PlacementReport()
 }
 
 package struct MemberStatus: Sendable {

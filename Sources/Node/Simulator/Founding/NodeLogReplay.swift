@@ -277,6 +277,7 @@ extension NodeLogReplay {
         case .revoked(let nodes):
             tell("the revoked nodes are " + nodes.sorted().map(name).joined(separator: ", "))
         case .report(let report): tell("from the host: " + NodeLogText.words(report))
+        case .moveServers: tell("an operator runs `cluster move`")
         case .leave: tell("an operator runs `cluster leave`")
         case .rejoin: tell("an operator runs `cluster rejoin`")
         case .remove(let machine): tell("an operator runs `cluster remove \(machine)`")

@@ -29,6 +29,16 @@ extension ClusterCoordinator {
         print.mix(handover.nonce)
         print.mix(handover.sentAt)
         print.mix(handover.isDone)
+        for (node, fact) in mesh.siteFacts.sorted(by: { $0.key < $1.key }) {
+            print.mix(node)
+            print.mix(fact.encoded)
+        }
+        if let sponsor = lifecycle.sponsor { print.mix(sponsor) }
+        if let since = lifecycle.admissions.slotHeldSince { print.mix(since) }
+        if let move = lifecycle.move {
+            print.mix(move.deadline)
+            print.mix(move.steps.count)
+        }
         lifecycle.receivedSecrets.fingerprint(into: &print)
         lifecycle.admissions.fingerprint(into: &print)
         lifecycle.observed.fingerprint(into: &print)

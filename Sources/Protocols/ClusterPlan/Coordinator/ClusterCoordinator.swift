@@ -151,6 +151,8 @@ package struct ClusterCoordinator: Sendable {
                     nonce, of: nodes, from: sender, members: members, pending: pending,
                     at: now.boot, into: &actions)
             case .handedOver(let nonce): handover.finish(nonce, from: sender, at: now.boot)
+            case .changeRole(let role):
+                lifecycle.changeRole(to: role, for: sender, mesh: mesh, at: now, random: &random)
             case .secret(let sealed):
                 lifecycle.handleSecret(
                     sealed, from: sender, mesh: mesh, at: now.boot, into: &actions)

@@ -12,6 +12,7 @@ package enum ClusterInput: Hashable, Sendable {
     case remove(machine: String)
     case revoked(Set<NodeID>)
     case moveLeader(from: [NodeID])
+    case moveServers([ServerMove])
     case timeout
 }
 
@@ -20,12 +21,14 @@ package enum ClusterCommandError: Error, Hashable, Sendable {
     case leaving(ClusterLeaveError)
     case rejoining(ClusterRejoinError)
     case removing(ClusterRemoveError)
+    case moving(ServerMoveError)
 
     package var text: String {
         switch self {
         case .leaving(let problem): problem.text
         case .rejoining(let problem): problem.text
         case .removing(let problem): problem.text
+        case .moving(let problem): problem.text
         }
     }
 }
@@ -71,6 +74,12 @@ extension ClusterCoordinator {
             revocationsChanged(nodes, at: now, random: &random, into: &actions)
         case .moveLeader(let nodes):
             moveLeader(from: nodes, at: now, random: &random, into: &actions)
+        case .moveServers(let moves):
+            do throws(ServerMoveError) {
+                try lifecycle.beginMoves(moves, mesh: mesh, at: now.boot)
+            } catch {
+                throw .moving(error)
+            }
         case .timeout: timeout(at: now, random: &random, into: &actions)
         }
         return nil

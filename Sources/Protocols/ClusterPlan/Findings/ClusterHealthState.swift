@@ -94,6 +94,7 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var hasJustStarted = false
     /// Whether ``members`` is the newest list that can be expected.
     package var isMemberListReliable = true
+    package var siteFacts: [NodeID: SiteFact] = [:]
 
     package init(
         node: NodeID, founding: FoundingSummary.Phase = .ready,
@@ -162,7 +163,7 @@ package enum AgentPromotion: Hashable, Sendable {
 }
 
 extension ClusterHealthState {
-    /// Selects the eligible agent with the lowest ID, so that all nodes agree on one candidate.
+    /// Selects the best-placed eligible agent from published facts, so that all nodes agree.
     package var agentPromotion: AgentPromotion {
         guard founding == .ready, !members.isEmpty, members.count < serverLimit else {
             return .complete
@@ -178,6 +179,7 @@ extension ClusterHealthState {
             machine.presence == .here && machine.role == .agent && machine.isReady
                 && machine.mayServe && machine.standing?.preference == .auto
         }
-        return promotionCandidates.keys.min().map { .promotionCandidate($0) } ?? .nobody
+        return bestServer(among: Array(promotionCandidates.keys)).map { .promotionCandidate($0) }
+            ?? .nobody
     }
 }

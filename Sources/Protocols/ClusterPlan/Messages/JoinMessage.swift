@@ -12,6 +12,7 @@ import MeshBase
 ///     handOver  node -> server     take the leadership from these nodes; retransmitted
 ///     handedOver  server -> node   the attempt is over
 ///     secret    server -> server   the rotated server secret, sealed to the recipient
+///     changeRole  server -> node   rejoin in this role, for `cluster move`; retransmitted
 ///
 /// Layout: version (1), type (1), nonce (16), then the type's fields. Trailing fields from later
 /// releases are ignored.
@@ -26,6 +27,7 @@ package enum JoinMessage: Hashable, Sendable {
     case handOver(nonce: [UInt8], from: [NodeID])
     case handedOver(nonce: [UInt8])
     case secret([UInt8])
+    case changeRole(DatastoreRole)
 
     package static let version: UInt8 = 1
     package static let nonceCount = 16
@@ -131,6 +133,10 @@ extension JoinMessage {
             writer.write(UInt8(10))
             writer.write(raw: JoinMessage.noNonce)
             writer.write(long: sealed)
+        case .changeRole(let role):
+            writer.write(UInt8(11))
+            writer.write(raw: JoinMessage.noNonce)
+            writer.write(role.rawValue)
         }
         return writer.bytes
     }
@@ -160,6 +166,11 @@ extension JoinMessage {
             self = .handOver(nonce: nonce, from: nodes)
         case 9: self = .handedOver(nonce: nonce)
         case 10: self = .secret(try reader.readLongBytes(limit: JoinMessage.partSize))
+        case 11:
+            guard let role = DatastoreRole(rawValue: try reader.readByte()) else {
+                throw .field("role")
+            }
+            self = .changeRole(role)
         default: throw .field("type")
         }
     }

@@ -12,6 +12,7 @@ interface Status {
   cluster: {
     phase: string; health: "none" | "pending" | "healthy" | "degraded" | "unavailable";
     founder?: string; reason?: string; members?: string[]; agents?: string[]; leaseVoters?: string[];
+    sites?: { name: string; machines: string[] }[];
     servers?: number; serversResponding?: number; snapshotAgeSeconds?: number; findings?: Finding[];
   };
   routes?: Route[];

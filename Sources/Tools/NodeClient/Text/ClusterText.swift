@@ -31,6 +31,10 @@ package enum ClusterText {
         }
         if let members = cluster.members { rows.append(["members", list(members)]) }
         if let agents = cluster.agents { rows.append(["agents", list(agents)]) }
+        for site in cluster.sites ?? [] {
+            let names = site.machines.map { status.hostnames[$0] ?? shortID($0) }.sorted()
+            rows.append(["site", "\(site.name): \(names.joined(separator: ", "))"])
+        }
         if let voters = cluster.leaseVoters {
             rows.append(["leases", "decided by a majority of \(list(voters))"])
         }

@@ -106,6 +106,7 @@ extension ClusterInput {
         case .message(let bytes, let sender): "message \(sender) \(word(bytes))"
         case .report(let report): "report \(report.text)"
         case .leave: "leave"
+        case .moveServers(let moves): "move-servers \(words(moves) { "\($0.from) \($0.to)" })"
         case .rejoin: "rejoin"
         case .remove(let machine): "remove \(quoted(machine))"
         case .revoked(let nodes): "revoked \(words(nodes.sorted()) { "\($0)" })"
@@ -130,6 +131,11 @@ extension ClusterInput {
             self = .message(try words.bytes(), from: sender)
         case "report": self = .report(try HostReport(&words))
         case "leave": self = .leave
+        case "move-servers":
+            self = .moveServers(
+                try words.list { words throws(LogParseError) in
+                    ServerMove(from: try words.node(), to: try words.node())
+                })
         case "rejoin": self = .rejoin
         case "remove": self = .remove(machine: try words.text())
         case "revoked":

@@ -17,6 +17,8 @@ struct AdmissionQueue: Hashable, Sendable {
     /// The next transfer of the leadership. Further requests are retransmitted.
     var handover: LeaderMove?
     var handovers = RateLimit()
+    /// Since when a free server slot has been held for a better-placed machine.
+    var slotHeldSince: BootInstant?
 
     /// The nonces of each joiner in the order of their first arrival, least recent joiner first.
     var requestHistories: [RequestHistory] = []
@@ -170,6 +172,7 @@ extension AdmissionQueue {
                 grants.removeFirst()
             }
             grants.append(grant)
+            if role == .server { slotHeldSince = nil }
             sendGrant(grant, into: &actions)
             return true
         case .postponed(let joiner, let nonce, let reason):

@@ -131,6 +131,7 @@ struct HealthMonitor: Sendable {
             }
         }
         evidence.condition = condition
+        evidence.siteFacts = mesh.siteFacts
         evidence.isCrashLooping = outage?.isCrashLoop ?? false
         evidence.isOutageLong = outage?.isLong(at: now) ?? false
         evidence.othersHaveQuorum = outage?.othersHaveQuorum ?? false

@@ -71,10 +71,11 @@ extension Lifecycle {
         order(command, at: now, into: &actions)
     }
 
-    /// Prefers the founder, since admissions on different servers conflict, then goes by node ID.
+    /// Prefers the sponsor or the founder, since admissions on different servers conflict, then goes
+    /// by node ID.
     private func nextServer(for attempt: inout JoinAttempt, mesh: MeshView) -> NodeID? {
         var servers = members(in: mesh).contactableServers(in: attempt.cluster)
-        if let owner = mesh.founding.owner, let index = servers.firstIndex(of: owner) {
+        if let owner = sponsor ?? mesh.founding.owner, let index = servers.firstIndex(of: owner) {
             servers.remove(at: index)
             servers.insert(owner, at: 0)
         }

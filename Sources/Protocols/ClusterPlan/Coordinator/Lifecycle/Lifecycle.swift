@@ -15,6 +15,10 @@ struct Lifecycle: Sendable {
     var lastErrorMessage = ""
     /// Bounds the secrets that wait for the host.
     var receivedSecrets = RateLimit()
+    /// The last `cluster move` on this machine.
+    var move: ServerMoveRun?
+    /// The server that has an extra slot for this machine.
+    var sponsor: NodeID?
     // These two last for one stage.
     var observed = ObservedDatastore()
     var admissions = AdmissionQueue()
@@ -60,7 +64,7 @@ struct Lifecycle: Sendable {
         {
             next = earlier(next, mesh.startedAt.map { $0 + ClusterTiming.discoveryPeriod })
         }
-        return earlier(next, admissions.expiry)
+        return earlier(next, earlier(admissions.expiry, move?.deadline))
     }
 
     /// Reconciles the desired state with the actual state and issues the next command.
@@ -76,6 +80,7 @@ struct Lifecycle: Sendable {
         }
         if let wait = notBefore, wait <= now.boot { notBefore = nil }
         admissions.expire(at: now.boot)
+        advanceMove(mesh: mesh, at: now, random: &random, into: &actions)
         switch stage {
         case .inspecting:
             if pending == nil, notBefore == nil { order(.inspect, at: now, into: &actions) }
@@ -171,8 +176,12 @@ struct Lifecycle: Sendable {
                 into: &actions)
             return
         }
-        if role == .server, !admissions.queue.isEmpty {
-            order(.admit(admissions.queue.removeFirst()), at: now, into: &actions)
+        if role == .server,
+            let admission = admissions.dequeueAdmission(
+                members: members(in: mesh), extraServer: move?.extraServer, at: now.boot,
+                into: &actions)
+        {
+            order(.admit(admission), at: now, into: &actions)
             return
         }
         if members(in: mesh).isReadyServer,
@@ -233,6 +242,7 @@ struct Lifecycle: Sendable {
     /// Changes the stage and clears the previous stage's state.
     mutating func enter(_ next: Stage, at now: Now) {
         stage = next
+        if case .running = next { sponsor = nil }
         pending = nil
         notBefore = nil
         observed = ObservedDatastore(probeAt: now.boot)

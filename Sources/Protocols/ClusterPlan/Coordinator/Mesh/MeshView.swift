@@ -19,6 +19,7 @@ struct MeshView: Sendable {
     var confirmedList: (cluster: ClusterIdentity?, members: [DatastoreMember])?
     /// The role preference and join obstacle that each node published.
     private(set) var joinStatuses: [NodeID: ClusterJoinStatus] = [:]
+    private(set) var siteFacts: [NodeID: SiteFact] = [:]
     private(set) var conflictAlarms = RateLimit()
     /// The CA hash of each node's datastore that this mesh did not bootstrap.
     private(set) var conflicts: [NodeID: Bytes32] = [:]
@@ -66,6 +67,10 @@ struct MeshView: Sendable {
         case ClusterFactKey.standing:
             joinStatuses[owner] = try value.map { bytes throws(DecodingFailure) in
                 try ClusterJoinStatus(decoding: bytes)
+            }
+        case ClusterFactKey.site:
+            siteFacts[owner] = try value.map { bytes throws(DecodingFailure) in
+                try SiteFact(decoding: bytes)
             }
         case ClusterFactKey.conflict:
             try storeConflict(owner, value, at: now, into: &actions)

@@ -21,6 +21,12 @@ const healthTones = { none: "neutral", pending: "neutral", healthy: "good", degr
 /** @type {Set<string>} the servers whose failure is simulated */
 const selected = new Set();
 
+/**
+ * Whether a finding names a site or a relay that the cluster cannot lose.
+ * @param {Finding} item
+ */
+export const isSinglePointOfFailure = (item) => item.code === "critical-site" || item.code === "critical-relay";
+
 /** @param {Mesh} mesh @param {string} [href] */
 export function clusterStatistic(mesh, href) {
   const { health } = mesh.status.cluster;
@@ -92,7 +98,7 @@ function simulation(mesh) {
 
 /** @param {Mesh} mesh */
 function members(mesh) {
-  const { members = [], agents = [], founder } = mesh.status.cluster;
+  const { members = [], agents = [], sites = [], founder } = mesh.status.cluster;
   const reports = upkeep.read()?.machines ?? [];
   const byName = (/** @type {string[]} */ ids) => [...ids].sort((a, b) => compareNames(mesh.nameOf(a), mesh.nameOf(b)));
   const rows = [...byName(members), ...byName(agents)].map((id) => ({
@@ -100,7 +106,8 @@ function members(mesh) {
   }));
   /** @typedef {import("../table.js").Column<typeof rows[0]>} Column */
   /** @type {Column[]} */
-  const maintenance = [
+  const optional = [
+    { title: "Site", cell: ({ id }) => sites.find(({ machines }) => machines.includes(id))?.name },
     { title: "Version", cell: ({ report }) => report?.version },
     {
       title: "Snapshot",
@@ -120,6 +127,6 @@ function members(mesh) {
       cell: ({ id }) => (members.includes(id) ? "Server" : "Agent") + (id === founder ? ", founder" : ""),
     },
     { title: "Address", cell: ({ machine }) => literal(machine?.peer.ipv4) },
-    ...maintenance.filter(({ cell }) => rows.some(cell)),
+    ...optional.filter(({ cell }) => rows.some(cell)),
   ]);
 }

@@ -6,7 +6,7 @@ import { html } from "../dom.js";
 import { milliseconds, rate } from "../format.js";
 import { busyRate, meshMap } from "../map.js";
 import { isReachable, traffic } from "../mesh.js";
-import { clusterStatistic, findingTones } from "./cluster.js";
+import { clusterStatistic, findingTones, isSinglePointOfFailure } from "./cluster.js";
 
 /** @typedef {import("../mesh.js").Mesh} Mesh */
 
@@ -30,7 +30,7 @@ export function overviewView(mesh) {
 
 /** @param {Mesh} mesh */
 function problems({ status }) {
-  const findings = (status.cluster.findings ?? []).filter(({ level }) => level !== "note");
+  const findings = (status.cluster.findings ?? []).filter((f) => f.level !== "note" || isSinglePointOfFailure(f));
   const rows = [
     ...findings.map(({ level, text }) => finding(findingTones[level], text)),
     ...(status.node.warnings ?? []).map((text) => finding("warning", text)),

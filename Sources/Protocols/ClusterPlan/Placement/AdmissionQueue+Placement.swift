@@ -1,0 +1,61 @@
+import MeshBase
+
+/// Gives a free server slot to the best-placed machine that is waiting to join. Machines at one site
+/// rate the same, so none of them waits.
+extension AdmissionQueue {
+    /// How long a slot is held for a better machine: several of its retries.
+    private static let holdLimit: Duration = .seconds(20)
+
+    /// Returns the next request to serve, and postpones those that must yield to another machine.
+    ///
+    /// - Parameter extraServer: a machine that may join although all slots are in use.
+    mutating func dequeueAdmission(
+        members: MemberView, extraServer: NodeID?, at now: BootInstant,
+        into actions: inout [ClusterAction]
+    ) -> Admission? {
+        while !queue.isEmpty {
+            var admission = queue.removeFirst()
+            let joiner = admission.joiner.node
+            if joiner == extraServer {
+                admission.serverLimit += 1
+                return admission
+            }
+            guard admission.preference == .auto, mustYield(joiner, members: members, at: now) else {
+                return admission
+            }
+            answer(joiner, .wait(nonce: admission.nonce, .anotherJoining), into: &actions)
+        }
+        return nil
+    }
+
+    private mutating func mustYield(_ joiner: NodeID, members: MemberView, at now: BootInstant)
+        -> Bool
+    {
+        let (mesh, listed) = (members.mesh, members.knownMembers)
+        // The last probe may predate a grant.
+        let granted = grants.filter { $0.parts.first?.role == .server }.map(\.joiner)
+        let servers = Set(listed.compactMap(members.machine) + granted).sorted()
+        guard max(listed.count, servers.count) < mesh.wantedServers else {
+            slotHeldSince = nil
+            return false
+        }
+        guard mesh.siteFacts[joiner] != nil, !servers.contains(joiner) else { return false }
+        let map = mesh.siteMap
+        let cost = map.cost(of: servers + [joiner])
+        let hasRival = map.facts.contains { id, fact in
+            let obstacle = mesh.joinStatuses[id]?.obstacle ?? .none
+            return fact.acceptsServerRole && !fact.isUnsuitable && !servers.contains(id)
+                && map.sites[id] != map.sites[joiner]
+                && mesh.peers[id].map { $0.isPresent && $0.mayServe } == true
+                && mesh.roleFacts[id]?.cluster != members.shownCluster
+                && [.none, .becomesServer, .postponed].contains(obstacle)
+                && map.cost(of: servers + [id]) < cost
+        }
+        guard hasRival else { return false }
+        // Servers join one at a time, so the rival's time starts when the previous join ends.
+        let isJoining = listed.count { $0.isStarted && !$0.isLearner } < servers.count
+        let since = isJoining ? now : slotHeldSince ?? now
+        slotHeldSince = since
+        return now - since < Self.holdLimit
+    }
+}

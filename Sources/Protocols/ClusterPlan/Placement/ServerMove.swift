@@ -1,0 +1,126 @@
+import MeshBase
+
+/// The transfer of the server role from one machine to another.
+package struct ServerMove: Hashable, Sendable {
+    package var from: NodeID
+    package var to: NodeID
+
+    package init(from: NodeID, to: NodeID) {
+        self.from = from
+        self.to = to
+    }
+}
+
+/// Why `cluster move` was rejected. The values are hostnames.
+package enum ServerMoveError: Error, Hashable, Sendable {
+    case notServing
+    case inProgress
+    /// A server is missing, down or joining.
+    case unhealthy
+    case extraServer
+    case unknown(String)
+    case repeated(String)
+    case notServer(String)
+    case notAgent(String)
+    case outdated(String)
+    case fixedRole(String)
+    case denied(String, DatastoreRole)
+
+    package var text: String {
+        switch self {
+        case .notServing: "this machine is not a server, or its datastore has no quorum"
+        case .inProgress: "another move is in progress"
+        case .unhealthy:
+            "a server is missing, down or still joining, so a move would risk the quorum"
+        case .extraServer: "the cluster has an extra server from an unfinished move"
+        case .unknown(let name): "no machine is named \(name)"
+        case .repeated(let name): "\(name) is listed more than once"
+        case .notServer(let name): "\(name) is not a server"
+        case .notAgent(let name): "\(name) is not a working agent"
+        case .outdated(let name): "\(name) runs a release that cannot change its role"
+        case .fixedRole(let name): "the role of \(name) is fixed by its configuration"
+        case .denied(let name, let role):
+            "\(name) is not allowed to be \(role == .server ? "a server" : "an agent")"
+        }
+    }
+
+    package var fix: String {
+        switch self {
+        case .notServing: "run the command on a healthy server"
+        case .inProgress: "wait for it to finish"
+        case .unhealthy, .extraServer: "follow the advice of `edgevpn-swift doctor` first"
+        case .unknown, .notServer, .notAgent:
+            "run `edgevpn-swift cluster status` to list the servers and agents"
+        case .repeated: "list each machine once"
+        case .outdated(let name): "upgrade edgevpn-swift on \(name)"
+        case .fixedRole(let name): "remove the role option on \(name) and restart its node"
+        case .denied(_, .agent): "add one of its groups to cluster.agents in the access policy"
+        case .denied(_, .server):
+            "add one of its groups to cluster.servers in the access policy; if the token lists "
+                + "voters, run `edgevpn-swift token voter ID`"
+        }
+    }
+}
+
+extension MemberView {
+    /// The machines that run a voting member.
+    var votingServers: [NodeID] {
+        knownMembers.filter { $0.isStarted && !$0.isLearner }.compactMap(machine)
+    }
+
+    /// Whether every member votes, is reachable and reports a working datastore.
+    var areAllServersReady: Bool {
+        let voting = votingServers
+        return voting.count == knownMembers.count && Set(voting).isSubset(of: readyServers)
+    }
+
+    func isReadyAgent(_ id: NodeID) -> Bool {
+        guard let fact = mesh.roleFacts[id], mesh.peers[id]?.isPresent == true else { return false }
+        return fact.cluster == shownCluster && fact.role == .agent && fact.isReady
+    }
+
+    func hostname(_ id: NodeID) -> String { mesh.peers[id]?.dnsLabel ?? id.short }
+
+    /// Returns the moves in the order to run them. Finished and half-finished moves are valid, so
+    /// that an interrupted command can be repeated.
+    func validate(_ moves: [ServerMove]) throws(ServerMoveError) -> [ServerMove] {
+        guard isReadyServer else { throw .notServing }
+        let servers = votingServers
+        guard areAllServersReady, servers.count >= mesh.wantedServers else { throw .unhealthy }
+        var seen: Set<NodeID> = []
+        for id in moves.flatMap({ [$0.from, $0.to] }) where !seen.insert(id).inserted {
+            throw .repeated(hostname(id))
+        }
+        var extra = servers.count - mesh.wantedServers
+        for move in moves {
+            guard servers.contains(move.from) else {
+                if servers.contains(move.to), isReadyAgent(move.from) { continue }
+                throw .notServer(hostname(move.from))
+            }
+            try check(move.from, mayBecome: .agent)
+            if servers.contains(move.to), extra > 0 {
+                extra -= 1
+                continue
+            }
+            guard isReadyAgent(move.to) else { throw .notAgent(hostname(move.to)) }
+            try check(move.to, mayBecome: .server)
+        }
+        guard extra == 0 || moves.allSatisfy({ servers.contains($0.to) }) else {
+            throw .extraServer
+        }
+        // The extra slot must be freed first, and this machine must stay a server until the end.
+        let own = mesh.configuration.node
+        let targets = moves.map(\.to).sorted { servers.contains($0) && !servers.contains($1) }
+        let rank = { (id: NodeID) in id == own ? 2 : servers.contains(id) ? 1 : 0 }
+        return zip(moves.map(\.from).sorted { rank($0) < rank($1) }, targets).map(ServerMove.init)
+    }
+
+    private func check(_ id: NodeID, mayBecome role: DatastoreRole) throws(ServerMoveError) {
+        guard let fact = mesh.siteFacts[id] else { throw .outdated(hostname(id)) }
+        let wanted: RolePreference = role == .server ? .server : .agent
+        guard [.auto, wanted].contains(fact.preference) else { throw .fixedRole(hostname(id)) }
+        guard case .success? = mesh.peers[id]?.permitted(wanted) else {
+            throw .denied(hostname(id), role)
+        }
+    }
+}
