@@ -163,7 +163,10 @@ let package = Package(
         // Cluster: the datastore drivers
         module(
             "Cluster/ClusterHost",
-            values + ["COpenSSL", "CProcess", "ClusterPlan", "Configuration", "LinuxIO", "YAML"]),
+            values + nio + [
+                "COpenSSL", "CProcess", "ClusterPlan", "Configuration", "LinuxIO", "Transport",
+                "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
+            ]),
 
         // Daemon: a running node and its API
         module(
@@ -371,7 +374,7 @@ let package = Package(
         tests(
             "ClusterHostTests",
             values + ["ClusterHost", "ClusterHostProbe", "ClusterPlan", "LinuxIO"],
-            exclude: ["Probe"]),
+            exclude: ["Probe", "fake_api.py"]),
         .target(name: "CAllocationCounter", path: "Tests/DataPlaneTests/CAllocationCounter"),
         .target(name: "CRefusingDevice", path: "Tests/DataPlaneTests/CRefusingDevice"),
         tests(

@@ -8,16 +8,24 @@ import Testing
 
 /// Two servers of one cluster receive concurrent join requests from different machines.
 ///
-/// The cluster is a script that keeps the Nodes and the join lock in files.
+/// The cluster is a fake API that keeps the Nodes and the join lock in files.
 @Suite("Server admission")
 struct AdmissionTests {
+    private final class Cluster {
+        private let scratch = ScratchDirectory()
+        let api: FakeAPI
+        var path: String { scratch.path }
+
+        init() { api = FakeAPI(in: scratch.path, servesMembers: true) }
+    }
+
     private final class Server {
-        let scratch: ScratchDirectory
+        let scratch: Cluster
         private let box = ReportBox()
         private let executor: ClusterExecutor
         let cluster: ClusterIdentity
 
-        init(_ number: UInt64, of scratch: ScratchDirectory) {
+        init(_ number: UInt64, of scratch: Cluster) {
             self.scratch = scratch
             let own = scratch.path + "/server\(number)"
             cluster = ClusterIdentity(
@@ -33,11 +41,13 @@ struct AdmissionTests {
                 authority=\(cluster.caHash)
                 node=\(String(repeating: "\(number)", count: 64))
                 name=n\(number)-111111
-                address=10.0.0.\(number)
+                address=\(scratch.api.address)
                 member=1
                 endpoints=10.0.0.1
 
                 """)
+            scratch.api.writeKubeconfig(own + "/k0s/pki/admin.conf")
+            scratch.api.writeCredentials(in: own + "/k0s/pki/etcd", "ca.crt", "peer")
             var k0s = K0sSettings()
             k0s.program = scratch.path + "/k0s"
             k0s.dataDirectory = own + "/k0s"
@@ -72,7 +82,7 @@ struct AdmissionTests {
     }
 
     /// Lists machines 1 to `count` as servers.
-    private static func list(_ count: Int, in scratch: ScratchDirectory) {
+    private static func list(_ count: Int, in scratch: Cluster) {
         let numbers = 1...count
         write(
             scratch.path + "/nodes",
@@ -80,29 +90,18 @@ struct AdmissionTests {
                 "n\($0)-111111 0000000\($0)-0 10.0.0.\($0) true <none> True <none> <none>\n"
             }
             .joined())
-        let members = numbers.map { "\"n\($0)\":\"https://10.0.0.\($0):2380\"" }
-        write(
-            scratch.path + "/members", "{\"members\":{\(members.joined(separator: ","))}}\n")
+        scratch.api.list(members: numbers.map { ("n\($0)-111111", .v4(10 << 24 | UInt32($0))) })
     }
 
-    private func clusterOfTwo() -> ScratchDirectory {
-        let scratch = ScratchDirectory()
+    private func clusterOfTwo() -> Cluster {
+        let scratch = Cluster()
         write(
             scratch.path + "/k0s",
             """
             #!/bin/sh
             cd '\(scratch.path)'
             case "$*" in
-            *" get nodes "*) cat nodes ;;
-            *" get configmap "*) if [ -e place/node ]; then echo "1-1 $(cat place/node)"; fi ;;
-            *" create configmap "*)
-                mkdir place 2>/dev/null || { echo "already exists" >&2; exit 1; }
-                for word in "$@"; do last=$word; done
-                echo "${last#*node=}" >place/node
-                ;;
-            *" delete configmap "*) rm -rf place ;;
-            *" delete node "* | "etcd leave "*) ;;
-            "etcd member-list "*) cat members ;;
+            "etcd leave "*) ;;
             "token create "*) echo secret ;;
             *) echo "what is $*?" >&2; exit 64 ;;
             esac

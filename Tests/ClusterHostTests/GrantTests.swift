@@ -17,14 +17,13 @@ import Testing
         let key: StaticPrivateKey
         var directory: String { scratch.path + "/cluster" }
 
-        init(_ number: UInt64, host: Int, etcdctl: String = "etcdctl") {
+        init(_ number: UInt64, host: Int) {
             key = testKey(number)
             identity = HostIdentity(
                 name: "host\(number)-000000", node: testNode(number), ipv4: testAddress(host),
                 ipv6: .v6(0xFD00 << 48, number), dnsName: "host\(number).mesh.internal")
             let box = box
-            var settings = settings(scratch.path + "/cluster", key: number)
-            settings.etcdctlProgram = etcdctl
+            let settings = settings(scratch.path + "/cluster", key: number)
             executor = ClusterExecutor(settings: settings) { box.put($0) }
         }
 
@@ -67,23 +66,46 @@ import Testing
     /// Any agent's certificate can modify an etcd member.
     @Test("An overlong member URL postpones a server's join without crashing the node")
     func aMemberWithAnOverlongURLPostponesAServerAndEndsNoNode() throws {
-        let etcdctl = joiner.scratch.path + "/etcdctl"
-        write(
-            etcdctl,
-            """
-            #!/bin/bash
-            etcdctl "$@" | sed "/^ETCD_INITIAL_CLUSTER=/s/:2380/:2380$(printf %070000d 0)/"
-            exit ${PIPESTATUS[0]}
-
-            """)
-        run(["/bin/chmod", "755", etcdctl])
-        let server = Host(4, host: 65, etcdctl: etcdctl)
         let cluster = try found(on: server)
+        guard case .observed(let seen) = server.ask(.probe()), let own = seen.members.first else {
+            throw Problem(text: "no observation")
+        }
+        let (address, files) = (server.identity.ipv4, server.directory)
+        let update = run([
+            "/usr/bin/etcdctl", "--endpoints=\(EtcdPlan.clientURL(address))",
+            "--cacert=\(files)/ca.crt", "--cert=\(files)/node.crt", "--key=\(files)/node.key",
+            "member", "update", String(own.id, radix: 16),
+            "--peer-urls=" + EtcdPlan.peerURL(address) + String(repeating: "0", count: 70_000),
+        ])
+        try #require(update.status == 0, "\(update.output.prefix(300))")
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)) else {
             throw Problem(text: "no request")
         }
         let report = server.ask(.admit(admission(request, cluster, preference: .server)))
         #expect(report == .postponed(joiner: joiner.identity.node, nonce: nonce, .unhealthy))
+    }
+
+    @Test("etcd serves JSON, and the client skips a dead endpoint and recognizes etcd's errors")
+    func clients() throws {
+        _ = try found(on: server)
+        let (address, path) = (server.identity.ipv4, server.directory)
+        let json = run([
+            "/usr/bin/curl", "-sS", "--noproxy", "*", "--cacert", path + "/ca.crt", "--cert",
+            path + "/node.crt", "--key", path + "/node.key", "-d", "{}",
+            EtcdPlan.clientURL(address) + "/v3/cluster/member/list",
+        ])
+        #expect(json.output.contains(server.identity.name), "\(json.output)")
+
+        let client = EtcdClient(
+            TLSFiles(
+                authority: path + "/ca.crt", certificate: path + "/node.crt",
+                key: path + "/node.key"),
+            interrupt: -1)
+        let own = try #require(try client.members(at: [testAddress(66), address]).first)
+        #expect(own.name == server.identity.name && own.ipv4 == address && own.isVoter)
+        #expect(try client.status(of: address, limit: .seconds(30)).leader == own.id)
+        #expect(try client.promote(own.id, at: [address]) == nil)
+        #expect(try !client.remove(7, at: [address]))
     }
 
     @Test("A grant is valid for only one machine, request and cluster")

@@ -8,16 +8,24 @@ import Testing
 @Suite("k0s driver", .serialized) struct K0sDriverTests {
     private final class Machine {
         let scratch = ScratchDirectory()
+        private let api: FakeAPI
         private let box = ReportBox()
         private let executor: ClusterExecutor
 
         /// A member of a cluster. Its API responds only through the kubeconfig `reachable`.
-        init(phase: String, address: String = "10.1.0.1", reachable: String = "admin.conf") {
+        init(phase: String, address: String? = nil, reachable: String = "data/pki/admin.conf") {
             let root = scratch.path
             for directory in ["cluster", "data/etcd/member/wal", "data/images", "etc", "run/nllb"] {
                 run(["/bin/mkdir", "-p", "\(root)/\(directory)"])
             }
             write(root + "/data/kubelet.conf", "")
+            api = FakeAPI(in: root, servesMembers: true)
+            api.writeKubeconfig("\(root)/\(reachable)")
+            api.writeCredentials(in: root + "/data/pki/etcd", "ca.crt", "peer")
+            api.list(members: [("n1-111111", api.address)])
+            let own = api.address
+            let address = address ?? "\(own)"
+            write(root + "/nodes", "n1-111111 1-0 \(address) <none> <none> True <none> <none>\n")
             write(
                 root + "/cluster/record",
                 """
@@ -32,7 +40,6 @@ import Testing
                 endpoints=127.0.0.2
 
                 """)
-            // One value per requested column.
             write(
                 root + "/k0s",
                 """
@@ -41,14 +48,6 @@ import Testing
                 worker* | controller*)
                     printf '%s\\n' "proxy=$HTTPS_PROXY" "$@" >\(root)/started
                     exec sleep 600 ;;
-                *\(reachable)*readyz*) echo ok ;;
-                *\(reachable)*'get nodes'*)
-                    for last; do :; done
-                    echo "$last" | tr , '\\n' | sed -e 's/.*metadata.name$/n1-111111/;t' \\
-                        -e 's/.*metadata.uid$/5d9ab0aa-7e2f-4b4c-9c56-0123456789ab/;t' \\
-                        -e 's/.*InternalIP.*/\(address)/;t' -e 's/.*"Ready")].status/True/;t' \\
-                        -e 's/.*/<none>/' | xargs ;;
-                *member-list*) echo '{"members":{"n1-111111":"https://\(address):2380"}}' ;;
                 *) exit 1 ;;
                 esac
 
@@ -98,14 +97,13 @@ import Testing
 
     @Test("A worker is healthy through its load balancer when its first controller is gone")
     func workerWithoutItsController() {
-        let machine = Machine(phase: "agent", reachable: "nllb/kubeconfig.yaml")
-        write(machine.scratch.path + "/run/nllb/kubeconfig.yaml", "")
+        let machine = Machine(phase: "agent", reachable: "run/nllb/kubeconfig.yaml")
         #expect(machine.start())
     }
 
     @Test("A role's extra arguments and variables reach k0s, and the Node keeps its mesh address")
     func extras() throws {
-        let machine = Machine(phase: "agent", reachable: "kubelet.conf")
+        let machine = Machine(phase: "agent", address: "10.1.0.1", reachable: "data/kubelet.conf")
         let files = K0sRoleSettings(directory: machine.scratch.path + "/etc")
         try files.store(.server, arguments: ["--debug"], variables: [])
         try files.store(
@@ -135,7 +133,7 @@ import Testing
         _ = machine.perform(.setAside(generation: 1))
         #expect(
             directoryEntries(root + "/data") == [
-                "etcd.fenced-g1", "images", "kubelet.conf.fenced-g1",
+                "etcd.fenced-g1", "images", "kubelet.conf.fenced-g1", "pki.fenced-g1",
             ])
         #expect(directoryEntries(root + "/etc") == ["router.conflist.fenced-g1"])
     }

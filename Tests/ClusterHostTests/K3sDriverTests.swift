@@ -5,11 +5,12 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// The K3s driver, with a shell script that simulates K3s' files and output.
+/// The K3s driver, with a shell script that simulates K3s' files and output, and a fake API.
 @Suite("K3s driver", .serialized) struct K3sDriverTests {
     final class Machine {
         let scratch = ScratchDirectory()
-        private let box = ReportBox()
+        let box = ReportBox()
+        private let api: FakeAPI
         let daemon: ClusterExecutor
         private let identity = HostIdentity(
             name: "n1-111111", node: NodeID(Bytes32(word0: 1, word1: 1, word2: 1, word3: 1)),
@@ -36,14 +37,6 @@ import Testing
                     exec sleep 600
                     ;;
                 agent*) exec sleep 600 ;;
-                *--raw=/readyz*) echo ok ;;
-                *'create configmap'*) echo "$*" | sed 's/.*=/uid /' >lock ;;
-                *'get configmap'*) [ ! -e lock ] || cat lock ;;
-                *'get secrets'* | *'delete secret'*) ;;
-                *'delete node'*) sed -i '2s/<none>/2026-12-18T17:00:00Z/' nodes ;;
-                *'patch node'*) sed -i 2d nodes ;;
-                *finalizers*) echo '[wrangler.cattle.io/node]' ;;
-                *'get node'*) cat nodes ;;
                 *) exit 1 ;;
                 esac
 
@@ -53,12 +46,15 @@ import Testing
                 scratch.path + "/nodes",
                 "n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 true True True <none> <none>\n"
             )
+            api = FakeAPI(in: scratch.path)
+            api.writeKubeconfig(scratch.path + "/etc/k3s.yaml")
             var settings = settings(scratch.path + "/cluster", key: 82)
             var k3s = K3sSettings(
                 program: scratch.path + "/k3s", dataDirectory: scratch.path + "/data",
                 configDirectory: scratch.path + "/etc", interface: "no-such-device")
             k3s.proxy = ProxyVariables(environment: environment)
             settings.runner = .k3s(k3s)
+            settings.progressInterval = .zero
             settings.joinTimeout = .seconds(2)
             daemon = ClusterExecutor(settings: settings) { [box] in box.put($0) }
         }
@@ -274,7 +270,8 @@ import Testing
     @Test("A K3s exit is reported with the first line of its panic")
     func anExitIsReportedWithTheFirstLineOfItsPanic() {
         let machine = Machine()
-        let trace = String(repeating: "goroutine 7 [select]:\n\t/src/raft.go:20 +0x1\n", count: 500)
+        let trace = String(
+            repeating: "goroutine 7 [select]:\n\t/src/raft.go:20 +0x1\n", count: 30_000)
         machine.put("crash", "panic: tocommit(14) is out of range\n\n" + trace)
         #expect(
             machine.found()
@@ -307,14 +304,20 @@ import Testing
         #expect(found == machine.scratch.path + "/environment\n")
     }
 
-    @Test("A slow first start of an accepted server is not aborted")
+    @Test("A slow first start of an accepted server gives its reason and is not aborted")
     func aSlowFirstStartOfAnAcceptedServerIsNotAborted() throws {
         let machine = Machine()
         try #require(machine.stopped(inPhase: "joining"))
         let nodes = machine.text("nodes")
         machine.put("nodes")
         machine.put("started")
-        #expect("\(String(describing: machine.ask(.restartExisting())))".contains("still starting"))
+        machine.put(
+            "cluster/k3s.log", "level=info msg=\"Waiting for containerd\"\nlevel=info msg=x\n")
+        let report = "\(String(describing: machine.ask(.restartExisting())))"
+        #expect(report.contains("still starting"))
+        for text in [report, machine.box.progress.withLock { $0 }] {
+            #expect(text.contains("does not list this") && text.contains("Waiting for containerd"))
+        }
         machine.put("nodes", nodes)
         #expect("\(String(describing: machine.ask(.restartExisting())))".contains("running"))
         #expect(machine.text("started").split(separator: "\n").count == 1)
@@ -380,6 +383,7 @@ import Testing
         )
         _ = machine.admitAgent(to: cluster)
         #expect(run(["/bin/cat", list]).output == own)
+        #expect(machine.text("requests").contains(#"{"finalizers": ["example.com/other"]}"#))
     }
 
     /// A machine without an RTC battery reports 1970 until it has synchronized.

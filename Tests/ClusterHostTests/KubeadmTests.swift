@@ -146,29 +146,6 @@ struct KubeadmTests {
         #expect(KubeadmProgram.cause(inErrors: hint) == nil)
     }
 
-    @Test("etcd's members decide which Nodes are servers, and a member without a Node is listed")
-    func members() throws {
-        let response = """
-            {"header": {"cluster_id": "1"}, "members": [
-            {"ID": "18446744073709551615", "name": "a-000001", "peerURLs": ["https://10.1.0.1:2380"]},
-            {"ID": "2", "name": "b-000002", "peerURLs": ["https://10.1.0.2:2380"]},
-            {"ID": "255", "peerURLs": ["https://10.1.0.3:2380"], "isLearner": true}]}
-            """
-        let members = try #require(StackedEtcd.members(inResponse: response))
-        #expect(members.map(\.id) == [.max, 2, 255])
-        var unreachable = try node("a-000001", "10.1.0.1")
-        unreachable.isReady = false
-        // A worker's kubelet can report any address.
-        let nodes = StackedEtcd.combine(
-            [unreachable, try node("w-000004", "10.1.0.2")], with: members)
-        #expect(nodes.map(\.name) == ["a-000001", "w-000004", "b-000002", "ff"])
-        #expect(nodes.map(\.isServer) == [true, false, true, true])
-        #expect(nodes.map(\.isVoter) == [true, false, true, false])
-        for text in ["", "{}", #"{"members": []}"#, #"{"members": [{"ID": "x"}]}"#] {
-            #expect(StackedEtcd.members(inResponse: text) == nil)
-        }
-    }
-
     @Test("Pod routes cover only other Nodes' podCIDRs inside the cluster's pod subnet")
     func podRoutes() throws {
         let nodes = [

@@ -26,7 +26,10 @@ import Testing
     func anAgentThatSeesOnlyItselfIsHealthy(_ kind: Kind) {
         let scratch = ScratchDirectory()
         run(["/bin/mkdir", "-p", scratch.path + "/cluster", scratch.path + "/data/agent"])
-        write(scratch.path + "/data/kubelet.conf", "")
+        let api = FakeAPI(in: scratch.path)
+        api.writeKubeconfig(scratch.path + "/data/kubelet.conf")
+        write(scratch.path + "/forbid-lists", "")
+        write(scratch.path + "/nodes", "n1-111111 1-0 10.1.0.1 <none> <none> True <none> <none>\n")
         write(scratch.path + "/data/agent/kubelet.kubeconfig", "")
         write(scratch.path + "/cluster/agent-token", "secret\n")
         write(
@@ -49,13 +52,6 @@ import Testing
             #!/bin/sh
             case "$*" in
             worker* | agent*) exec sleep 600 ;;
-            *'get nodes'*)
-                echo 'Error from server (Forbidden): nodes is forbidden: User "system:node:n1-111111"' >&2
-                exit 1
-                ;;
-            *'get node n1-111111'*)
-                echo 'n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 <none> <none> True <none> <none>'
-                ;;
             *) exit 1 ;;
             esac
 
@@ -78,6 +74,7 @@ import Testing
             return
         }
         #expect(observation.clients.map(\.name) == ["n1-111111"])
+        #expect(api.requests.contains("GET /api/v1/nodes/n1-111111"))
         let record = run(["/bin/cat", scratch.path + "/cluster/record"]).output
         #expect(record.contains("endpoints=127.0.0.3\n"), "\(record)")
         daemon.execute(.stop(reason: "the test ends"))

@@ -36,7 +36,9 @@ import Testing
         }
     }
 
-    @Test("Every write succeeds while a revoked leader is cut off and removed")
+    @Test(
+        "A leader yields on request, and every write succeeds while a revoked leader is cut off and removed"
+    )
     func revokedLeaderBlocksNoWrite() throws {
         let mesh = LiveMesh(roles: [.auto, .auto, .auto], firstHost: 61)
         try #require(found(mesh), "\(mesh.story)")
@@ -49,6 +51,13 @@ import Testing
             mesh.etcdctl(as: index, at: index, ["endpoint", "status"]).1.split(separator: ",")
                 .dropFirst(4).first == " true"
         }
+        // Before a planned stop, only the leader moves the leadership.
+        let first = try #require(mesh.members.indices.first(where: isLeader))
+        mesh.members[(first + 1) % 3].executor.yieldLeadership()
+        #expect(isLeader(first))
+        mesh.members[first].executor.yieldLeadership()
+        #expect(!isLeader(first))
+
         let leader = try #require(mesh.members.indices.first(where: isLeader))
         let others = mesh.members.indices.filter { $0 != leader }
         let revoked = testNode(UInt64(leader + 1))

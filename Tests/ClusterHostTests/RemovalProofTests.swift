@@ -18,6 +18,7 @@ struct RemovalProofTests {
     private final class Server {
         let scratch = ScratchDirectory()
         let log = Log()
+        let api: FakeAPI
         private let box = ReportBox()
         private let executor: ClusterExecutor
         private let cluster = ClusterIdentity(
@@ -27,6 +28,10 @@ struct RemovalProofTests {
         ///   is False.
         init(reason: String = "Unhealthy") {
             let path = scratch.path
+            api = FakeAPI(in: path, servesMembers: true)
+            api.writeKubeconfig(path + "/etc/k3s.yaml")
+            api.writeCredentials(
+                in: path + "/data/server/tls/etcd", "peer-ca.crt", "peer-server-client")
             run([
                 "/bin/mkdir", "-p", path + "/cluster", path + "/data/server/tls",
                 path + "/data/server/db/etcd/member/wal",
@@ -43,9 +48,9 @@ struct RemovalProofTests {
                 authority=\(cluster.caHash)
                 node=\(String(repeating: "1", count: 64))
                 name=n1-111111
-                address=\(testAddress(201))
+                address=\(api.address)
                 member=1
-                endpoints=\(testAddress(201))
+                endpoints=\(api.address)
 
                 """)
             write(
@@ -54,20 +59,17 @@ struct RemovalProofTests {
                 #!/bin/sh
                 cd '\(path)'
                 case "$*" in
-                *'EtcdIsVoter")].reason'*) well=MemberNotLearner third=\(reason) ;;
-                *) well=True third=False ;;
-                esac
-                case "$*" in
-                server*) cat last-words; exit 2 ;;
-                *'get nodes'*)
-                    echo "n1-111111 1-0 \(testAddress(201)) true $well True <none> <none>"
-                    echo "n2-222222 2-0 \(testAddress(202)) true $well True <none> <none>"
-                    [ -e deleted ] || echo "n3-333333 3-0 \(testAddress(203)) true $third Unknown <none> <none>"
-                    ;;
-                *'delete node'*) touch deleted ;;
-                *'get secrets'* | *'get configmap'* | *'delete secret'*) ;;
+                server*) [ -e last-words ] || exec sleep 600; cat last-words; exit 2 ;;
                 *) exit 1 ;;
                 esac
+
+                """)
+            write(
+                path + "/nodes",
+                """
+                n1-111111 1-0 \(api.address) true MemberNotLearner True <none> <none>
+                n2-222222 2-0 \(testAddress(202)) true MemberNotLearner True <none> <none>
+                n3-333333 3-0 \(testAddress(203)) true \(reason) Unknown <none> <none>
 
                 """)
             run(["/bin/chmod", "755", path + "/k3s"])
@@ -77,12 +79,16 @@ struct RemovalProofTests {
                     program: path + "/k3s", dataDirectory: path + "/data",
                     configDirectory: path + "/etc", interface: "edgevpn0"))
             settings.log = { [log] line in log.lines.withLock { $0.append(line) } }
+            settings.inform = settings.log
             executor = ClusterExecutor(settings: settings) { [box] in box.put($0) }
         }
 
-        deinit { executor.shutDown() }
+        deinit {
+            executor.execute(.stop(reason: "the test ends"))
+            executor.shutDown()
+        }
 
-        var hasDeletedNode: Bool { access(scratch.path + "/deleted", F_OK) == 0 }
+        var hasDeletedNode: Bool { api.requests.contains("DELETE /api/v1/nodes/") }
 
         func ask(_ command: HostCommand) -> HostReport? {
             executor.execute(command)
@@ -102,9 +108,9 @@ struct RemovalProofTests {
             return ask(.admit(admission))
         }
 
-        /// Starts K3s, which prints `words` and exits.
-        func start(printing words: String) -> StartFailure? {
-            write(scratch.path + "/last-words", words + "\n")
+        /// Starts K3s, which prints `words` and exits, or else keeps running.
+        func start(printing words: String?) -> StartFailure? {
+            if let words { write(scratch.path + "/last-words", words + "\n") }
             guard case .startFailed(let failure, _) = ask(.restartExisting()) else { return nil }
             return failure
         }
@@ -129,6 +135,35 @@ struct RemovalProofTests {
         _ = server.admitNamesake(living: [])
         #expect(server.hasDeletedNode)
         #expect(server.log.text.contains("n3-444444 replaces it"), "\(server.log.text)")
+    }
+
+    @Test("A voter without a Node is listed and recorded", arguments: [true, false])
+    func voterWithoutNode(hasQuorum: Bool) throws {
+        let server = Server()
+        let (path, own) = (server.scratch.path, server.api.address)
+        write(path + "/nodes", "n1-111111 1-0 \(own) true <none> True <none> <none>\n")
+        try #require(server.start(printing: nil) == nil)
+        server.api.list(members: [
+            ("n1-111111-0a0b0c0d", own), ("n2-222222-0a0b0c0d", testAddress(202)),
+        ])
+        if !hasQuorum { write(path + "/failure", "etcdserver: request timed out") }
+        guard case .observed(let seen) = server.ask(.probe()) else {
+            Issue.record("the members were not reported")
+            return
+        }
+        #expect(seen.isHealthy == hasQuorum)
+        #expect(seen.members.filter(\.isVoter).map(\.name) == ["n1-111111", "n2-222222"])
+        #expect(run(["/bin/cat", path + "/cluster/record"]).output.contains("\(testAddress(202))"))
+    }
+
+    @Test("The cause of a postponed join is logged once")
+    func postponement() {
+        let server = Server()
+        write(server.scratch.path + "/failure", "database space exceeded")
+        for _ in 0..<2 { _ = server.admitNamesake(living: []) }
+        #expect(
+            server.log.text
+                == "postponed the join of n3-444444: GET /api/v1/nodes: database space exceeded")
     }
 
     @Test("Moving data aside logs the new location and the reason")

@@ -68,7 +68,6 @@ import Testing
             switch kind {
             case .etcd:
                 settings.etcdProgram = program
-                settings.etcdctlProgram = program
             case .k3s:
                 settings.runner = .k3s(
                     K3sSettings(

@@ -114,7 +114,13 @@ func mode(of path: String) -> UInt32 {
 final class ReportBox: Sendable {
     private let reports = Mutex<[HostReport]>([])
 
-    func put(_ report: HostReport) { reports.withLock { $0.append(report) } }
+    /// The last progress report. These are kept apart, because any start can be slow on a busy host.
+    let progress = Mutex("")
+
+    func put(_ report: HostReport) {
+        if case .stillStarting(let reason) = report { return progress.withLock { $0 = reason } }
+        reports.withLock { $0.append(report) }
+    }
 
     func takeAll() -> [HostReport] {
         reports.withLock { list in

@@ -31,63 +31,29 @@ struct EtcdPlanTests {
         #expect(!leaver.isMember(named: "", at: own), "one that joins has no name yet")
     }
 
-    @Test("The member list is parsed from etcdctl's output")
-    func theMemberListIsReadAsEtcdctlPrintsIt() {
-        let text = """
-            8992d2ad98f95e77, unstarted, , https://10.1.0.2:2380, , true
-            9b3a086a2dfd84a0, started, a-1, https://10.1.0.1:2380, https://10.1.0.1:2379, false
-
-            """
-        let expected = [
-            DatastoreMember(
-                id: 0x8992_D2AD_98F9_5E77, name: "", ipv4: IPAddress("10.1.0.2"),
-                isStarted: false, isLearner: true),
-            DatastoreMember(
-                id: 0x9B3A_086A_2DFD_84A0, name: "a-1", ipv4: IPAddress("10.1.0.1"),
-                isStarted: true, isLearner: false),
-        ]
-        #expect(EtcdPlan.members(inList: text) == expected)
-        #expect(EtcdPlan.members(inList: "") == nil)
-        #expect(EtcdPlan.members(inList: "Error: context deadline exceeded") == nil)
-        let line = "9b, started, a, https://10.1.0.1:2380, , false\n"
-        #expect(EtcdPlan.members(inList: String(repeating: line, count: 65)) == nil)
-    }
-
     /// Any holder of an etcd certificate can modify a member.
     @Test("A member with an unusual name and address does not break the member list")
     func aMemberWithAStrangeNameAndAddressLeavesTheListReadable() throws {
         let name = "a" + String(repeating: "ä", count: 100)
-        let members = try #require(
-            EtcdPlan.members(inList: "9b, started, \(name), https://[fd00::1]:2380, , false\n"))
+        let members = [
+            DatastoreMember(
+                id: 0x9B, name: "\n" + name, peerURLs: ["https://[fd00::1]:2380"], isLearner: false)
+        ]
+        #expect(!members[0].name.contains("\n"))
         #expect(members.map(\.ipv4) == [nil])
         let cluster = ClusterIdentity(generation: 1, caHash: .zero)
         let list = MemberListFact(cluster: cluster, members: members)
         #expect(try MemberListFact(decoding: list.encoded).members.map(\.id) == [0x9B])
     }
 
-    @Test("The output of `member add` yields the new ID and the membership")
-    func anAdditionNamesTheMembershipAfterIt() throws {
-        let text = """
-            Member 8992d2ad98f95e77 added to cluster d02c4456d28c2a0c
-
-            ETCD_NAME="b-2"
-            ETCD_INITIAL_CLUSTER="b-2=https://10.1.0.2:2380,a-1=https://10.1.0.1:2380"
-            ETCD_INITIAL_CLUSTER_STATE="existing"
-            """
-        let addition = try #require(EtcdPlan.addition(inOutput: text))
-        #expect(addition.id == 0x8992_D2AD_98F9_5E77)
-        #expect(addition.initialCluster == "b-2=https://10.1.0.2:2380,a-1=https://10.1.0.1:2380")
-        #expect(addition.count == 2)
-        #expect(EtcdPlan.addition(inOutput: "Error: etcdserver: unhealthy cluster") == nil)
-    }
-
     @Test("Agent registrations are parsed and unrelated keys are skipped")
     func agentsAreReadAndForeignKeysSkipped() {
         let key = EtcdPlan.agentPrefix + node.description
-        let text = "\(key)\npi-1a2b3c\n\(EtcdPlan.agentPrefix)zz\nx\nstray\n"
         #expect(
-            EtcdPlan.agents(inOutput: text) == [ClusterAgent(name: "pi-1a2b3c", node: node)])
-        #expect(EtcdPlan.agents(inOutput: "") == [])
+            EtcdPlan.agent(key: key, value: "pi-1a2b3c")
+                == ClusterAgent(name: "pi-1a2b3c", node: node))
+        #expect(EtcdPlan.agent(key: EtcdPlan.agentPrefix + "zz", value: "x") == nil)
+        #expect(EtcdPlan.agent(key: key, value: String(repeating: "x", count: 71)) == nil)
     }
 
     @Test("A name with a quote is escaped in the configuration file")
@@ -101,7 +67,7 @@ struct EtcdPlanTests {
         #expect(configuration.text.contains("client-cert-auth: true"))
     }
 
-    @Test("A configuration file follows its directory to another path")
+    @Test("A configuration file follows its directory to another path, and gains the JSON gateway")
     func movedConfiguration() throws {
         let address = try #require(IPAddress("10.1.0.1"))
         func text(in directory: String) -> String {
@@ -114,6 +80,9 @@ struct EtcdPlanTests {
         }
         let moved = EtcdPlan.configuration(text(in: "/var/lib/a"), movedTo: "/srv/it's")
         #expect(moved == text(in: "/srv/it's"))
+        let released = text(in: "/a").replacing("enable-grpc-gateway: true\n", with: "")
+        #expect(released != text(in: "/a"))
+        #expect(EtcdPlan.configuration(released, movedTo: "/a") == text(in: "/a"))
     }
 
     private func admission(

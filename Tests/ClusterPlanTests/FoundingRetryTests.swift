@@ -6,7 +6,7 @@ import Testing
 @Suite("Bootstrap retries")
 struct FoundingRetryTests {
     /// With a single voter, the next hold begins at the instant when the last one ends.
-    @Test("A datastore that was not ready in time is started again")
+    @Test("A datastore that was not ready in time shows why, and is started again")
     func aDatastoreThatWasNotReadyInTimeIsStartedAgain() {
         var mesh = SimulatedMesh(roles: [.auto])
         let starting = { (deadline: BootInstant) in
@@ -20,11 +20,16 @@ struct FoundingRetryTests {
         #expect(mesh.run(for: .seconds(30)) { starts($0) == 1 })
         // This start never completes.
         mesh.nodes[0].life += 1
+        mesh.apply(0) {
+            $0.hostReported(.stillStarting(reason: "a slow disk"), at: $1, random: &$2, into: &$3)
+        }
+        #expect(mesh.nodes[0].coordinator.view.reason == "starting the datastore (a slow disk)")
         mesh.run(for: .seconds(20)) { _ in false }
         mesh.now = deadline
         mesh.certify(starting(deadline + .seconds(60)), owner: 0)
         #expect(mesh.run(for: .seconds(50)) { $0.foundingReady != nil }, "\(mesh.story)")
         #expect(starts(mesh) == 2)
+        #expect(!mesh.nodes[0].coordinator.view.reason.contains("a slow disk"))
     }
 
     /// The node ID digits must be preserved.

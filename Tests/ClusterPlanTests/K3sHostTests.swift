@@ -15,6 +15,12 @@ struct DatastoreLogTests {
                 "level=error Shutdown request received: x"
             ),
             ("first\nlast\n", "last"),
+            ("level=info msg=x\ngoroutine 9 [select]:\nmain.run(0x1)\n", "level=info msg=x"),
+            ("SIGABRT: abort\ngoroutine 0 [idle]:\nrax 0x0\n", "SIGABRT: abort"),
+            (
+                "0xc000, 0x1)\n\t/src/a.go:1 +0x1\ncreated by main.run\n\t/src/a.go:2 +0x2\n",
+                "it crashed; its log has the cause before the stack dump"
+            ),
             (
                 "Error: proxy http://me:p%40ss@proxy:3128 failed\n",
                 "Error: proxy http://***@proxy:3128 failed"

@@ -1,5 +1,6 @@
 import ClusterPlan
 import Cryptography
+import FoundationEssentials
 import MeshBase
 import NetAddress
 import Testing
@@ -80,48 +81,85 @@ struct K3sPlanTests {
 
     // MARK: - Nodes
 
-    /// Output of `kubectl` 1.32 and 1.20. Dual-stack addresses share one column.
-    @Test("Nodes are parsed from kubectl's output")
-    func nodesAreReadAsKubectlPrintsThem() {
-        let text = """
-            n1-1a2b3c   5d9ab0aa-7e2f-4b4c-9c56-0123456789ab   10.1.0.1,fd00::1   true     MemberNotLearner   True      <none>   10.42.0.0/24,fd42::/64
-            n2-aaaaaa   15d9ab0a-7e2f-4b4c-9c56-0123456789ab   10.1.0.2           true     MemberIsLearner    Unknown   <none>   <none>
-            n3-bbbbbb   25d9ab0a-7e2f-4b4c-9c56-0123456789ab   10.1.0.3           true     <none>   True      2026-12-18T17:00:00Z   <none>
-            n4-cccccc   35d9ab0a-7e2f-4b4c-9c56-0123456789ab   <none>             <none>   <none>   False     <none>   <none>
+    private func decode(_ json: String) throws -> K3sNode? {
+        K3sNode(
+            try JSONDecoder().decode(KubernetesNode.self, from: Data(json.utf8)), serverRole: "etcd"
+        )
+    }
 
+    @Test("Nodes are read from the API's JSON")
+    func nodesAreDecoded() throws {
+        let json = """
+            {"metadata": {"name": "n1-1a2b3c", "uid": "5d9ab0aa-7e2f-4b4c-9c56-0123456789ab",
+                "labels": {"node-role.kubernetes.io/etcd": "true"}, "deletionTimestamp": "2026-12-18T17:00:00Z"},
+            "spec": {"podCIDRs": ["10.42.0.0/24", "fd42::/64"]},
+            "status": {"conditions": [{"type": "Ready", "status": "True"}], "addresses": [
+                {"type": "ExternalIP", "address": "192.0.2.1"}, {"type": "InternalIP", "address": "fd00::1"},
+                {"type": "InternalIP", "address": "10.1.0.1"}]}}
             """
-        var first = K3sNode(
+        var expected = K3sNode(
             id: 0x5D9A_B0AA_7E2F_4B4C, name: "n1-1a2b3c", ipv4: IPAddress("10.1.0.1"),
-            isServer: true, isVoter: true, isReady: true)
-        first.podNetworks = ["10.42.0.0/24", "fd42::/64"].compactMap { IPPrefix($0) }
+            isServer: true, isVoter: true, isReady: true, isLeaving: true)
+        expected.podNetworks = ["10.42.0.0/24", "fd42::/64"].compactMap { IPPrefix($0) }
+        #expect(try decode(json) == expected)
         #expect(
-            K3sPlan.nodes(inList: text) == [
-                first,
-                K3sNode(
-                    id: 0x15D9_AB0A_7E2F_4B4C, name: "n2-aaaaaa", ipv4: IPAddress("10.1.0.2"),
-                    isServer: true, isVoter: false, isReady: false),
-                K3sNode(
-                    id: 0x25D9_AB0A_7E2F_4B4C, name: "n3-bbbbbb", ipv4: IPAddress("10.1.0.3"),
-                    isServer: true, isVoter: true, isReady: true, isLeaving: true),
-                K3sNode(
-                    id: 0x35D9_AB0A_7E2F_4B4C, name: "n4-cccccc", ipv4: nil,
-                    isServer: false, isVoter: false, isReady: false),
-            ])
-        #expect(K3sPlan.nodes(inList: "") == [])
-        #expect(K3sPlan.nodes(inList: "Error from server") == nil)
-        #expect(K3sPlan.nodes(inList: "a zz 10.1.0.1 true True True <none> <none>") == nil)
+            try decode(#"{"metadata": {"name": "a", "uid": "1"}}"#)
+                == K3sNode(
+                    id: 1, name: "a", ipv4: nil, isServer: false, isVoter: false, isReady: false))
+        #expect(try decode(#"{"metadata": {"name": "a", "uid": "zz"}}"#) == nil)
     }
 
     private func server(_ number: Int, reason: String) throws -> K3sNode {
-        let line =
-            "s\(number)-00000\(number) \(number)-0 10.1.1.\(number) true \(reason) Unknown <none> <none>"
-        return try #require(K3sPlan.nodes(inList: line)?.first)
+        let json = """
+            {"metadata": {"name": "s\(number)-00000\(number)", "uid": "\(number)-0",
+                "labels": {"node-role.kubernetes.io/etcd": "true"}},
+            "status": {"conditions": [{"type": "EtcdIsVoter", "status": "False", "reason": "\(reason)"}],
+                "addresses": [{"type": "InternalIP", "address": "10.1.1.\(number)"}]}}
+            """
+        return try #require(try decode(json))
+    }
+
+    private func member(_ number: UInt64, _ name: String, isLearner: Bool = false)
+        -> DatastoreMember
+    {
+        DatastoreMember(
+            id: number, name: name, peerURLs: ["https://10.1.1.\(number):2380"],
+            isLearner: isLearner)
+    }
+
+    @Test("etcd's members decide which Nodes are servers, and a member without a Node is listed")
+    func membersDecide() throws {
+        // A worker's kubelet can report any address.
+        let worker = K3sNode(
+            id: 4, name: "w-000004", ipv4: IPAddress("10.1.1.2"), isServer: false, isVoter: false,
+            isReady: true)
+        let nodes = K3sPlan.combine(
+            [try server(1, reason: ""), worker],
+            with: [member(1, "s1-000001"), member(2, "b-000002"), member(255, "", isLearner: true)])
+        #expect(nodes.map(\.name) == ["s1-000001", "w-000004", "b-000002", "ff"])
+        #expect(nodes.map(\.isServer) == [true, false, true, true])
+        #expect(nodes.map(\.isVoter) == [true, false, true, false])
+        #expect(nodes.map(\.isRegistered) == [true, true, false, false])
+    }
+
+    @Test("K3s members match Nodes under both naming schemes, and only voters are added")
+    func k3sMembers() throws {
+        let nodes = K3sPlan.combine(
+            try (1...3).map { try server($0, reason: "") },
+            withK3s: [
+                member(1, "s1-000001-0a0b0c0d"), member(2, "host-0a0b0c0d"),
+                member(4, "s4-000004-0a0b0c0d"), member(5, "s5-000005-0a0b0c0d", isLearner: true),
+            ])
+        #expect(nodes.map(\.name) == ["s1-000001", "s2-000002", "s3-000003", "s4-000004"])
+        #expect(nodes.map(\.memberID) == [1, 2, nil, 4])
+        #expect(nodes.map(\.isVoter) == [true, true, false, true])
+        #expect(nodes.allSatisfy { $0.isServer && !$0.isLearner })
     }
 
     @Test(
         "A server is a learner only if K3s gives that reason",
         arguments: [
-            ("MemberNotLearner", true, false), ("Unhealthy", true, false), ("<none>", true, false),
+            ("MemberNotLearner", true, false), ("Unhealthy", true, false), ("", true, false),
             ("OfALaterRelease", true, false), ("MemberIsLearner", false, true),
             ("NotAMember", false, false),
         ])
@@ -137,21 +175,6 @@ struct K3sPlanTests {
         let off = try server(3, reason: reason)
         #expect(step([node("a-000001", 1), node("b-000002", 2), off]) == .grantAgent)
         #expect(step([node("a-000001", 1), off]) == .reserve)
-    }
-
-    @Test("Removing one finalizer keeps the others")
-    func oneFinalizerIsTakenOffAndTheOthersStay() {
-        let hosts = "wrangler.cattle.io/node"
-        func rest(_ text: String) -> [String]? {
-            K3sPlan.finalizers(inList: text, without: hosts)
-        }
-        #expect(
-            rest("[\(hosts) wrangler.cattle.io/managed-etcd-controller]\n")
-                == ["wrangler.cattle.io/managed-etcd-controller"])
-        #expect(rest("[\(hosts)]") == [])
-        #expect(rest("[wrangler.cattle.io/managed-etcd-controller]") == nil)
-        #expect(rest("<none>") == nil && rest("") == nil)
-        #expect(rest("[\(hosts) \"]") == nil)
     }
 
     // MARK: - Admission

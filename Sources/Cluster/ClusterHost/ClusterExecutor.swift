@@ -21,12 +21,15 @@ package final class ClusterExecutor: Sendable {
         /// The executable, and arguments that end with ``supervisorArgument``.
         package var supervisor: [String]
         package var etcdProgram: String
-        package var etcdctlProgram: String
         /// The directory of the operator's ``BootstrapHooks``.
         package var hookDirectory = "/etc/edgevpn/hooks"
         package var runner = DatastoreRunner.etcd
-        /// Writes a line to the daemon's log; called on the executor's thread.
+        /// Writes a warning to the daemon's log; called on the executor's thread.
         package var log: @Sendable (String) -> Void = { _ in }
+        /// Logs an event that also occurs in normal operation.
+        package var inform: @Sendable (String) -> Void = { _ in }
+        /// How long a start may take before its progress is reported, and how often after that.
+        package var progressInterval: Duration = .seconds(25)
         /// The join timeout of a driver-based datastore. Must be shorter than the coordinator's
         /// command timeout.
         package var joinTimeout = Duration.seconds(150)
@@ -34,18 +37,20 @@ package final class ClusterExecutor: Sendable {
         package init(
             directory: String, privateKey: StaticPrivateKey, clusterToken: String,
             supervisor: [String] = ["/proc/self/exe", supervisorArgument],
-            etcdProgram: String = "etcd", etcdctlProgram: String = "etcdctl"
+            etcdProgram: String = "etcd"
         ) {
             self.directory = directory
             self.privateKey = privateKey
             self.clusterToken = clusterToken
             self.supervisor = supervisor
             self.etcdProgram = etcdProgram
-            self.etcdctlProgram = etcdctlProgram
         }
     }
 
     private let mailbox: CommandMailbox
+    private let settings: Settings
+    /// Set by the executor's thread when it starts.
+    private let etcd: Mutex<LocalEtcd?> = Mutex(nil)
     /// `state-dir/cluster`
     package let directory: String
     let report: @Sendable (HostReport) -> Void
@@ -59,7 +64,8 @@ package final class ClusterExecutor: Sendable {
         self.mailbox = mailbox
         self.directory = directory
         self.report = report
-        startThread(named: "evpn-cluster") {
+        self.settings = settings
+        startThread(named: "evpn-cluster") { [self] in
             let rollback = RollbackDetector()
             let host = settings.runner.make(settings, mailbox) { outcome in
                 if case .exited(let reason) = outcome {
@@ -68,6 +74,8 @@ package final class ClusterExecutor: Sendable {
                 rollback.note(outcome)
                 report(outcome)
             }
+            let local = host.etcd
+            etcd.withLock { $0 = local }
             host.run(rollback)
         }
     }
@@ -80,6 +88,14 @@ package final class ClusterExecutor: Sendable {
     /// Runs a short job on the executor's thread after everything already queued.
     func post(_ job: @escaping @Sendable () -> Void) {
         mailbox.post(job)
+    }
+
+    /// Moves etcd's leadership to another server if this one has it. Call this before a planned stop,
+    /// while the mesh still works. It blocks, but does not wait for the running command.
+    package func yieldLeadership() {
+        var local = etcd.withLock { $0 }
+        local?.interrupt = -1
+        local?.moveLeadership(from: nil, settings)
     }
 
     /// Shuts down gracefully and waits for completion. A datastore that is bound to the daemon

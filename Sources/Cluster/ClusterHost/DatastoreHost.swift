@@ -21,6 +21,10 @@ protocol DatastoreHost: AnyObject {
     var isExpectedToRun: Bool { get set }
     /// The datastore's name in messages.
     var serviceName: String { get }
+    /// `nil` if the datastore is not known to run etcd.
+    var etcd: LocalEtcd? { get }
+    /// The last cause that ``postpone(_:_:because:)`` logged.
+    var lastPostponement: String { get set }
 
     func inspect() throws(HostFailure) -> LocalDatastore
     func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant)
@@ -86,7 +90,10 @@ extension DatastoreHost {
                 try moveDataAside(generation: generation, reason: reason)
                 report(.asideSet)
             case .makeRequest(let identity): report(.requestMade(try makeRequest(identity)))
-            case .admit(let admission): report(admit(admission))
+            case .admit(let admission):
+                let outcome = admit(admission)
+                if case .admitted = outcome { lastPostponement = "" }
+                report(outcome)
             case .startJoined(let delivery): startJoined(delivery)
             case .startAgent(let delivery): startAgent(delivery)
             case .restartExisting(let servers):
@@ -150,6 +157,33 @@ extension DatastoreHost {
 
     /// Writes a line to the daemon's log. Every removal and every rename of data must call this.
     func log(_ line: String) { settings.log(line) }
+
+    /// Postpones a join, and logs the cause unless it is unchanged. Joiners retry every few seconds.
+    func postpone(
+        _ admission: Admission, _ reason: PostponeReason = .unhealthy, because cause: HostFailure
+    ) -> HostReport {
+        if lastPostponement != cause.description {
+            lastPostponement = cause.description
+            settings.inform("postponed the join of \(admission.joiner.name): \(cause)")
+        }
+        return .postponed(joiner: admission.joiner.node, nonce: admission.nonce, reason)
+    }
+
+    /// Looks for voters that no successful probe has listed. A server that fails right after its
+    /// promotion can take the quorum with it, and `doctor` and a restore must still count it.
+    ///
+    /// - Returns: all members if there is such a voter, and otherwise `nil`.
+    func recordNewVoters() -> [DatastoreMember]? {
+        guard var record = try? loadRecord(), record.phase == .server,
+            let members = try? etcd?.members(at: record.address)
+        else { return nil }
+        let added = Set(members.filter(\.isVoter).compactMap(\.ipv4))
+            .subtracting(record.endpoints + [record.address])
+        guard !added.isEmpty else { return nil }
+        record.endpoints = (record.endpoints + added).sorted()
+        try? store(record)
+        return members
+    }
 
     /// A file that exists once this machine has left the cluster permanently.
     private var leftMarker: String { settings.directory + ".left" }

@@ -73,6 +73,7 @@ package struct DatastoreLaunch: Sendable {
             directory: directory, privateKey: key, clusterToken: "edgevpn-\(mesh.id)")
         host.runner = runner
         host.log = { logger.warning("\($0)") }
+        host.inform = { logger.info("\($0)") }
         if let path = datastore?.adminKubeconfig?(setup) {
             do throws(HostFailure) {
                 try KubeconfigSource(path: path, prefixLength: mesh.prefixLength)

@@ -6,6 +6,10 @@ package protocol HostCommandExecutor: Sendable {
     /// Returns immediately. The result goes to ``NodeRuntime/report(_:)``.
     func execute(_ command: HostCommand)
 
+    /// Called before a graceful shutdown, while the tunnels are still up. Returns when this machine no
+    /// longer leads the datastore, or after a few seconds.
+    func yieldLeadership() async
+
     /// Called on graceful shutdown. Returns when everything that must not outlive the node has
     /// stopped.
     func shutDown()
@@ -16,5 +20,6 @@ package struct NoOpExecutor: HostCommandExecutor {
     package init() {}
 
     package func execute(_ command: HostCommand) {}
+    package func yieldLeadership() {}
     package func shutDown() {}
 }

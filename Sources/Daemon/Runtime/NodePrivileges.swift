@@ -19,7 +19,8 @@ package protocol NodePrivileges: Sendable {
     func podNetworks(stateDirectory: String) -> [IPPrefix]
     /// Returns a descriptor for a ``BoundedTextFile``.
     func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32
-    func startDeviceGuard(_ interface: String) throws(SystemCallError) -> PersistentDevice.Release
+    func startDeviceGuard(_ interface: String, pinFile: String?) throws(SystemCallError)
+        -> PersistentDevice.Release
     /// - Parameter intent: `nil` for a node without an interface.
     func makeHost(_ intent: HostIntent?, logger: Logger) throws(SystemCallError) -> any HostControl
     /// The commands that would let the interface's traffic in; `nil` if the rules cannot be read.
@@ -49,9 +50,9 @@ package struct OwnPrivileges: NodePrivileges {
     }
 
     package func startDeviceGuard(
-        _ interface: String
+        _ interface: String, pinFile: String?
     ) throws(SystemCallError) -> PersistentDevice.Release {
-        try PersistentDevice.startGuard(interface)
+        try PersistentDevice.startGuard(interface, pinFile: pinFile)
     }
 
     package func makeHost(

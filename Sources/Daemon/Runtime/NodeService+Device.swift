@@ -1,3 +1,4 @@
+import ClusterPlan
 import Configuration
 import DataPlane
 import Glibc
@@ -26,7 +27,8 @@ extension NodeService {
         guard holder == nil || holder == left else { throw .interfaceTaken(name) }
         do throws(SystemCallError) {
             guard let left else { return try TunDevice.queues(of: name, count: shards) }
-            return try reopen(left, name: name, shards, logger)
+            return try reopen(
+                left, name: name, isPinned: config.clusterKind.isKubernetes, shards, logger)
         } catch {
             if error.isMissing {
                 // The kernel lists the driver here once it is loaded (sysfs, class misc).
@@ -41,7 +43,7 @@ extension NodeService {
     /// Reopens an interface that an earlier run left. The kernel fixes multiqueue support at
     /// creation.
     private static func reopen(
-        _ left: NetworkInterface, name: String, _ shards: Int, _ logger: Logger
+        _ left: NetworkInterface, name: String, isPinned: Bool, _ shards: Int, _ logger: Logger
     ) throws(SystemCallError) -> [TunDevice] {
         do throws(SystemCallError) {
             return try TunDevice.queues(of: left.name, count: shards)
@@ -51,17 +53,26 @@ extension NodeService {
         guard shards > 1 else { return [try TunDevice(name: left.name, multiQueue: true)] }
         let netlink = try? Netlink()
         let dependents = netlink.flatMap { try? DeviceDependents(of: left.index, $0) }
-        if let netlink, let dependents, dependents.isEmpty {
+        if let netlink, let dependents, dependents.isEmpty, !isPinned {
             try? netlink.removeLink(left.index)
             return try TunDevice.queues(of: name, count: shards)
         }
+        let loss = dependents.flatMap { $0.isEmpty ? nil : $0.description } ?? "what depends on it"
         logger.warning(
             """
             using one packet thread instead of \(shards): \(name) has a single queue, and \
-            recreating it would remove \(dependents?.description ?? "what depends on it"). \
+            recreating it would remove \(loss). \
             To use more threads, stop this node and everything that uses the interface, \
             then run: ip link delete \(left.name)
             """)
         return [try TunDevice(name: left.name)]
+    }
+}
+
+extension DaemonOptions {
+    /// A file that exists while this machine is in a Kubernetes cluster. The interface must then keep
+    /// its index, which flannel looks up only once and uses for the routes to later machines.
+    package func devicePinFile(stateDirectory: String) -> String? {
+        self.clusterKind.isKubernetes ? stateDirectory + "/cluster/record" : nil
     }
 }

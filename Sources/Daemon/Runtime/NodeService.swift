@@ -187,12 +187,14 @@ package final class NodeService: Service {
         }
         let interface: PersistentDevice?
         let changes: NetlinkEvents
+        let pinFile = config.devicePinFile(stateDirectory: store.directory.path)
         do throws(NetlinkError) {
             interface = try device.map { device throws(NetlinkError) in
                 try PersistentDevice(
                     device, name: config.interfaceName ?? device.name, mtu: Int(token.mtu),
+                    isPinned: pinFile != nil,
                     startGuard: { name throws(SystemCallError) in
-                        try privileges.startDeviceGuard(name)
+                        try privileges.startDeviceGuard(name, pinFile: pinFile)
                     }
                 ) { logger.warning("\($0)") }
             }
@@ -262,10 +264,13 @@ package final class NodeService: Service {
                 group.cancelAll()
                 return failure
             }
-        } onCancel: { [proxy] in
+        } onCancel: { [proxy, executor] in
             // The proxy's resets can reach members only while the tunnels are up.
             proxy?.stop()
-            Task { await runtime.leave() }
+            Task {
+                await executor.yieldLeadership()
+                await runtime.leave()
+            }
         }
         exposure?.stop()
         socketBridge.stop()

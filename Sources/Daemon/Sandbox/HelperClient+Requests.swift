@@ -40,7 +40,9 @@ extension HelperClient: NodeSandbox, KernelBroker {
         return try descriptor(.steerDNS(address.ip), sending: [datagrams, streams])
     }
 
-    func startDeviceGuard(_ interface: String) throws(SystemCallError) -> PersistentDevice.Release {
+    func startDeviceGuard(_ interface: String, pinFile: String?) throws(SystemCallError)
+        -> PersistentDevice.Release
+    {
         try systemCall(.startDeviceGuard)
         return { [self] in _ = try? call(.releaseDeviceGuard) }
     }

@@ -70,7 +70,9 @@ extension RootHelper {
                     SocketAddress(ip: address, port: Self.dnsPort), datagrams: descriptors[0],
                     streams: descriptors[1]))
         case .startDeviceGuard:
-            let release = try own.startDeviceGuard(require(options.interfaceName))
+            let release = try own.startDeviceGuard(
+                require(options.interfaceName),
+                pinFile: options.devicePinFile(stateDirectory: setup.statePath))
             session.withLock { $0.releaseDevice = release }
         case .releaseDeviceGuard: session.withLock { $0.releaseDevice.take() }?()
         case .hardwareFingerprint: return value(own.hardwareFingerprint())

@@ -17,6 +17,58 @@ package final class TLSClientContext: @unchecked Sendable {
         else { return nil }
     }
 
+    /// Trusts only `authorities`. Returns `nil` if a certificate or the key is not valid DER.
+    ///
+    /// - Parameters:
+    ///   - authorities: `nil` to accept any server.
+    ///   - identity: the client's certificate followed by its issuers, and its key.
+    ///   - applicationProtocol: the name to offer with ALPN (RFC 7301).
+    package init?(
+        authorities: [[UInt8]]?, identity: (chain: [[UInt8]], key: [UInt8])?,
+        applicationProtocol: String
+    ) {
+        guard let context = SSL_CTX_new(TLS_client_method()) else { return nil }
+        pointer = context
+        defer { ERR_clear_error() }
+        SSL_CTX_set_verify(context, authorities == nil ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, nil)
+        let store = SSL_CTX_get_cert_store(context)
+        let names = [UInt8(clamping: applicationProtocol.utf8.count)] + applicationProtocol.utf8
+        guard copenssl_require_tls12(context) == 1,
+            SSL_CTX_set_alpn_protos(context, names, UInt32(names.count)) == 0,
+            // A cluster's CA may be an intermediate CA whose root is not listed.
+            X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN)) == 1,
+            Self.load(authorities ?? [], with: { X509_STORE_add_cert(store, $0) == 1 }),
+            identity.map({ use($0.chain, key: $0.key) }) ?? true
+        else { return nil }
+    }
+
+    private func use(_ chain: [[UInt8]], key der: [UInt8]) -> Bool {
+        let key = der.withUnsafeBufferPointer { bytes in
+            var cursor = bytes.baseAddress
+            return bytes.isEmpty ? nil : d2i_AutoPrivateKey(nil, &cursor, bytes.count)
+        }
+        guard let key else { return false }
+        defer { EVP_PKEY_free(key) }
+        return Self.load(chain.prefix(1)) { SSL_CTX_use_certificate(pointer, $0) == 1 }
+            && Self.load(chain.dropFirst()) {
+                SSL_CTX_ctrl(pointer, SSL_CTRL_CHAIN_CERT, 1, UnsafeMutableRawPointer($0)) == 1
+            }
+            && SSL_CTX_use_PrivateKey(pointer, key) == 1 && SSL_CTX_check_private_key(pointer) == 1
+    }
+
+    private static func load(
+        _ certificates: some Sequence<[UInt8]>, with add: (OpaquePointer) -> Bool
+    ) -> Bool {
+        certificates.allSatisfy { der in
+            let certificate = der.withUnsafeBufferPointer { bytes in
+                var cursor = bytes.baseAddress
+                return d2i_X509(nil, &cursor, bytes.count)
+            }
+            defer { X509_free(certificate) }
+            return certificate.map(add) ?? false
+        }
+    }
+
     deinit {
         SSL_CTX_free(pointer)
     }

@@ -9,7 +9,7 @@ import NetAddress
 // stdout, and waits to be killed. With `internal-supervise`, it runs as the supervisor.
 //
 //     ClusterHostProbe daemon DIRECTORY ADDRESS SECONDS release|hold
-//     ClusterHostProbe kubectl DIRECTORY ADDRESS NODE
+//     ClusterHostProbe client DIRECTORY ADDRESS NODE
 //     ClusterHostProbe stop-k3s-workloads INTERFACE
 
 let arguments = CommandLine.arguments
@@ -21,8 +21,8 @@ if arguments.count == 3, arguments[1] == "stop-k3s-workloads" {
     for problem in problems { print(problem) }
     exit(problems.isEmpty ? 0 : 1)
 }
-if arguments.count == 5, arguments[1] == "kubectl", let server = IPAddress(arguments[3]) {
-    var check = KubectlCheck(directory: arguments[2], server: server, node: arguments[4])
+if arguments.count == 5, arguments[1] == "client", let server = IPAddress(arguments[3]) {
+    var check = ClientCheck(directory: arguments[2], server: server, node: arguments[4])
     try check.run()
     exit(check.hasFailed ? 1 : 0)
 }
@@ -54,6 +54,7 @@ let started = ClusterExecutor(settings: settings) { report in
         // Commands run in order, so the probe's report means that the release is complete.
         executor?.execute(.probe())
     case .observed: say("released")
+    case .stillStarting: break
     default: say("unexpected \(report)")
     }
 }

@@ -11,6 +11,19 @@ import Testing
             let agent = cluster.nodes[3]
             try await cluster.start(servers)
             try await cluster.settle(servers, servers: 3, agents: 0, within: .seconds(180))
+            // A node that stops moves the leadership first.
+            var leader = servers[0]
+            for node in servers {
+                let status = try await node.shell(
+                    "ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS%%,*} etcdctl endpoint status")
+                if status.output.contains(", true, ") { leader = node }
+            }
+            leader.daemon?.send(SIGTERM)
+            try await leader.daemon?.end(within: .seconds(15))
+            #expect(leader.log.contains("moved etcd's leadership to"), "\(leader.recentLogs)")
+            try leader.start()
+            try await cluster.settle(servers, servers: 3, agents: 0, within: .seconds(60))
+
             let snapshot = "\(servers[0].directory)/early.db"
             try await servers[0].succeed(
                 "etcdctl put /app/early 1 && ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS%%,*} "
@@ -20,7 +33,7 @@ import Testing
             try agent.start()
             try await cluster.settle(cluster.nodes, servers: 3, agents: 1, within: .seconds(60))
             try await agent.succeed("etcdctl put /app/late 1")
-            let restored = try await servers[0].restoreEtcd([snapshot])
+            let restored = try await servers[0].restoreCluster([snapshot])
             try #require(restored.status == 0, "\(restored.output)")
             for node in servers { try await node.expectKeys(["early"], onlyLocally: true) }
             try await agent.expectKeys(["early"])
@@ -42,7 +55,7 @@ import Testing
             }
             try await servers[2].expectKeys(["early", "new"], onlyLocally: true)
             servers[1].killAllProcesses()
-            let alone = try await servers[2].restoreEtcd(["--without", "n1", "--without", "n2"])
+            let alone = try await servers[2].restoreCluster(["--without", "n1", "--without", "n2"])
             try #require(alone.status == 0, "\(alone.output)")
             try await agent.expectKeys(["early", "new"])
             try await servers[2].succeed("etcdctl put /app/alone 1")
@@ -115,8 +128,7 @@ extension ClusterNode {
         }
     }
 
-    fileprivate func restoreEtcd(_ words: [String]) async throws -> (status: Int32, output: String)
-    {
+    func restoreCluster(_ words: [String]) async throws -> (status: Int32, output: String) {
         try await host.attempt(
             [try Lab.binary(), "cluster", "restore", "--api", "unix:\(directory)/api"] + words,
             within: .seconds(180))

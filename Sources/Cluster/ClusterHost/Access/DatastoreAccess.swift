@@ -45,6 +45,10 @@ package struct DatastoreAccess: Sendable {
     package func execute(_ command: HostCommand) { try? send(.execute(command)) }
     package func shutDown() { try? send(.shutDown) }
 
+    package func yieldLeadership() async {
+        try? await runBlocking { () throws(HostFailure) in try send(.yieldLeadership) }
+    }
+
     // MARK: - See DatastoreMaintenance and the functions for etcd
 
     package func takeSnapshot() throws(HostFailure) { try send(.takeSnapshot) }

@@ -8,6 +8,7 @@ import NetAddress
 /// configuration or a file to write.
 package enum DatastoreRequest: Codable, Sendable {
     case execute(HostCommand)
+    case yieldLeadership
     case shutDown
     case pause(DatastorePause)
     case resume
@@ -55,6 +56,7 @@ package enum DatastoreRequest: Codable, Sendable {
         case .checkRestore(let path, _), .reset(let path, _): isSafeArgument(path ?? "")
         case .upgradeProof(_, _, let path, _), .checkUpgrade(let path, _), .upgrade(let path, _):
             isSafeArgument(path)
+        case .yieldLeadership: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
             .commit, .installedVersion, .kubeletStatus:

@@ -42,6 +42,7 @@ package struct DatastoreServer: Sendable {
         let maintenance = DatastoreMaintenance(k3s: k3s, directory: directory)
         switch request {
         case .execute(let command): executor.execute(command)
+        case .yieldLeadership: executor.yieldLeadership()
         case .shutDown: executor.shutDown()
         case .pause(let pause): try executor.pause(pause)
         case .resume: executor.resume()

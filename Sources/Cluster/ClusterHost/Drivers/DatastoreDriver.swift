@@ -15,6 +15,8 @@ protocol DatastoreDriver: AnyObject {
     /// Returns the service name in the init system.
     func unit(_ role: DatastoreRole) -> String
     var place: any ServerJoinLock { get }
+    /// The etcd that a server runs, if any.
+    var etcd: LocalEtcd? { get }
     /// Returns the init system that manages the process. `child` works on any machine.
     func service(child: SupervisedService) -> any InitSystem
     /// Whether a new cluster's CA has a validity period that depends on the system clock.
@@ -97,6 +99,8 @@ protocol DatastoreDriver: AnyObject {
     func checkHealth(_ record: HostRecord) throws(HostFailure)
     /// Lists all servers and agents. The read needs a quorum.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode]
+    /// Adds what the members of ``etcd`` show to a list of Nodes.
+    func combine(_ nodes: [K3sNode], with members: [DatastoreMember]) -> [K3sNode]
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool
     /// Whether the node accepts connections, regardless of its status in the datastore.
     func acceptsConnections(_ node: K3sNode) -> Bool
@@ -124,6 +128,7 @@ extension DatastoreDriver {
     var caDependsOnClock: Bool { false }
     var firstStartLimit: Duration { .zero }
     var isForeign: Bool { false }
+    var etcd: LocalEtcd? { nil }
     func environment(_ record: HostRecord) -> [String] { [] }
     func maintainHost(_ record: HostRecord) {}
     func unit(_ role: DatastoreRole) -> String { name }
@@ -131,6 +136,10 @@ extension DatastoreDriver {
 
     func memberLossReason(_ record: HostRecord) throws(HostFailure) -> String? {
         try holdsData() ? nil : "the datastore's data is missing on this machine"
+    }
+
+    func combine(_ nodes: [K3sNode], with members: [DatastoreMember]) -> [K3sNode] {
+        K3sPlan.combine(nodes, with: members)
     }
 
     func agentLossReason(_ record: HostRecord) -> String? { nil }

@@ -19,10 +19,15 @@ extension DriverHost {
         }
         do throws(HostFailure) {
             let record = try loadRecord()
-            guard record.phase == .server, record.cluster == admission.cluster,
-                try computeCAHash(record) == record.cluster.caHash,
+            guard record.phase == .server, record.cluster == admission.cluster else {
+                return postponed(.notServing)
+            }
+            guard try computeCAHash(record) == record.cluster.caHash,
                 try hasCertifiedSettings(record)
-            else { return postponed(.notServing) }
+            else {
+                let cause = HostFailure("this server's CA or settings are not the certified ones")
+                return postpone(admission, .notServing, because: cause)
+            }
             if let reason = driver.refusal(of: admission.joiner) {
                 return .refused(joiner: joiner, nonce: nonce, reason)
             }
@@ -49,14 +54,14 @@ extension DriverHost {
                 case .grantServer:
                     guard nodes.allSatisfy({ !$0.isLearner || $0.isLeaving })
                     else { return postponed(.anotherJoining) }
-                    return try grant(admission, .server, record, nodes) ?? postponed(.unhealthy)
+                    return try grant(admission, .server, record, nodes)
                 case .grantAgent:
-                    return try grant(admission, .agent, record, nodes) ?? postponed(.unhealthy)
+                    return try grant(admission, .agent, record, nodes)
                 }
             }
             return postponed(.busy)
         } catch {
-            return postponed(.unhealthy)
+            return postpone(admission, because: error)
         }
     }
 
@@ -83,10 +88,10 @@ extension DriverHost {
 
     private func grant(
         _ admission: Admission, _ role: DatastoreRole, _ record: HostRecord, _ nodes: [K3sNode]
-    ) throws(HostFailure) -> HostReport? {
+    ) throws(HostFailure) -> HostReport {
         followSecretRotation()
         guard var secret = try driver.grant(record, to: admission.joiner, role: role) else {
-            return nil
+            throw HostFailure("\(serviceName) is not issuing join credentials yet")
         }
         defer { zeroize(&secret) }
         let others = nodes.filter {
@@ -108,11 +113,15 @@ extension DriverHost {
         for node in try driver.nodes(record)
         where identity.isMember(named: node.name, at: node.ipv4) {
             try driver.place.release(from: node.name)
+            if node.isVoter, let address = node.ipv4 {
+                etcd?.moveLeadership(from: address, settings)
+            }
             try remove(node, record, reason: reason)
         }
     }
 
-    /// Removes a node, and repeats the removal to finish a deletion that is stuck.
+    /// Removes a node, and repeats the removal to finish a deletion that is stuck or has left
+    /// the etcd member behind.
     private func remove(_ node: K3sNode, _ record: HostRecord, reason: String) throws(HostFailure) {
         // Logged first, because a removal that fails halfway has already deleted something.
         if !node.isLeaving {
@@ -122,7 +131,8 @@ extension DriverHost {
             )
         }
         try driver.remove(node, record)
-        for rest in try driver.nodes(record) where rest.id == node.id && rest.isLeaving {
+        for rest in try driver.nodes(record)
+        where rest.isRegistered ? rest.id == node.id && rest.isLeaving : rest.id == node.memberID {
             try driver.remove(rest, record)
         }
     }

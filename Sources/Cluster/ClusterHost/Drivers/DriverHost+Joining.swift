@@ -168,20 +168,18 @@ extension DriverHost {
                 ? record.endpoints : voters.filter(\.isReady).compactMap(\.ipv4).sorted()
             let others = living.filter { $0 != record.address }
             if !others.isEmpty { try driver.configure(record, servers: others) }
-            report(
-                .observed(
-                    Observation(
-                        isHealthy: true, members: nodes.filter(\.isServer).map(\.member),
-                        agents: [],
-                        clients: nodes.filter { !$0.isServer }.map {
-                            DatastoreClient(name: $0.name, ipv4: $0.ipv4)
-                        })))
+            lastNodes = nodes.filter(\.isRegistered)
+            report(.observed(Observation(of: nodes, isHealthy: true)))
         } catch {
             if let record = try? loadRecord(), record.role == .agent {
                 if let loss = driver.agentLossReason(record) { return end(because: loss) }
                 driver.followCARotation(record, servers: record.endpoints)
             }
-            report(.unobservable(reason: error.description))
+            guard let members = recordNewVoters() else {
+                return report(.unobservable(reason: error.description))
+            }
+            let nodes = driver.combine(lastNodes, with: members)
+            report(.observed(Observation(of: nodes, isHealthy: false)))
         }
     }
 
@@ -200,5 +198,15 @@ extension DriverHost {
         isExpectedToRun = false
         service.stop()
         report(.exited(reason: loss))
+    }
+}
+
+extension Observation {
+    fileprivate init(of nodes: [K3sNode], isHealthy: Bool) {
+        self.init(
+            isHealthy: isHealthy, members: nodes.filter(\.isServer).map(\.member), agents: [],
+            clients: nodes.filter { !$0.isServer }.map {
+                DatastoreClient(name: $0.name, ipv4: $0.ipv4)
+            })
     }
 }

@@ -19,6 +19,10 @@ final class DriverHost: DatastoreHost {
     private(set) var startedAt: BootInstant?
     /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false
+    var lastPostponement: String = ""
+    /// The Nodes at the last successful probe.
+    var lastNodes: [K3sNode] = []
+    var etcd: LocalEtcd? { driver.etcd }
     var serviceName: String { driver.name }
     var unitName: String { driver.unit((try? loadRecord())?.role ?? .server) }
     private var permit: StartPermit { StartPermit(directory: paths.directory) }
@@ -209,16 +213,17 @@ final class DriverHost: DatastoreHost {
     func waitUntilReady(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
         var deadline = deadline
         var problem = "no response"
+        var progress = StartProgress(self)
         while true {
             deadline = applyDeadlineRenewals(deadline)
             guard service.isRunning else { throw HostFailure(exitMessage) }
             guard bootTime < deadline else {
-                throw HostFailure("\(driver.name) is not ready: \(problem)")
+                throw HostFailure("\(driver.name) is not ready: \(progress.explain(problem))")
             }
             do throws(HostFailure) {
                 try driver.checkReadiness(record)
                 let own = try driver.nodes(record).first {
-                    driver.isOwn($0, record) && !$0.isLeaving
+                    driver.isOwn($0, record) && $0.isRegistered && !$0.isLeaving
                 }
                 if let own, record.role == .agent || own.isVoter { return }
                 problem =
@@ -228,6 +233,7 @@ final class DriverHost: DatastoreHost {
             } catch {
                 problem = error.description
             }
+            progress.note(problem)
             if mailbox.isInterrupted(within: 500) { throw HostFailure("interrupted") }
         }
     }

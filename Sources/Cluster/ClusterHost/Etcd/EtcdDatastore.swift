@@ -20,7 +20,7 @@ extension DatastoreRunner {
 }
 
 private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) {
-    let programs = setup.config.clusterRole == .agent ? ["etcdctl"] : ["etcd", "etcdctl"]
+    let programs = setup.config.clusterRole == .agent ? [] : ["etcd", "etcdctl"]
     let missing = programs.filter { locateProgram($0) == nil }
     guard missing.isEmpty else {
         try DatastorePreflightError.checkMode(of: missing, for: .etcd)

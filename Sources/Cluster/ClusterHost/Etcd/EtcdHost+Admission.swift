@@ -42,7 +42,7 @@ extension EtcdHost {
             }
             return .postponed(joiner: joiner, nonce: nonce, .busy)
         } catch {
-            return .postponed(joiner: joiner, nonce: nonce, .unhealthy)
+            return postpone(admission, because: error)
         }
     }
 
@@ -72,32 +72,30 @@ extension EtcdHost {
         let postponed = { (reason: PostponeReason) in
             HostReport.postponed(joiner: joiner.node, nonce: admission.nonce, reason)
         }
-        let result = control.addLearner(joiner.name, address: joiner.ipv4, at: endpoint)
-        guard result.succeeded, let addition = EtcdPlan.addition(inOutput: result.output) else {
-            return postponed(
-                result.errors.contains("too many learner") ? .anotherJoining : .unhealthy)
-        }
+        guard let addition = try control.addLearner(joiner.name, address: joiner.ipv4, at: endpoint)
+        else { return postponed(.anotherJoining) }
+        let initialCluster = addition.peers.joined(separator: ",")
         // The response lists the membership as of this change. If two servers admit concurrently,
         // only the later one sees too many members, and it undoes its addition.
-        guard addition.count <= admission.serverLimit else {
+        guard addition.peers.count <= admission.serverLimit else {
             try remove(
                 addition.id, named: joiner.name, at: endpoint,
                 reason: "it was just added, but another machine got the last server slot")
             return postponed(.anotherJoining)
         }
         // Any client with an etcd certificate can give a member an arbitrarily long URL.
-        guard addition.initialCluster.utf8.count <= JoinGrant.Server.initialClusterLimit else {
+        guard initialCluster.utf8.count <= JoinGrant.Server.initialClusterLimit else {
             try remove(
                 addition.id, named: joiner.name, at: endpoint,
                 reason: "it was just added, but the member list is too long for a join grant")
-            return postponed(.unhealthy)
+            throw HostFailure("a member's peer URL is too long; see `etcdctl member list`")
         }
         var caKey = try readFile(paths.caKey)
         defer { zeroize(&caKey) }
         return try grant(
             admission, request, .server, members,
             server: JoinGrant.Server(
-                memberID: addition.id, initialCluster: addition.initialCluster,
+                memberID: addition.id, initialCluster: initialCluster,
                 caKey: caKey))
     }
 
@@ -123,6 +121,7 @@ extension EtcdHost {
         let endpoint = [try loadRecord().address]
         for member in try control.members(at: endpoint)
         where identity.isMember(named: member.name, at: member.ipv4) {
+            if let address = member.ipv4 { etcd?.moveLeadership(from: address, settings) }
             try remove(member.id, named: member.name, at: endpoint, reason: reason)
         }
         guard try control.agents(at: endpoint).contains(where: { $0.node == identity.node }) else {
@@ -133,7 +132,8 @@ extension EtcdHost {
     }
 
     func moveLeader(_ move: LeaderMove) {
-        for address in move.from where control.moveLeader(from: address, to: move.to).succeeded {
+        for address in move.from where (try? control.moveLeader(from: address, to: move.to)) != nil
+        {
             return log("took over etcd's leadership from \(address), which is about to be revoked")
         }
     }
@@ -154,9 +154,7 @@ extension EtcdHost {
     private func remove(
         _ id: UInt64, named name: String, at endpoint: [IPAddress], reason: String
     ) throws(HostFailure) {
-        let result = control.remove(id, at: endpoint)
-        if result.errors.contains("member not found") { return }
-        guard result.succeeded else { throw HostFailure("member remove: \(result.problem)") }
+        guard try control.remove(id, at: endpoint) else { return }
         let label = name.isEmpty ? "without a name" : name
         log("removed the member \(label) (ID \(String(id, radix: 16))) from etcd: \(reason)")
     }

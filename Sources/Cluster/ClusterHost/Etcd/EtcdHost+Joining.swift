@@ -155,22 +155,20 @@ extension EtcdHost {
     /// serve that request itself.
     private func promote(_ record: HostRecord) throws(HostFailure) {
         let end = bootTime + EtcdHost.joinLimit
+        var progress = StartProgress(self)
         let others = record.endpoints.filter { $0 != record.address }
         while true {
             guard service.isRunning else { throw HostFailure("etcd exited: \(lastLogLine())") }
-            let result = control.promote(record.memberID, at: others)
-            if result.succeeded { return }
-            if result.errors.contains("can only promote a learner member"),
-                !result.errors.contains("in sync with leader")
-            {
-                return
-            }
-            if result.errors.contains("member not found") {
+            let problem: String
+            switch Result(catching: { try control.promote(record.memberID, at: others) }) {
+            case .success(nil): return
+            case .success(.memberNotFound?):
                 throw HostFailure("the cluster does not list this member")
+            case .success(let rejection?): problem = rejection.rawValue
+            case .failure(let error): problem = "\(error)"
             }
-            guard bootTime < end else {
-                throw HostFailure("not promoted in time: \(result.problem)")
-            }
+            guard bootTime < end else { throw HostFailure("not promoted in time: \(problem)") }
+            progress.note(problem)
             if mailbox.isInterrupted(within: 500) { throw HostFailure("interrupted") }
         }
     }
@@ -215,9 +213,13 @@ extension EtcdHost {
                 record.endpoints = addresses
                 try store(record)
             }
+            lastAgents = agents
             report(.observed(Observation(isHealthy: true, members: members, agents: agents)))
         } catch {
-            report(.unobservable(reason: error.description))
+            guard let members = recordNewVoters() else {
+                return report(.unobservable(reason: error.description))
+            }
+            report(.observed(Observation(isHealthy: false, members: members, agents: lastAgents)))
         }
     }
 }

@@ -12,6 +12,11 @@ final class EtcdHost: DatastoreHost {
     let report: @Sendable (HostReport) -> Void
     let paths: HostPaths
     let service: any InitSystem
+    let etcd: LocalEtcd?
+    let control: EtcdClient
+    var lastPostponement: String = ""
+    /// The agents at the last successful probe.
+    var lastAgents: [ClusterAgent] = []
     var isExpectedToRun = false
     let serviceName = "etcd"
     let unitName = "etcd"
@@ -28,6 +33,9 @@ final class EtcdHost: DatastoreHost {
         self.mailbox = mailbox
         self.report = report
         paths = HostPaths(directory: settings.directory)
+        etcd = LocalEtcd(
+            clientFiles: paths.tlsFiles, peerFiles: paths.tlsFiles, interrupt: mailbox.interrupt)
+        control = EtcdClient(paths.tlsFiles, interrupt: mailbox.interrupt)
         service = SupervisedService(
             supervisor: settings.supervisor, processFile: paths.process,
             onExit: { mailbox.post(.processEnded($0)) })
@@ -72,12 +80,6 @@ final class EtcdHost: DatastoreHost {
         try CertificateAuthority(paths)
     }
 
-    var control: EtcdControl {
-        EtcdControl(
-            program: locateProgram(settings.etcdctlProgram) ?? settings.etcdctlProgram,
-            paths: paths, interrupt: mailbox.interrupt)
-    }
-
     /// Starts etcd from its configuration file, bound to the daemon.
     func startService(deadline: BootInstant? = nil) throws(HostFailure) {
         guard let program = locateProgram(settings.etcdProgram) else {
@@ -112,6 +114,7 @@ final class EtcdHost: DatastoreHost {
     func waitForHealth(at address: IPAddress, until deadline: BootInstant) throws(HostFailure) {
         var deadline = deadline
         var problem = "no response"
+        var progress = StartProgress(self)
         while true {
             deadline = applyDeadlineRenewals(deadline)
             guard service.isRunning else { throw HostFailure("etcd exited: \(lastLogLine())") }
@@ -122,7 +125,15 @@ final class EtcdHost: DatastoreHost {
             } catch {
                 problem = error.description
             }
+            progress.note(problem)
             if mailbox.isInterrupted(within: 300) { throw HostFailure("interrupted") }
         }
+    }
+}
+
+extension HostPaths {
+    /// A plain etcd uses one certificate for clients and peers.
+    var tlsFiles: TLSFiles {
+        TLSFiles(authority: caCertificate, certificate: certificate, key: key)
     }
 }

@@ -29,10 +29,8 @@ package struct EtcdRestore: DatastoreRestore {
     }
 
     package var isReady: Bool {
-        guard let record = try? serverRecord(), let program = locateProgram("etcdctl") else {
-            return false
-        }
-        let control = EtcdControl(program: program, paths: paths, interrupt: -1)
+        guard let record = try? serverRecord() else { return false }
+        let control = EtcdClient(paths.tlsFiles, interrupt: -1)
         return (try? control.agents(at: [record.address])) != nil
     }
 

@@ -62,6 +62,8 @@ package protocol InitSystem: AnyObject {
     var isRunning: Bool { get }
     /// Returns the line of the service's output that explains its last exit.
     func exitCause(logFile: String) -> String
+    /// Returns the last lines of the service's output.
+    func latestOutput(logFile: String) -> String
     /// The PID that ``SupervisedService`` watches, or `nil` if the init system owns the process.
     var processID: pid_t? { get }
     /// Drops the state of a process that has exited.
@@ -72,8 +74,10 @@ extension InitSystem {
     package func installStartGates(of units: [String]) throws(HostFailure) {}
     package func uninstallStartGates(of units: [String]) throws(HostFailure) {}
 
+    package func latestOutput(logFile: String) -> String { readLogEnd(logFile, limit: 1 << 15) }
+
     package func exitCause(logFile: String) -> String {
-        DatastoreLog.exitCause(in: readLogEnd(logFile)) ?? "no log"
+        DatastoreLog.exitCause(in: readCrashOutput(logFile)) ?? "no log"
     }
 }
 
@@ -83,14 +87,21 @@ func readLogLines(_ path: String) -> String {
     return fileSize(path) ?? 0 > text.utf8.count ? String(text.drop { !$0.isNewline }) : text
 }
 
-/// Returns the last mebibyte of a log, which holds the stack traces of a panic.
+/// Returns enough of a log's end to include the line before a stack dump. K3s dumps thousands of
+/// goroutines after a fatal error.
+func readCrashOutput(_ path: String, from start: off_t = 0) -> String {
+    let end = readLogEnd(path, from: start)
+    return end.suffix(1 << 16).contains("\ngoroutine ")
+        ? readLogEnd(path, from: start, limit: 16 << 20) : end
+}
+
+/// Returns the last `limit` bytes of a log.
 ///
 /// - Parameter start: the offset before which nothing is read.
-func readLogEnd(_ path: String, from start: off_t = 0) -> String {
+func readLogEnd(_ path: String, from start: off_t = 0, limit: Int = 1 << 20) -> String {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return "" }
     defer { close(descriptor) }
-    let limit = 1 << 20
     var bytes = [UInt8](repeating: 0, count: limit)
     let first = max(start, lseek(descriptor, 0, SEEK_END) - off_t(limit))
     let filled = pread(descriptor, &bytes, limit, first)

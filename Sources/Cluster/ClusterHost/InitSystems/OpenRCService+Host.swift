@@ -14,8 +14,15 @@ extension OpenRCService {
     /// Reads the log that was written last: that of a supervised founder, or that of the installer's
     /// service (K3s v1.34, `create_openrc_service_file` in install.sh).
     package func exitCause(logFile: String) -> String {
+        DatastoreLog.exitCause(in: readCrashOutput(latestLog(or: logFile))) ?? "no log"
+    }
+
+    package func latestOutput(logFile: String) -> String {
+        readLogEnd(latestLog(or: logFile), limit: 1 << 15)
+    }
+
+    private func latestLog(or logFile: String) -> String {
         let logs = [logFile, "/var/log/k3s.log", "/var/log/k3s-agent.log"]
-        let latest = logs.max { modificationTime($0) < modificationTime($1) } ?? logFile
-        return DatastoreLog.exitCause(in: readLogEnd(latest)) ?? "no log"
+        return logs.max { modificationTime($0) < modificationTime($1) } ?? logFile
     }
 }

@@ -98,9 +98,9 @@ package final class SupervisedService: InitSystem {
             guard stat(path, &file) == 0 else { continue }
             if let earlierLog, earlierLog.st_ino == file.st_ino, earlierLog.st_size <= file.st_size
             {
-                output = readLogEnd(path, from: earlierLog.st_size)
+                output = readCrashOutput(path, from: earlierLog.st_size)
             } else {
-                output += readLogEnd(path)
+                output += readCrashOutput(path)
             }
         }
         return DatastoreLog.exitCause(in: output) ?? "no log"

@@ -205,17 +205,27 @@ package final class SystemdService: InitSystem {
 
     private var restarts: Int { Int(property("NRestarts") ?? "") ?? 0 }
 
+    private var serviceName: String { (unit ?? "k3s") + ".service" }
+
     package func exitCause(logFile: String) -> String {
-        let name = (unit ?? "k3s") + ".service"
+        DatastoreLog.exitCause(inJournal: journal(lines: 10_000), unit: serviceName)
+            ?? "see `systemctl status \(serviceName)`"
+    }
+
+    package func latestOutput(logFile: String) -> String {
+        journal(lines: 100).joined(separator: "\n")
+    }
+
+    /// Returns the unit's last messages, oldest first.
+    private func journal(lines: Int) -> [Substring] {
         // Newest first, because long output is cut at its end.
         let journal = runCommand(
             [
-                locateProgram(places.journalctl) ?? places.journalctl, "--unit", name, "--boot",
-                "--lines=10000", "--reverse", "--output=cat", "--quiet", "--no-pager",
+                locateProgram(places.journalctl) ?? places.journalctl, "--unit", serviceName,
+                "--boot",
+                "--lines=\(lines)", "--reverse", "--output=cat", "--quiet", "--no-pager",
             ], limit: 20_000, interrupt: -1)
-        let lines = Array(journal.output.split(separator: "\n").reversed())
-        return DatastoreLog.exitCause(inJournal: lines, unit: name)
-            ?? "see `systemctl status \(name)`"
+        return journal.output.split(separator: "\n").reversed()
     }
 
     package var processID: pid_t? { nil }

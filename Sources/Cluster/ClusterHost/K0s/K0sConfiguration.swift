@@ -12,8 +12,8 @@ struct K0sConfiguration {
     /// k0s' defaults for pods and Services (pkg/apis/k0s/v1beta1/network.go).
     static let networks = ["10.244.0.0/16", "10.96.0.0/12"].compactMap { IPPrefix($0) }
 
-    /// - etcd's member name defaults to the hostname, which cloned machines share, and `etcd member-list`
-    ///   prints one member per name (pkg/component/controller/etcd.go, cmd/etcd/list.go).
+    /// - etcd's member name defaults to the hostname, which cloned machines share. It must be the Node's
+    ///   name, which links the two (pkg/component/controller/etcd.go).
     /// - Without node-local load balancing, a worker and every kube-proxy depend on a single controller
     ///   (cmd/worker/worker.go).
     /// - Without its overlay, kube-router routes each node's `podCIDR` via that node's address, which is the

@@ -1,7 +1,6 @@
 import ClusterPlan
 import Configuration
 import Cryptography
-import FoundationEssentials
 import LinuxIO
 import MeshBase
 import NetAddress
@@ -62,7 +61,7 @@ final class K0sDriver: DatastoreDriver {
     private let directory: String
     private let interrupt: Int32
     /// Uses a server's admin kubeconfig.
-    private let control: K3sControl
+    private let control: KubernetesClient
 
     /// Milliseconds.
     private static let limit = 20_000
@@ -71,8 +70,8 @@ final class K0sDriver: DatastoreDriver {
         self.settings = settings
         self.directory = directory
         self.interrupt = interrupt
-        control = K3sControl(
-            program: settings.program, kubeconfig: settings.dataDirectory + "/pki/admin.conf",
+        control = KubernetesClient(
+            kubeconfig: settings.dataDirectory + "/pki/admin.conf",
             interrupt: interrupt)
         place = KubernetesJoinLock(control)
     }
@@ -148,50 +147,29 @@ final class K0sDriver: DatastoreDriver {
         try control.checkReadiness()
     }
 
-    /// On a server, a Node is a controller if an etcd member has its address, and otherwise a
+    /// On a server, a Node is a controller if an etcd member belongs to it, and otherwise a
     /// worker. A worker relies on the Nodes' role labels, and may see only its own Node.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
         guard record.role == .server else {
             // kubelet.conf always points at the controller that admitted this worker, which may be
             // gone. The kubelet uses the load balancer's copy (pkg/component/worker/nllb/reconciler.go).
             let balanced = settings.runDirectory + "/nllb/kubeconfig.yaml"
-            let kubelet = K3sControl(
-                program: settings.program,
+            let kubelet = KubernetesClient(
                 kubeconfig: fileExists(balanced) ? balanced : data + "/kubelet.conf",
                 interrupt: interrupt)
-            return try kubelet.nodes(own: record.name, columns: K0sDriver.nodeColumns)
+            return try kubelet.nodes(own: record.name, serverRole: "control-plane")
         }
-        let nodes = try control.nodes(own: nil, columns: K0sDriver.nodeColumns)
-        let members = run(["etcd", "member-list", "--data-dir", data])
-        guard members.succeeded, let addresses = K0sDriver.members(inList: members.output) else {
-            throw HostFailure("etcd member-list: \(members.problem)")
-        }
-        return nodes.map { node in
-            var node = node
-            node.isServer = node.ipv4.map { addresses.contains($0) } ?? false
-            node.isVoter = node.isServer
-            return node
-        }
+        let nodes = try control.nodes(own: nil, serverRole: "control-plane")
+        return combine(nodes, with: try etcd?.members(at: record.address) ?? [])
     }
 
-    /// ``K3sPlan/nodeColumns`` with the control-plane label instead of the etcd label.
-    private static let nodeColumns = K3sPlan.nodeColumns.replacing(
-        "io/etcd", with: "io/control-plane")
-
-    /// Parses the last line of the form `{"members": {NAME: "https://ADDRESS:2380"}}`.
-    static func members(inList text: String) -> Set<IPAddress>? {
-        struct List: Decodable { var members: [String: String] }
-        for line in text.split(separator: "\n").reversed() {
-            guard let list = try? JSONDecoder().decode(List.self, from: Data(line.utf8)) else {
-                continue
-            }
-            let addresses = list.members.values.compactMap { url -> IPAddress? in
-                guard let host = url.split(separator: "/").last else { return nil }
-                return IPAddress(String(host.prefix { $0 != ":" }))
-            }
-            return addresses.count == list.members.count ? Set(addresses) : nil
-        }
-        return nil
+    /// pkg/component/controller/etcd.go
+    var etcd: LocalEtcd? {
+        let pki = data + "/pki"
+        return LocalEtcd(
+            clientFiles: TLSFiles(in: pki, authority: "etcd/ca.crt", pair: "apiserver-etcd-client"),
+            peerFiles: TLSFiles(in: pki, authority: "etcd/ca.crt", pair: "etcd/peer"),
+            servesMesh: false, interrupt: interrupt)
     }
 
     /// Creates a join token that is valid for an hour.
@@ -223,10 +201,7 @@ final class K0sDriver: DatastoreDriver {
                 throw HostFailure("etcd leave: \(left.problem)")
             }
         }
-        let result = control.run(
-            ["delete", "node", node.name, "--ignore-not-found", "--wait=false"],
-            limit: K0sDriver.limit)
-        guard result.succeeded else { throw HostFailure("delete node: \(result.problem)") }
+        try control.delete(.nodes, node.name)
     }
 
     func stopWorkloads(_ record: HostRecord?) -> [String] {

@@ -19,8 +19,8 @@ extension K3sDriver {
     func learnClusterConfig(_ record: HostRecord, servers: [IPAddress], secret: String) {
         guard !fileExists(reportedConfigFile), let (server, shown) = fetchServerCA(servers),
             K3sServerCA(shown).hash(record) == record.cluster.caHash,
-            let config = control(record.role).clusterConfig(
-                of: server, secret: secret, authority: shown, file: directory + "/token-check")
+            let config = K3sSupervisor(address: server, interrupt: interrupt)
+                .clusterConfig(secret: secret, authority: shown)
         else { return }
         try? writeFile(reportedConfigFile, Array(config.text.utf8))
     }

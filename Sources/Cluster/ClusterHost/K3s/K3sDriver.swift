@@ -40,7 +40,7 @@ extension DatastoreRunner {
 final class K3sDriver: DatastoreDriver {
     let k3s: K3sSettings
     let directory: String
-    private let interrupt: Int32
+    let interrupt: Int32
     let place: any ServerJoinLock
     private let serverToken: K3sServerToken
     private var heartbeats = KubeletHeartbeats()
@@ -106,7 +106,7 @@ final class K3sDriver: DatastoreDriver {
             })
         else { return nil }
         let isRefused = control(.agent).isRefused(
-            token, by: server, authority: k3s.agentCAFile, file: directory + "/token-check")
+            token, by: server, authority: k3s.agentCAFile)
         return isRefused ? "this machine was removed from the cluster" : nil
     }
 
@@ -203,7 +203,9 @@ final class K3sDriver: DatastoreDriver {
     /// Returns the first server that responds, and its CA certificates, unverified.
     func fetchServerCA(_ servers: [IPAddress]) -> (IPAddress, [UInt8])? {
         for server in servers where answers(server, port: UInt16(K3sPlan.apiPort)) {
-            if let shown = control(.agent).authority(of: server) { return (server, shown) }
+            if let shown = K3sSupervisor(address: server, interrupt: interrupt).authority() {
+                return (server, shown)
+            }
         }
         return nil
     }
@@ -335,7 +337,24 @@ final class K3sDriver: DatastoreDriver {
     func checkHealth(_ record: HostRecord) throws(HostFailure) {}
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
-        try control(record.role).nodes(own: record.role == .agent ? record.name : nil)
+        let nodes = try control(record.role).nodes(own: record.role == .agent ? record.name : nil)
+        // The Nodes' labels and conditions are the next best source.
+        guard record.role == .server, let members = try? etcd?.members(at: record.address) else {
+            return nodes
+        }
+        return combine(nodes, with: members)
+    }
+
+    func combine(_ nodes: [K3sNode], with members: [DatastoreMember]) -> [K3sNode] {
+        K3sPlan.combine(nodes, withK3s: members)
+    }
+
+    var etcd: LocalEtcd? {
+        let tls = k3s.serverDirectory + "/tls/etcd"
+        return LocalEtcd(
+            clientFiles: TLSFiles(in: tls, authority: "server-ca.crt", pair: "client"),
+            peerFiles: TLSFiles(in: tls, authority: "peer-ca.crt", pair: "peer-server-client"),
+            interrupt: interrupt)
     }
 
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.name == record.name }
@@ -355,7 +374,7 @@ final class K3sDriver: DatastoreDriver {
         guard role == .server else {
             // Older K3s versions support only the shared agent token.
             let own = try control(.server).makeAgentToken(
-                for: joiner.name, dataDirectory: k3s.dataDirectory)
+                for: joiner.name, k3s)
             return K3sSecrets(agent: own?.text ?? shared, server: nil).encoded
         }
         let server = K3sSecrets.Server(
@@ -374,7 +393,9 @@ final class K3sDriver: DatastoreDriver {
     }
 
     func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure) {
-        try control(.server).remove(node)
+        // K3s removes a member only when it sees the deletion of the member's Node.
+        if !node.isRegistered { try etcd?.removeMember(of: node, own: record.address) }
+        try control(.server).removeK3sNode(node)
     }
 
     func acceptsConnections(_ node: K3sNode) -> Bool {
@@ -386,15 +407,14 @@ final class K3sDriver: DatastoreDriver {
             node.name, renewal: control(.server).leaseRenewal(of: node.name), at: now)
     }
 
-    func control(_ role: DatastoreRole) -> K3sControl {
+    func control(_ role: DatastoreRole) -> KubernetesClient {
         K3sDriver.control(k3s, role, interrupt)
     }
 
     private static func control(
         _ k3s: K3sSettings, _ role: DatastoreRole, _ interrupt: Int32
-    ) -> K3sControl {
-        K3sControl(
-            program: k3s.program,
+    ) -> KubernetesClient {
+        KubernetesClient(
             kubeconfig: role == .server ? k3s.kubeconfig : k3s.agentKubeconfig,
             interrupt: interrupt)
     }

@@ -78,7 +78,7 @@ package struct K3sRestore: DatastoreRestore {
     }
 
     package var isReady: Bool {
-        let control = K3sControl(program: k3s.program, kubeconfig: k3s.kubeconfig, interrupt: -1)
+        let control = KubernetesClient(kubeconfig: k3s.kubeconfig, interrupt: -1)
         do throws(HostFailure) {
             try control.checkReadiness()
             return true

@@ -56,20 +56,14 @@ package struct K3sUpgrade: Sendable {
     /// Reads this machine's Node. K3s' kubelet reports the same version as `k3s --version`.
     func kubeletStatus() throws(HostFailure) -> KubeletStatus {
         let record = try HostRecord(in: directory)
-        let control = K3sControl(
-            program: k3s.program,
+        let control = KubernetesClient(
             kubeconfig: record.role == .server ? k3s.kubeconfig : k3s.agentKubeconfig, interrupt: -1
         )
-        let columns =
-            "custom-columns=VERSION:.status.nodeInfo.kubeletVersion,"
-            + "READY:.status.conditions[?(@.type==\"Ready\")].status"
-        let result = control.run(
-            ["get", "node", record.name, "--no-headers", "-o", columns], limit: K3sControl.limit)
-        let fields = result.output.split(whereSeparator: \.isWhitespace)
-        guard result.succeeded, fields.count == 2 else {
-            throw HostFailure("get node: \(result.problem)")
+        guard let node = try control.get(.nodes, record.name, as: KubernetesNode.self) else {
+            throw HostFailure("the Node \(record.name) does not exist")
         }
-        return KubeletStatus(version: String(fields[0].prefix(64)), isReady: fields[1] == "True")
+        return KubeletStatus(
+            version: printable(node.kubeletVersion.prefix(64)), isReady: node.isReady)
     }
 
     /// Installs the file. K3s keeps running from the previous binary until it restarts.
@@ -147,6 +141,7 @@ package struct K3sUpgrade: Sendable {
 extension ClusterExecutor {
     /// Stops the datastore gracefully. The coordinator restarts it within seconds.
     package func restart(reason: String) {
+        yieldLeadership()
         execute(.stop(reason: reason))
         drainQueue()
         report(.exited(reason: reason))

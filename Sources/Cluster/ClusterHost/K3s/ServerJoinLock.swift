@@ -45,12 +45,12 @@ final class LocalJoinLock: ServerJoinLock {
 /// A join lock stored in Kubernetes, which lists a server only after it has joined. All admitting
 /// servers share the lock, whether they admit concurrently or in turn.
 final class KubernetesJoinLock: ServerJoinLock {
-    private let control: K3sControl
+    private let control: KubernetesClient
     /// The last reservation seen, and when it was first seen, to expire the lock of a crashed
     /// joiner.
     private var seen: (id: String, since: BootInstant)?
 
-    init(_ control: K3sControl) {
+    init(_ control: KubernetesClient) {
         self.control = control
     }
 

@@ -11,6 +11,7 @@ final class KubeadmDriver: DatastoreDriver {
     let logName: String = "kubelet.log"
     let caDependsOnClock: Bool = true
     let place: any ServerJoinLock
+    let etcd: LocalEtcd?
 
     /// These ports speak plain HTTP, so probing them leaves no TLS errors in the logs.
     private static let kubeletHealthPort: UInt16 = 10248
@@ -18,7 +19,7 @@ final class KubeadmDriver: DatastoreDriver {
     private static let loopback: IPAddress = .v4(0x7F00_0001)
 
     private let kubeadm: KubeadmSetup
-    private let etcd: StackedEtcd
+    private let etcdClient: EtcdClient
     private let directory: String
     private let interface: String
     private let interrupt: Int32
@@ -27,12 +28,15 @@ final class KubeadmDriver: DatastoreDriver {
 
     init(setup: DatastoreSetup, directory: String, interrupt: Int32) {
         kubeadm = KubeadmSetup(setup: setup, directory: directory, interrupt: interrupt)
-        etcd = StackedEtcd(directory: directory, interrupt: interrupt)
+        etcdClient = EtcdClient(KubeadmFiles.etcdClient, interrupt: interrupt)
+        etcd = LocalEtcd(
+            clientFiles: KubeadmFiles.etcdClient, peerFiles: KubeadmFiles.etcdPeer,
+            interrupt: interrupt)
         self.directory = directory
         self.interrupt = interrupt
         interface = setup.config.interfaceName ?? ""
         usesSystemd = setup.config.initSystem != .supervise && systemdHasUnit(unit: "kubelet")
-        place = KubernetesJoinLock(Self.kubectl(directory: directory, interrupt: interrupt))
+        place = KubernetesJoinLock(Self.api(.server, interrupt: interrupt))
     }
 
     func service(child: SupervisedService) -> any InitSystem {
@@ -59,7 +63,7 @@ final class KubeadmDriver: DatastoreDriver {
         guard record.role == .server,
             !answers(Self.loopback, port: Self.etcdMetricsPort),
             let server = record.reachableServer(port: EtcdPlan.clientPort),
-            let members = try? etcd.members(at: server),
+            let members = try? etcdClient.members(at: [server]),
             !members.contains(where: { $0.ipv4 == record.address })
         else { return nil }
         return "this server was removed from the cluster"
@@ -107,9 +111,9 @@ final class KubeadmDriver: DatastoreDriver {
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
         guard !kubeadm.isFinished else { return }
         if record.phase == .founding {
-            try kubeadm.runInit(record, kubectl(.server), until: deadline)
+            try kubeadm.runInit(record, api(.server), until: deadline)
         } else {
-            try kubeadm.runJoin(record, kubectl(.server), until: deadline)
+            try kubeadm.runJoin(record, api(.server), until: deadline)
         }
     }
 
@@ -132,7 +136,7 @@ final class KubeadmDriver: DatastoreDriver {
         }
         guard record.role == .server else { return }
         do throws(HostFailure) {
-            try kubectl(.server).checkReadiness()
+            try api(.server).checkReadiness()
         } catch {
             guard !answers(Self.loopback, port: Self.etcdMetricsPort),
                 let cause = etcdOutput(record).flatMap(DatastoreLog.exitCause(in:))
@@ -157,9 +161,9 @@ final class KubeadmDriver: DatastoreDriver {
     }
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
-        let nodes = try kubectl(record.role).nodes(own: nil)
+        let nodes = try api(record.role).nodes(own: nil)
         guard record.role == .server else { return nodes }
-        return StackedEtcd.combine(nodes, with: try etcd.members(at: record.address))
+        return combine(nodes, with: try etcdClient.members(at: [record.address]))
     }
 
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.name == record.name }
@@ -175,7 +179,7 @@ final class KubeadmDriver: DatastoreDriver {
     func grant(
         _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole
     ) throws(HostFailure) -> [UInt8]? {
-        let secret = try kubeadm.grant(record, to: joiner, role: role, kubectl(.server)).encoded
+        let secret = try kubeadm.grant(record, to: joiner, role: role, api(.server)).encoded
         guard secret.count <= DatastoreGrant.secretLimit else {
             throw HostFailure("\(KubeadmFiles.authority) is too large for a join grant")
         }
@@ -184,16 +188,9 @@ final class KubeadmDriver: DatastoreDriver {
 
     /// The member goes first: without its Node it would still count toward the quorum.
     func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure) {
-        for member in try etcd.members(at: record.address)
-        where StackedEtcd.isMember(member, of: node) {
-            try etcd.remove(member.id, at: record.address)
-        }
-        let kubectl = kubectl(.server)
-        try kubectl.removeAgentTokens(of: node.name)
-        let result = kubectl.run(
-            ["delete", "node", node.name, "--ignore-not-found", "--wait=false"],
-            limit: K3sControl.limit)
-        guard result.succeeded else { throw HostFailure("delete node: \(result.problem)") }
+        try etcd?.removeMember(of: node, own: record.address)
+        try api(.server).removeAgentTokens(of: node.name)
+        try api(.server).delete(.nodes, node.name)
     }
 
     func acceptsConnections(_ node: K3sNode) -> Bool {
@@ -202,26 +199,20 @@ final class KubeadmDriver: DatastoreDriver {
 
     func isSilent(_ node: K3sNode, at now: BootInstant) -> Bool {
         heartbeats.isSilent(
-            node.name, renewal: kubectl(.server).leaseRenewal(of: node.name), at: now)
+            node.name, renewal: api(.server).leaseRenewal(of: node.name), at: now)
     }
 
-    private func kubectl(_ role: DatastoreRole) -> K3sControl {
-        Self.kubectl(role, directory: directory, interrupt: interrupt)
+    private func api(_ role: DatastoreRole) -> KubernetesClient {
+        Self.api(role, interrupt: interrupt)
     }
 
     /// A server queries its own API server, because the shared address may lead to another one.
-    private static func kubectl(
-        _ role: DatastoreRole = .server, directory: String, interrupt: Int32
-    ) -> K3sControl {
-        let local = [
-            "--server=https://127.0.0.1:\(K3sPlan.apiPort)", "--tls-server-name=kubernetes",
-        ]
-        return K3sControl(
-            program: "kubectl",
+    private static func api(_ role: DatastoreRole, interrupt: Int32) -> KubernetesClient {
+        var client = KubernetesClient(
             kubeconfig: role == .server
                 ? KubeadmFiles.adminKubeconfig : KubeadmFiles.kubeletKubeconfig,
-            interrupt: interrupt,
-            leadingArguments: ["--cache-dir=\(directory)/kubectl-cache"]
-                + (role == .server ? local : []))
+            interrupt: interrupt)
+        if role == .server { client.address = loopback }
+        return client
     }
 }

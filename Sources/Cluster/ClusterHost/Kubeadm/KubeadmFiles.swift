@@ -9,7 +9,10 @@ enum KubeadmFiles {
 
     static let authority: String = kubernetes + "/pki/ca.crt"
     static let manifests: String = kubernetes + "/manifests"
-    static let etcdCertificates: String = kubernetes + "/pki/etcd"
+    static let etcdClient: TLSFiles = TLSFiles(
+        in: kubernetes + "/pki/etcd", authority: "ca.crt", pair: "healthcheck-client")
+    static let etcdPeer: TLSFiles = TLSFiles(
+        in: kubernetes + "/pki/etcd", authority: "ca.crt", pair: "peer")
     static let adminKubeconfig: String = kubernetes + "/admin.conf"
     static let kubeletKubeconfig: String = kubernetes + "/kubelet.conf"
     static let bootstrapKubeconfig: String = kubernetes + "/bootstrap-kubelet.conf"

@@ -38,7 +38,7 @@ struct KubeadmSetup {
             ["init", "phase", "preflight", "--config", initFile], limit: Self.preflightLimit)
     }
 
-    func runInit(_ record: HostRecord, _ kubectl: K3sControl, until deadline: BootInstant)
+    func runInit(_ record: HostRecord, _ api: KubernetesClient, until deadline: BootInstant)
         throws(HostFailure)
     {
         try kubeadm.run(
@@ -46,26 +46,33 @@ struct KubeadmSetup {
             limit: deadline - now)
         // Each machine routes to the other Nodes' pods, and since Kubernetes 1.32 a kubelet may read
         // only its own Node.
-        let name = "edgevpn-swift:read-nodes"
-        for arguments in [
-            ["clusterrole", name, "--verb=get,list", "--resource=nodes"],
-            ["clusterrolebinding", name, "--clusterrole=\(name)", "--group=system:nodes"],
-        ] {
-            let result = kubectl.run(["create"] + arguments, limit: K3sControl.limit)
-            guard result.succeeded || result.errors.contains("already exists") else {
-                throw HostFailure("create \(arguments[0]): \(result.problem)")
-            }
-        }
-        try finish(record, kubectl)
+        let name: JSONValue = "edgevpn-swift:read-nodes"
+        let group = "rbac.authorization.k8s.io"
+        try api.create(
+            .clusterRoles,
+            [
+                "apiVersion": "\(group)/v1", "kind": "ClusterRole", "metadata": ["name": name],
+                "rules": [["apiGroups": [""], "resources": ["nodes"], "verbs": ["get", "list"]]],
+            ])
+        try api.create(
+            .clusterRoleBindings,
+            [
+                "apiVersion": "\(group)/v1", "kind": "ClusterRoleBinding",
+                "metadata": ["name": name],
+                "roleRef": ["apiGroup": .string(group), "kind": "ClusterRole", "name": name],
+                "subjects": [
+                    ["apiGroup": .string(group), "kind": "Group", "name": "system:nodes"]
+                ],
+            ])
+        try finish(record, api)
     }
 
     /// Labels a server as K3s does, which is how workers recognize it.
-    private func finish(_ record: HostRecord, _ kubectl: K3sControl) throws(HostFailure) {
+    private func finish(_ record: HostRecord, _ api: KubernetesClient) throws(HostFailure) {
         if record.role == .server {
-            let result = kubectl.run(
-                ["label", "--overwrite", "node", record.name, "node-role.kubernetes.io/etcd=true"],
-                limit: K3sControl.limit)
-            guard result.succeeded else { throw HostFailure("label node: \(result.problem)") }
+            try api.patch(
+                .nodes, record.name,
+                ["metadata": ["labels": ["node-role.kubernetes.io/etcd": "true"]]])
         }
         try writeFile(finishedMarker, [])
     }
@@ -74,9 +81,9 @@ struct KubeadmSetup {
 
     /// Creates a bootstrap token, which replaces the joiner's earlier ones.
     func grant(
-        _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole, _ kubectl: K3sControl
+        _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole, _ api: KubernetesClient
     ) throws(HostFailure) -> KubeadmGrant {
-        try kubectl.removeAgentTokens(of: joiner.name)
+        try api.removeAgentTokens(of: joiner.name)
         let output = try kubeadm.run([
             "token", "create", "--kubeconfig", KubeadmFiles.adminKubeconfig, "--ttl",
             KubeadmGrant.lifetime, "--description", K3sBootstrapToken.description(of: joiner.name),
@@ -86,7 +93,7 @@ struct KubeadmSetup {
         }
         return KubeadmGrant(
             token: token,
-            certificateKey: role == .server ? try uploadCertificates(record, token, kubectl) : nil,
+            certificateKey: role == .server ? try uploadCertificates(record, token, api) : nil,
             podSubnet: try PodNetwork.subnet(in: directory),
             authority: try readFile(KubeadmFiles.authority))
     }
@@ -95,7 +102,7 @@ struct KubeadmSetup {
     ///
     /// - Returns: the key.
     private func uploadCertificates(
-        _ record: HostRecord, _ token: K3sBootstrapToken, _ kubectl: K3sControl
+        _ record: HostRecord, _ token: K3sBootstrapToken, _ api: KubernetesClient
     ) throws(HostFailure) -> String {
         let key = (0..<32).map { _ in UInt8.random(in: .min ... .max) }.hex
         let file = directory + "/kubeadm-upload.yaml"
@@ -107,21 +114,13 @@ struct KubeadmSetup {
         ])
         // kubeadm would keep the Secret for two hours. A token's first six characters are public.
         let owner = "bootstrap-token-" + token.text.prefix(6)
-        let uid = kubectl.run(
-            ["-n", "kube-system", "get", "secret", owner, "-o", "jsonpath={.metadata.uid}"],
-            limit: K3sControl.limit)
-        guard uid.succeeded else { throw HostFailure("get secret: \(uid.problem)") }
+        guard let uid = try api.get(.secrets, owner, as: KubernetesObject.self)?.metadata.uid
+        else { throw HostFailure("the Secret of the new bootstrap token does not exist") }
         let reference: JSONValue = [
             "apiVersion": "v1", "kind": "Secret", "name": .string(owner),
-            "uid": .string(uid.output),
+            "uid": .string(uid),
         ]
-        let patch: JSONValue = ["metadata": ["ownerReferences": [reference]]]
-        let patched = kubectl.run(
-            [
-                "-n", "kube-system", "patch", "secret", "kubeadm-certs", "--type=merge", "-p",
-                patch.text,
-            ], limit: K3sControl.limit)
-        guard patched.succeeded else { throw HostFailure("patch secret: \(patched.problem)") }
+        try api.patch(.secrets, "kubeadm-certs", ["metadata": ["ownerReferences": [reference]]])
         return key
     }
 
@@ -154,7 +153,7 @@ struct KubeadmSetup {
             record.role == .server ? KubeadmFiles.writeAheadLog : KubeadmFiles.kubeletCertificate)
     }
 
-    func runJoin(_ record: HostRecord, _ kubectl: K3sControl, until deadline: BootInstant)
+    func runJoin(_ record: HostRecord, _ api: KubernetesClient, until deadline: BootInstant)
         throws(HostFailure)
     {
         if !mustResumeJoin(record) {
@@ -162,10 +161,10 @@ struct KubeadmSetup {
         } else if record.role == .server {
             try resumeServerJoin(record, until: deadline)
         }
-        try finish(record, kubectl)
+        try finish(record, api)
         removeFile(joinFile)
         // Only a server may delete its token. Any other token expires by itself.
-        if record.role == .server { try? kubectl.removeAgentTokens(of: record.name) }
+        if record.role == .server { try? api.removeAgentTokens(of: record.name) }
     }
 
     func discardJoin() throws(HostFailure) {
@@ -187,15 +186,17 @@ struct KubeadmSetup {
     private func resumeServerJoin(_ record: HostRecord, until deadline: BootInstant)
         throws(HostFailure)
     {
-        let etcd = StackedEtcd(directory: directory, interrupt: interrupt)
+        let etcd = EtcdClient(KubeadmFiles.etcdClient, interrupt: interrupt)
         var events = pollfd(fd: interrupt, events: Int16(POLLIN), revents: 0)
         while true {
             do throws(HostFailure) {
                 guard let server = record.reachableServer(port: EtcdPlan.clientPort) else {
                     throw HostFailure("no other etcd member is reachable")
                 }
-                let own = try etcd.members(at: server).first { $0.ipv4 == record.address }
-                if let own, own.isLearner { try etcd.promote(own.id, at: server) }
+                let own = try etcd.members(at: [server]).first { $0.ipv4 == record.address }
+                if let own, own.isLearner, let rejection = try etcd.promote(own.id, at: [server]) {
+                    throw HostFailure(rejection.rawValue)
+                }
                 break
             } catch {
                 guard now < deadline, poll(&events, 1, 1_000) <= 0 else { throw error }

@@ -1,6 +1,7 @@
 import ClusterPlan
 import FoundationEssentials
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// Reports datastore conditions that will need maintenance, and takes snapshots of a plain etcd.
@@ -115,9 +116,15 @@ package struct DatastoreMaintenance: Sendable {
             removeFile("\(snapshotDirectory)/\(name)")
         }
         try checkSpace(for: paths.data + "/member/snap/db")
-        let control = EtcdControl(
-            program: locateProgram(etcdctl) ?? etcdctl, paths: paths, interrupt: -1)
-        try control.saveSnapshot(to: "\(snapshotDirectory)/etcd-\(now).db", at: record.address)
+        let result = runCommand(
+            [
+                locateProgram(etcdctl) ?? etcdctl,
+                "--endpoints=\(EtcdPlan.clientURL(record.address))",
+                "--cacert=\(paths.caCertificate)", "--cert=\(paths.certificate)",
+                "--key=\(paths.key)",
+                "--command-timeout=120s", "snapshot", "save", "\(snapshotDirectory)/etcd-\(now).db",
+            ], environment: ["ETCDCTL_API=3"], limit: 121_000, interrupt: -1)
+        guard result.succeeded else { throw HostFailure("snapshot save: \(result.problem)") }
         for name in SnapshotRetention.surplus(files(in: snapshotDirectory)) {
             removeFile("\(snapshotDirectory)/\(name)")
         }

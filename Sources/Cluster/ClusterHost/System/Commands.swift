@@ -15,7 +15,7 @@ extension CommandOutput {
     }
 }
 
-/// Enough to list 4,096 agents of at most 160 bytes each.
+/// Enough for a driver program to list 4,096 agents of at most 160 bytes each.
 private let outputLimit = 1 << 20
 
 /// Runs a command that must not outlive this process. The status is 127 if it cannot be started.

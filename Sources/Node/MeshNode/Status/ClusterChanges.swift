@@ -37,7 +37,7 @@ package struct ClusterChanges: Sendable {
     private var logged: [Subject: ClusterFinding.Issue] = [:]
     /// Since when a subject has differed from ``logged``.
     private var changedAt: [Subject: BootInstant] = [:]
-    /// Hostnames by datastore name; `nil` until the members are known.
+    /// Hostnames by address or datastore name; `nil` until the members are known.
     private var roster: (servers: [String: String], agents: [String: String])?
     private var hasWorked: Bool = false
     private var quorumReturnedAt: BootInstant?
@@ -65,9 +65,14 @@ package struct ClusterChanges: Sendable {
     ) -> [Message] {
         var (servers, agents): ([String: String], [String: String]) = ([:], [:])
         for member in view.members where member.isVoter && member.isStarted {
-            servers[member.name] = member.node.flatMap { names[$0] } ?? member.name
+            // A K3s server is listed under its etcd member's name until its Node registers.
+            servers[member.ipv4?.description ?? member.name] =
+                member.node.flatMap { names[$0] } ?? member.name
         }
-        for agent in view.agents where servers[agent.name] == nil {
+        for agent in view.agents
+        where !view.members.contains(where: {
+            $0.isVoter && ($0.name == agent.name || $0.node == agent.node)
+        }) {
             agents[agent.name] = names[agent.node] ?? agent.name
         }
         guard !servers.isEmpty else { return [] }

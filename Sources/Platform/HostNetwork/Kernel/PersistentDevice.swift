@@ -1,3 +1,4 @@
+import Glibc
 import LinuxIO
 import NetAddress
 import Synchronization
@@ -7,19 +8,22 @@ import Synchronization
 /// The kernel removes a device together with everything on it: the pod network of a cluster would be
 /// gone with each restart of the node, and few of its owners make it again. So while devices or
 /// routes of others rest on it, the device is persistent, and a child process puts it aside when the
-/// node ends, however it ends. The next start takes it back.
+/// node ends, however it ends. The next start takes it back. A pinned device is kept even without
+/// dependents, because another process has stored its index.
 ///
 /// Aside means: under another name, since versions that know nothing of this refuse to start where
 /// theirs is taken, and without the mesh's network, to which nothing leads now. Its IPv4 address
 /// stays, for programs of this machine that talk to each other there.
 package final class PersistentDevice: Sendable {
-    /// The argument of the child that puts the device aside: followed by the interface.
+    /// The argument of the child that puts the device aside: followed by the interface, and optionally
+    /// by a file that pins the device while it exists.
     package static let guardArgument = "internal-device-guard"
 
     package let name: String
     /// The addresses that an earlier run left on the interface.
     package let inheritedAddresses: [InterfaceAddress]
     private let device: TunDevice
+    private let isPinned: Bool
     private let tell: @Sendable (String) -> Void
     private let startGuard: @Sendable (String) throws(SystemCallError) -> Release
     private let state: Mutex<State>
@@ -37,7 +41,7 @@ package final class PersistentDevice: Sendable {
     ///
     /// - Parameter tell: one sentence for the log, about what went wrong.
     package init(
-        _ device: TunDevice, name: String, mtu: Int,
+        _ device: TunDevice, name: String, mtu: Int, isPinned: Bool,
         startGuard: @escaping @Sendable (String) throws(SystemCallError) -> Release,
         tell: @escaping @Sendable (String) -> Void
     ) throws(NetlinkError) {
@@ -50,6 +54,7 @@ package final class PersistentDevice: Sendable {
         // The kernel may have filled in a number.
         self.name = wasLeft ? name : link.name
         self.device = device
+        self.isPinned = isPinned
         self.tell = tell
         self.startGuard = startGuard
         inheritedAddresses = link.addresses.filter { !$0.ip.isLinkLocal }
@@ -65,6 +70,7 @@ package final class PersistentDevice: Sendable {
 
     /// Says whether something rests on the device now.
     package func setNeeded(_ isNeeded: Bool) {
+        let isNeeded = isNeeded || isPinned
         state.withLock { state in
             // Once there is a guard, it finds out at the end.
             guard state.end == nil, !state.hasEnded, isNeeded || state.isPersistent else { return }
@@ -89,7 +95,7 @@ package final class PersistentDevice: Sendable {
             if let end = state.end {
                 end()
             } else if state.isPersistent {
-                try? Self.putAside(name)
+                try? Self.putAside(name, isPinned: isPinned)
             }
             state.end = nil
         }
@@ -120,29 +126,33 @@ package final class PersistentDevice: Sendable {
     // MARK: - Aside and back
 
     /// Starts the child that puts the device aside when this process exits. Requires root.
-    package static func startGuard(_ name: String) throws(SystemCallError) -> Release {
+    package static func startGuard(_ name: String, pinFile: String?) throws(SystemCallError)
+        -> Release
+    {
         try SystemFile.makeDirectory(RunDirectory.path)
         let child = try CleanupGuard(
-            ["/proc/self/exe", guardArgument, name], lockPath: lockPath(name))
+            ["/proc/self/exe", guardArgument, name, pinFile].compactMap { $0 },
+            lockPath: lockPath(name))
         return { _ = child.release() }
     }
 
     /// The life of the guard: waits for the node's end and gives an exit code.
     package static func runGuard(_ words: [String]) -> Int32 {
-        guard words.count == 1 else { return 2 }
+        guard (1...2).contains(words.count) else { return 2 }
         CleanupGuard.waitForParentExit()
-        return (try? putAside(words[0])) == nil ? 1 : 0
+        let isPinned = words.dropFirst().contains { access($0, F_OK) == 0 }
+        return (try? putAside(words[0], isPinned: isPinned)) == nil ? 1 : 0
     }
 
-    /// Removes the device if nothing rests on it any more.
-    private static func putAside(_ name: String) throws(NetlinkError) {
+    /// Removes the device if it is not pinned and has no dependents.
+    private static func putAside(_ name: String, isPinned: Bool) throws(NetlinkError) {
         let netlink = try Netlink()
         let all = try netlink.interfaces()
         guard let device = all.first(where: { $0.name == name && $0.alias == mark(name) }) else {
             return
         }
         let dependents = try DeviceDependents(of: device.index, netlink)
-        guard !dependents.isEmpty else { return try netlink.removeLink(device.index) }
+        guard isPinned || !dependents.isEmpty else { return try netlink.removeLink(device.index) }
         for route in try netlink.routes() where route.isTransient && route.uses(device.index) {
             try netlink.remove(route)
         }

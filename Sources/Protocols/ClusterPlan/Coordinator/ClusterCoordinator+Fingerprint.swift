@@ -12,6 +12,7 @@ extension ClusterCoordinator {
         lifecycle.stage.fingerprint(into: &print)
         print.mix(lifecycle.pending.map { $0.command.ordinal } ?? -1)
         print.mix(lifecycle.pending?.expires)
+        if let progress = lifecycle.pending?.progress { print.mix(progress) }
         print.mix(lifecycle.notBefore)
         print.mix(mesh.startedAt)
         print.mix(lifecycle.startFailures)

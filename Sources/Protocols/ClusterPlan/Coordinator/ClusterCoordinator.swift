@@ -183,6 +183,8 @@ package struct ClusterCoordinator: Sendable {
             handleExit(reason, at: now, random: &random, into: &actions)
         } else if case .secretSealed(let sealed, let node) = report {
             lifecycle.sendSecret(sealed, to: node, mesh: mesh, into: &actions)
+        } else if case .stillStarting(let reason) = report, lifecycle.pending != nil {
+            lifecycle.pending?.progress = reason
         } else if let command = lifecycle.pending?.command, report.answers(command) {
             finishCommand(with: report, at: now, random: &random, into: &actions)
         } else {

@@ -14,7 +14,7 @@ enum ClusterTiming {
     static let fullRetryRange = Duration.seconds(20)...Duration.seconds(40)
     /// Applies while the membership is changing.
     static let busyProbeInterval = Duration.seconds(2)
-    /// A probe spawns two short processes, which is negligible at this rate.
+    /// A probe makes two or three requests, which is negligible at this rate.
     static let idleProbeInterval = Duration.seconds(10)
     /// How long after the last change the short interval applies.
     static let idleProbeDelay = Duration.seconds(60)

@@ -7,7 +7,7 @@ struct FactPublisher: Sendable {
 
     var hasPublishedMembers: Bool { published[ClusterFactKey.members] != nil }
 
-    /// Publishes the role and readiness of a running datastore, and a healthy server's member list.
+    /// Publishes the role and readiness of a running datastore, and a server's member list.
     mutating func publishProbeResult(_ members: MemberView, into actions: inout [ClusterAction]) {
         guard case .running(let cluster, let role) = members.stage else { return }
         let mesh = members.mesh
@@ -18,7 +18,9 @@ struct FactPublisher: Sendable {
             published[ClusterFactKey.role] = nil
         }
         publish(ClusterFactKey.role, fact.encoded, into: &actions)
-        if role == .server, let last = members.observed.last, last.isHealthy {
+        if role == .server, let last = members.observed.last,
+            last.isHealthy || !last.members.isEmpty
+        {
             let list = MemberListFact(
                 cluster: cluster, members: last.members, owners: members.publishedOwners)
             publish(ClusterFactKey.members, list.encoded, into: &actions)

@@ -5,7 +5,8 @@ package enum DatastoreLog {
     /// earlier run.
     private static let entriesAfterCause = 50
 
-    /// Returns the first line of a Go panic, the fatal log entry, or else the last line.
+    /// Returns the first line of a Go panic, the fatal log entry, or else the last line that is not part
+    /// of a stack dump.
     ///
     /// - Returns: at most 300 characters, without the credentials of any URL; `nil` for an empty log.
     package static func exitCause(in log: String) -> String? {
@@ -47,13 +48,39 @@ package enum DatastoreLog {
     }
 
     private static func exitCause(among lines: [Substring]) -> String? {
-        (fatalLine(among: lines) ?? lines.last).map(message)?.redacted
+        if let fatal = fatalLine(among: lines) { return message(of: fatal).redacted }
+        let entry = lines.lastIndex(where: isEntry)
+        guard lines[(entry ?? 0)...].contains(where: isStackLine) else {
+            return lines.last.map(message)?.redacted
+        }
+        return entry.map { message(of: lines[$0]).redacted }
+            ?? "it crashed; its log has the cause before the stack dump"
+    }
+
+    /// Returns the latest entry that explains why a datastore is not ready: an error, or what it waits for.
+    package static func latestProblem(in log: String) -> String? {
+        let marks = [
+            "level=error", "level=fatal", "\"level\":\"error\"", "msg=\"Waiting ", "msg=\"Failed ",
+        ]
+        let entries = log.split(whereSeparator: \.isNewline).filter(isEntry).suffix(
+            entriesAfterCause)
+        let problem = entries.last { line in
+            klogSeverity(line) == "E" || marks.contains { line.contains($0) }
+        }
+        return problem.map(message)?.redacted
+    }
+
+    /// Whether the line starts a goroutine's stack, or gives the source position of a frame.
+    private static func isStackLine(_ line: Substring) -> Bool {
+        line.hasPrefix("goroutine ") || line.hasPrefix("created by ")
+            || !isEntry(line)
+                && (line.contains(" +0x") || line.first == "\t" && line.contains(".go:"))
     }
 
     private static func fatalLine(among lines: [Substring]) -> Substring? {
         var entries = 0
         var shutdown: Substring?
-        for line in lines.reversed() {
+        for line in lines.reversed() where line.first != "\t" {
             if isFatal(line) { return line }
             // K3s logs this and then shuts down in order (pkg/signals/signals.go).
             if shutdown == nil, line.contains("Shutdown request received: ") { shutdown = line }
@@ -65,14 +92,18 @@ package enum DatastoreLog {
 
     private static func isFatal(_ line: Substring) -> Bool {
         ["panic: ", "fatal error: ", "Error: ", "error: "].contains { line.hasPrefix($0) }
+            || ["SIGABRT: ", "SIGBUS: ", "SIGILL: ", "SIGQUIT: ", "SIGSEGV: "].contains {
+                line.hasPrefix($0)
+            }
             || ["level=fatal", "\"level\":\"fatal\""].contains { line.contains($0) }
             || klogSeverity(line) == "F"
     }
 
     /// Whether the line is a log entry rather than part of a stack trace.
     private static func isEntry(_ line: Substring) -> Bool {
-        ["time=", "level=", "{"].contains { line.hasPrefix($0) } || klogSeverity(line) != nil
-            || line.first?.isNumber == true
+        ["time=", "level=", "{\""].contains { line.hasPrefix($0) } || klogSeverity(line) != nil
+            || line.prefix(4).allSatisfy(\.isNumber)
+                && ["-", "/"].contains(line.dropFirst(4).first)
     }
 
     /// Reduces one of etcd's JSON lines to its message and error. Other lines stay as they are.

@@ -11,7 +11,7 @@ extension DatastoreKind {
     }()
 }
 
-/// Pure functions that generate etcd's names and configuration and parse its output. They target
+/// Pure functions that generate etcd's names and configuration and read its data. They target
 /// 3.4 and use only options that 3.5 and 3.6 kept.
 package enum EtcdPlan {
     /// etcd's registered ports.
@@ -124,13 +124,22 @@ package enum EtcdPlan {
                 \(security)
                 peer-transport-security:
                 \(security)
+                \(gatewayKey) true
 
                 """
         }
     }
 
-    /// Returns the text of a configuration file with the directory of each path replaced.
+    /// etcd serves its JSON API by default only if it has no configuration file.
+    private static let gatewayKey: String = "enable-grpc-gateway:"
+
+    /// Returns the text of a configuration file with the directory of each path replaced, and with the
+    /// key that earlier releases did not write.
     package static func configuration(_ text: String, movedTo directory: String) -> String {
+        var text = text
+        if !text.contains("\n" + gatewayKey) {
+            text += (text.hasSuffix("\n") ? "" : "\n") + gatewayKey + " true\n"
+        }
         let keys = ["data-dir: ", "  cert-file: ", "  key-file: ", "  trusted-ca-file: "]
         return text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             guard let key = keys.first(where: { line.hasPrefix($0) }),
@@ -151,76 +160,38 @@ package enum EtcdPlan {
     }
 }
 
-// MARK: - Parsing etcdctl output
+// MARK: - Reading etcd's data
+
+extension DatastoreMember {
+    /// Bounds what etcd returned, because any holder of a certificate can modify a member.
+    package init(id: UInt64, name: String, peerURLs: [String], isLearner: Bool) {
+        self.init(
+            id: id, name: EtcdPlan.printable(name, limit: EtcdPlan.listedNameLimit),
+            ipv4: peerURLs.first.flatMap { EtcdPlan.address(inURL: $0) }, isStarted: !name.isEmpty,
+            isLearner: isLearner)
+    }
+
+    package var isVoter: Bool { isStarted && !isLearner }
+}
 
 extension EtcdPlan {
-    /// Parses `etcdctl member list` in its simple format. Returns `nil` if a line is malformed.
-    ///
-    ///     9b3a086a2dfd84a0, started, name, https://10.1.0.1:2380, https://10.1.0.1:2379, false
-    package static func members(inList text: String) -> [DatastoreMember]? {
-        var members: [DatastoreMember] = []
-        for line in text.split(separator: "\n") {
-            let fields = line.split(separator: ",", omittingEmptySubsequences: false)
-                .map { trimmed($0) }
-            guard fields.count == 6, let id = UInt64(fields[0], radix: 16),
-                ["started", "unstarted"].contains(fields[1]),
-                ["true", "false"].contains(fields[5]), members.count < memberLimit
-            else { return nil }
-            members.append(
-                DatastoreMember(
-                    id: id, name: String(fields[2].prefix(nameLimit)),
-                    ipv4: address(inURL: fields[3]), isStarted: fields[1] == "started",
-                    isLearner: fields[5] == "true"))
-        }
-        return members.isEmpty ? nil : members
+    /// K3s appends nine characters to a Node's name, which has at most 63.
+    fileprivate static let listedNameLimit: Int = 72
+
+    /// Reads an agent's registration. Returns `nil` for other keys, which any client can write.
+    package static func agent(key: String, value: String) -> ClusterAgent? {
+        guard key.hasPrefix(agentPrefix),
+            let bytes = [UInt8](hex: key.dropFirst(agentPrefix.count)),
+            let node = Bytes32(bytes), value.utf8.count <= nameLimit
+        else { return nil }
+        return ClusterAgent(name: printable(value, limit: nameLimit), node: NodeID(node))
     }
 
-    /// Parses `etcdctl member add`: the new member's ID and the `name=url` list, which is the
-    /// membership at the time of the change.
-    package static func addition(
-        inOutput text: String
-    ) -> (id: UInt64, initialCluster: String, count: Int)? {
-        var id: UInt64?
-        var cluster: String?
-        for line in text.split(separator: "\n") {
-            if line.hasPrefix("Member "), let word = line.split(separator: " ").dropFirst().first {
-                id = UInt64(word, radix: 16)
-            }
-            if line.hasPrefix("ETCD_INITIAL_CLUSTER=") {
-                cluster = line.dropFirst("ETCD_INITIAL_CLUSTER=".count)
-                    .filter { $0 != "\"" }
-            }
+    fileprivate static func printable(_ name: String, limit: Int) -> String {
+        let bytes = name.utf8.prefix(limit).map {
+            (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?")
         }
-        guard let id, let cluster, !cluster.isEmpty else { return nil }
-        return (id, cluster, cluster.split(separator: ",").count)
-    }
-
-    /// Parses `etcdctl get --prefix` for ``agentPrefix``: a key line followed by a name line. Skips
-    /// other lines, because any client can write there.
-    package static func agents(inOutput text: String) -> [ClusterAgent] {
-        let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
-        var agents: [ClusterAgent] = []
-        var index = 0
-        while index + 1 < lines.count, agents.count < agentLimit {
-            let key = lines[index]
-            if key.hasPrefix(agentPrefix),
-                let bytes = [UInt8](hex: key.dropFirst(agentPrefix.count)),
-                let node = Bytes32(bytes), lines[index + 1].utf8.count <= nameLimit
-            {
-                agents.append(ClusterAgent(name: String(lines[index + 1]), node: NodeID(node)))
-                index += 2
-            } else {
-                index += 1
-            }
-        }
-        return agents
-    }
-
-    private static func trimmed(_ text: Substring) -> Substring {
-        var text = text
-        while text.first == " " { text = text.dropFirst() }
-        while text.last == " " || text.last == "\r" { text = text.dropLast() }
-        return text
+        return String(decoding: bytes, as: UTF8.self)
     }
 }
 

@@ -18,6 +18,10 @@ package struct K3sNode: Hashable, Sendable {
     package var podNetworks: [IPPrefix] = []
     /// A server whose Node remains although its etcd member is gone, as after a restore.
     package var hasLostMember = false
+    /// The ID of the server's etcd member, if known.
+    package var memberID: UInt64?
+    /// `false` for an etcd member that has no Node.
+    package var isRegistered: Bool = true
 
     package init(
         id: UInt64, name: String, ipv4: IPAddress?, isServer: Bool, isVoter: Bool, isReady: Bool,
@@ -44,59 +48,6 @@ package struct K3sNode: Hashable, Sendable {
 extension K3sPlan {
     /// More Nodes than a mesh of the planned size has.
     package static let nodeLimit = 4096
-
-    /// The output format for `kubectl get nodes`: one line of eight columns per Node.
-    package static let nodeColumns =
-        "custom-columns=NAME:.metadata.name,UID:.metadata.uid,"
-        + "IP:.status.addresses[?(@.type==\"InternalIP\")].address,"
-        + "ETCD:.metadata.labels.node-role\\.kubernetes\\.io/etcd,"
-        + "VOTER:.status.conditions[?(@.type==\"EtcdIsVoter\")].reason,"
-        + "READY:.status.conditions[?(@.type==\"Ready\")].status,"
-        + "GONE:.metadata.deletionTimestamp,PODS:.spec.podCIDRs[*]"
-
-    /// Reads what `kubectl get nodes` printed with ``nodeColumns``; `nil` when a line has another
-    /// shape. Versions without the condition EtcdIsVoter label a server only once it votes.
-    ///
-    /// The condition's status is False for an unreachable voter too, so only its reason is read:
-    /// MemberNotLearner, Unhealthy, MemberIsLearner or NotAMember (`manageLearners` and
-    /// `setEtcdStatusCondition` in K3s' pkg/etcd/etcd.go). An unknown reason counts as a voter,
-    /// because a voter is never evicted.
-    package static func nodes(inList text: String) -> [K3sNode]? {
-        var nodes: [K3sNode] = []
-        for line in text.split(separator: "\n") {
-            let fields = line.split(separator: " ")
-            guard fields.count == 8, nodes.count < nodeLimit,
-                let id = UInt64(fields[1].filter { $0 != "-" }.prefix(16), radix: 16)
-            else { return nil }
-            let address = fields[2].split(separator: ",").lazy.compactMap { IPAddress(String($0)) }
-                .first { $0.isIPv4 }
-            let isServer = fields[3] == "true"
-            let hasLostMember = isServer && fields[4] == "NotAMember"
-            var node = K3sNode(
-                id: id, name: String(fields[0].prefix(253)), ipv4: address, isServer: isServer,
-                isVoter: isServer && !hasLostMember && fields[4] != "MemberIsLearner",
-                isReady: fields[5] == "True", isLeaving: fields[6] != "<none>",
-                hasLostMember: hasLostMember)
-            node.podNetworks = PodNetworkFile.networks(in: fields[7])
-            nodes.append(node)
-        }
-        return nodes
-    }
-
-    /// Parses finalizers as `kubectl` prints them, `[a b]`, and omits `left`.
-    ///
-    /// - Returns: `nil` if `left` is not in the list, or if a name is invalid.
-    package static func finalizers(inList text: String, without left: String) -> [String]? {
-        let names = text.split { $0 == "[" || $0 == "]" || $0.isWhitespace }.map(String.init)
-        let isFine = names.allSatisfy { name in
-            name.utf8.count <= 253
-                && name.allSatisfy {
-                    $0.isASCII && ($0.isLetter || $0.isNumber || "./-_".contains($0))
-                }
-        }
-        guard isFine, names.contains(left) else { return nil }
-        return names.filter { $0 != left }
-    }
 
     /// What the admitting server does next for one joiner.
     package enum AdmissionStep: Hashable, Sendable {

@@ -12,7 +12,7 @@ package enum PodNetworkFile {
         networks.map { "\($0)\n" }.joined()
     }
 
-    /// Parses the file, or kubectl's comma-separated list. Skips anything that is not a network.
+    /// Parses the file, or a comma-separated list. Skips anything that is not a network.
     package static func networks(in text: some StringProtocol) -> [IPPrefix] {
         let words = text.split { $0 == "," || $0.isWhitespace }.prefix(limit)
         return words.compactMap { IPPrefix(String($0)) }.filter { $0.length > 0 }.sorted()

@@ -253,7 +253,8 @@ package enum PostponeReason: UInt8, Codable, Hashable, Sendable, CaseIterable {
         switch self {
         case .busy: "the server is admitting another machine"
         case .anotherJoining: "another server has not caught up yet"
-        case .unhealthy: "the datastore is not accepting new members right now"
+        case .unhealthy:
+            "the datastore is not accepting new members right now; the server logs the cause"
         case .full: "all server slots are in use"
         case .notServing: "the contacted machine is not a ready server"
         case .addressUnsettled: "this machine's IPv4 address is not settled yet"
@@ -312,6 +313,8 @@ package enum HostReport: Codable, Hashable, Sendable {
     case mustConfirm(joiner: NodeID, nonce: [UInt8], memberID: UInt64)
     case running(ClusterIdentity, DatastoreRole)
     case startFailed(StartFailure, reason: String)
+    /// What the running command is waiting for. Its result follows later.
+    case stillStarting(reason: String)
     case observed(Observation)
     case unobservable(reason: String)
     case evicted(memberID: UInt64)

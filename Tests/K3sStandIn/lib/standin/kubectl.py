@@ -5,7 +5,7 @@ K3s embeds the unchanged kubectl (K3s v1.34 pkg/kubectl/main.go). This follows k
 import base64, json, os, re, sys, tempfile, time
 
 from .client import Remote
-from .config import Failure, scalar
+from .config import Failure
 
 
 def run(words):
@@ -28,11 +28,6 @@ def run(words):
     path = options.get("--kubeconfig") or os.environ.get(
         "KUBECONFIG", "/etc/rancher/k3s/k3s.yaml")
     limit = float(options.get("--request-timeout", "10s").rstrip("s"))
-    if path == "/dev/null" and "--token" not in options:
-        # client-go, tools/clientcmd/client_config.go: without any credentials, it prompts for them.
-        print("Please enter Username: ", end="", flush=True)
-        print("error: EOF", file=sys.stderr)
-        return 1
     remote = connect(path, limit, options.get("--server"))
     verb, plain = plain[0] if plain else "", plain[1:]
     output = options.get("-o") or options.get("--output")
@@ -135,8 +130,6 @@ def connect(path, limit, server=None):
         line.strip().split(": ", 1) for line in text.splitlines() if ": " in line)
     if server:
         fields["server"] = server
-    if path == "/dev/null":
-        return Remote(server, limit=limit)
     if "certificate-authority" in fields:
         with open(fields["certificate-authority"]) as file:
             authority = file.read()
@@ -144,10 +137,6 @@ def connect(path, limit, server=None):
         authority = base64.b64decode(fields["certificate-authority-data"]).decode()
     if "token" in fields:
         return Remote(fields["server"], authority, "Bearer " + fields["token"], limit=limit)
-    if "password" in fields:
-        pair = fields["username"] + ":" + scalar(fields["password"])
-        header = "Basic " + base64.b64encode(pair.encode()).decode()
-        return Remote(fields["server"], authority, header, limit=limit)
     scratch = tempfile.mkdtemp()
     try:
         for name in ("certificate", "key"):

@@ -29,6 +29,7 @@ extension HostReport {
         case .retired: "retired"
         case .leaderMoved: "leader-moved"
         case .secretSealed(let sealed, let node): "secret-sealed \(word(sealed)) \(node)"
+        case .stillStarting(let reason): "still-starting \(quoted(reason))"
         case .failed(let reason): "failed \(quoted(reason))"
         case .exited(let reason): "exited \(quoted(reason))"
         }
@@ -72,6 +73,7 @@ extension HostReport {
         case "retired": self = .retired
         case "leader-moved": self = .leaderMoved
         case "secret-sealed": self = .secretSealed(try words.bytes(), for: try words.node())
+        case "still-starting": self = .stillStarting(reason: try words.text())
         case "failed": self = .failed(reason: try words.text())
         case "exited": self = .exited(reason: try words.text())
         default: throw LogParseError()

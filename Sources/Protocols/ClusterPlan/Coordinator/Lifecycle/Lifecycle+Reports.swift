@@ -63,7 +63,7 @@ extension Lifecycle {
         case .retired: enter(.retired, at: now)
         case .failed(let reason):
             handleFailure(reason, at: now, random: &random)
-        case .exited, .leaderMoved, .secretSealed: break
+        case .exited, .leaderMoved, .secretSealed, .stillStarting: break
         }
         return false
     }

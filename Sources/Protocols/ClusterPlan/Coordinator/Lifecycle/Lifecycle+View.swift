@@ -62,7 +62,8 @@ extension Lifecycle {
             case .retired: "this machine has left the cluster"
             case .alarmed(let reason): reason
             }
-        let parts = [words, lastErrorMessage == words ? "" : lastErrorMessage, mesh.conflictText]
+        let detail = pending?.progress ?? lastErrorMessage
+        let parts = [words, detail == words ? "" : detail, mesh.conflictText]
             .filter {
                 !$0.isEmpty
             }

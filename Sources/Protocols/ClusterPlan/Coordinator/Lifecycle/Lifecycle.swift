@@ -27,6 +27,8 @@ struct Lifecycle: Sendable {
         var command: HostCommand
         /// Keeps a hung executor from blocking the node forever.
         var expires: BootInstant
+        /// What a slow start is waiting for.
+        var progress: String?
     }
 
     func members(in mesh: MeshView) -> MemberView {

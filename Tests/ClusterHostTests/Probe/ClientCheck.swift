@@ -3,10 +3,10 @@ import ClusterPlan
 import Glibc
 import NetAddress
 
-/// Runs every kubectl command of the K3s driver against a real API server, which
+/// Sends every Kubernetes request of the K3s driver to a real API server, which
 /// Tests/FreshMachines/kubernetes has prepared, and prints each expectation that fails.
-struct KubectlCheck {
-    /// Holds `k3s`, which runs the real kubectl, `admin.conf`, `kubelet.conf` and `ca.crt`.
+struct ClientCheck {
+    /// Holds `admin.conf`, `kubelet.conf` and `ca.crt`.
     let directory: String
     let server: IPAddress
     /// The name of the server's Node, and the owner of `kubelet.conf`.
@@ -38,38 +38,24 @@ struct KubectlCheck {
         for isLeaving in [false, true] {
             let listed = try admin.nodes(own: nil).first { $0.name == ghost }
             expect(listed?.isLeaving == isLeaving && listed?.isVoter == false, "the learner")
-            try listed.map(admin.remove)
+            try listed.map(admin.removeK3sNode)
         }
         expect(try !admin.nodes(own: nil).contains { $0.name == ghost }, "removing a Node")
         // The API server caches a successful authentication for ten seconds.
         sleep(11)
         expect(isTokenRejected(kubelet), "a deleted token")
-
-        _ = admin.authority(of: server)
-        for secret in [token?.text ?? "", "password"] {
-            _ = admin.clusterConfig(
-                of: server, secret: secret, authority: authority, file: directory + "/request")
-        }
     }
 
-    private func control(_ kubeconfig: String) -> K3sControl {
-        K3sControl(
-            program: directory + "/k3s", kubeconfig: "\(directory)/\(kubeconfig)", interrupt: -1)
+    private func control(_ kubeconfig: String) -> KubernetesClient {
+        KubernetesClient(
+            kubeconfig: "\(directory)/\(kubeconfig)", interrupt: -1)
     }
 
-    private func isTokenRejected(_ kubelet: K3sControl) -> Bool {
+    private func isTokenRejected(_ kubelet: KubernetesClient) -> Bool {
         token.map {
             kubelet.isRefused(
-                $0, by: server, authority: directory + "/ca.crt", file: directory + "/request")
+                $0, by: server, authority: directory + "/ca.crt")
         } ?? false
-    }
-
-    private var authority: [UInt8] {
-        let file = open(directory + "/ca.crt", O_RDONLY)
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: 1 << 16)
-        let count = read(file, &bytes, 1 << 16)
-        return Array(bytes.prefix(max(0, count)))
     }
 
     private mutating func expect(_ condition: Bool, _ subject: String) {

@@ -1,6 +1,6 @@
 import YAML
 
-/// A JSON document that can be written as a Swift literal. kubeadm and CNI both read JSON.
+/// A JSON document that can be written as a Swift literal.
 package indirect enum JSONValue: Hashable, Sendable {
     case string(String)
     /// A number, a Boolean or `null`, as JSON writes it.

@@ -1,0 +1,189 @@
+import ClusterPlan
+import MeshBase
+import NetAddress
+
+/// Calls etcd's gRPC API. The field numbers are those of etcd's api/etcdserverpb/rpc.proto.
+package final class EtcdClient {
+    /// The errors that callers act on. As for etcd's own client, the message identifies an error
+    /// (api/v3rpc/rpctypes/error.go).
+    package enum Rejection: String, Error {
+        case memberNotFound = "etcdserver: member not found"
+        case notLearner = "etcdserver: can only promote a learner member"
+        case learnerNotReady =
+            "etcdserver: can only promote a learner member which is in sync with leader"
+        case tooManyLearners = "etcdserver: too many learner members in cluster"
+    }
+
+    package struct Status: Hashable, Sendable {
+        package var member: UInt64
+        /// 0 without a leader.
+        package var leader: UInt64
+        var committedIndex: UInt64
+    }
+
+    /// A new learner, and the membership at the time of the change.
+    struct Addition {
+        var id: UInt64
+        /// `name=url` for each member.
+        var peers: [String]
+    }
+
+    private static let requestLimit: Duration = .seconds(5)
+    /// Long enough for two elections; a slower datastore is unhealthy.
+    private static let membershipLimit: Duration = .seconds(15)
+
+    private let files: TLSFiles
+    private let interrupt: Int32
+    /// The endpoints whose last call failed, oldest failure first. They are tried last.
+    private var failedEndpoints: [IPAddress] = []
+
+    /// - Parameter interrupt: a descriptor that aborts a call when it becomes readable, or -1.
+    package init(_ files: TLSFiles, interrupt: Int32) {
+        self.files = files
+        self.interrupt = interrupt
+    }
+
+    // MARK: - Members
+
+    /// Needs a quorum since etcd 3.5.
+    package func members(at endpoints: [IPAddress]) throws(HostFailure) -> [DatastoreMember] {
+        let response = try require(
+            "Cluster/MemberList", [1: .integer(1)], endpoints, limit: Self.membershipLimit)
+        let members = response.messages(2).map {
+            DatastoreMember(
+                id: $0.integer(1), name: $0.text(2), peerURLs: $0.texts(3),
+                isLearner: $0.integer(5) != 0)
+        }
+        guard (1...EtcdPlan.memberLimit).contains(members.count) else {
+            throw HostFailure("etcd returned a malformed member list")
+        }
+        return members
+    }
+
+    /// - Returns: `nil` if there is a learner already.
+    func addLearner(_ name: String, address: IPAddress, at endpoints: [IPAddress])
+        throws(HostFailure) -> Addition?
+    {
+        let request: ProtobufMessage = [1: .text(EtcdPlan.peerURL(address)), 2: .integer(1)]
+        let result = try call("Cluster/MemberAdd", request, endpoints, limit: Self.membershipLimit)
+        if result == .failure(.tooManyLearners) { return nil }
+        let response = try require(result)
+        guard let id = response.messages(2).first?.integer(1) else {
+            throw HostFailure("etcd did not return the new member")
+        }
+        let peers = response.messages(3).flatMap { member in
+            member.texts(3).map { "\(member.integer(1) == id ? name : member.text(2))=\($0)" }
+        }
+        return Addition(id: id, peers: peers)
+    }
+
+    /// - Returns: `nil` if the member is a voter now.
+    package func promote(_ id: UInt64, at endpoints: [IPAddress]) throws(HostFailure) -> Rejection?
+    {
+        switch try call("Cluster/MemberPromote", [1: .integer(id)], endpoints) {
+        case .success, .failure(.notLearner): nil
+        case .failure(let rejection): rejection
+        }
+    }
+
+    /// - Returns: `false` if the member was gone already.
+    @discardableResult
+    package func remove(_ id: UInt64, at endpoints: [IPAddress]) throws(HostFailure) -> Bool {
+        let result = try call(
+            "Cluster/MemberRemove", [1: .integer(id)], endpoints, limit: Self.membershipLimit)
+        if result == .failure(.memberNotFound) { return false }
+        try require(result)
+        return true
+    }
+
+    // MARK: - Leadership
+
+    /// Needs no quorum.
+    package func status(of endpoint: IPAddress, limit: Duration) throws(HostFailure) -> Status {
+        let response = try require("Maintenance/Status", [:], [endpoint], limit: limit)
+        guard let header = response.messages(1).first else {
+            throw HostFailure("etcd returned a malformed status")
+        }
+        return Status(
+            member: header.integer(2), leader: response.integer(4),
+            committedIndex: response.integer(5))
+    }
+
+    /// Returns once `id` is the leader. Fails if the member at `leader` is not the leader.
+    func moveLeader(from leader: IPAddress, to id: UInt64) throws(HostFailure) {
+        try require("Maintenance/MoveLeader", [1: .integer(id)], [leader], limit: .seconds(3))
+    }
+
+    // MARK: - Agents of a plain etcd
+
+    /// Lists the registered agents. The read goes through the leader, so success implies a quorum.
+    func agents(at endpoints: [IPAddress]) throws(HostFailure) -> [ClusterAgent] {
+        // The prefix ends in a slash, and "0" is the next character.
+        let end = String(EtcdPlan.agentPrefix.dropLast()) + "0"
+        let request: ProtobufMessage = [
+            1: .text(EtcdPlan.agentPrefix), 2: .text(end), 3: .integer(UInt64(EtcdPlan.agentLimit)),
+        ]
+        return try require("KV/Range", request, endpoints).messages(2)
+            .compactMap { EtcdPlan.agent(key: $0.text(1), value: $0.text(5)) }
+    }
+
+    func registerAgent(_ node: NodeID, name: String, at endpoints: [IPAddress]) throws(HostFailure)
+    {
+        let key = EtcdPlan.agentPrefix + node.description
+        try require("KV/Put", [1: .text(key), 2: .text(name)], endpoints)
+    }
+
+    func removeAgent(_ node: NodeID, at endpoints: [IPAddress]) throws(HostFailure) {
+        try require(
+            "KV/DeleteRange", [1: .text(EtcdPlan.agentPrefix + node.description)], endpoints)
+    }
+
+    // MARK: - Calls
+
+    @discardableResult
+    private func require(
+        _ method: String, _ request: ProtobufMessage, _ endpoints: [IPAddress],
+        limit: Duration = EtcdClient.requestLimit
+    ) throws(HostFailure) -> ProtobufMessage {
+        try require(try call(method, request, endpoints, limit: limit))
+    }
+
+    @discardableResult
+    private func require(_ result: Result<ProtobufMessage, Rejection>) throws(HostFailure)
+        -> ProtobufMessage
+    {
+        try result.mapError { HostFailure($0.rawValue) }.get()
+    }
+
+    /// Tries up to three endpoints, which covers the failures that five servers tolerate.
+    private func call(
+        _ method: String, _ request: ProtobufMessage, _ endpoints: [IPAddress],
+        limit: Duration = EtcdClient.requestLimit
+    ) throws(HostFailure) -> Result<ProtobufMessage, Rejection> {
+        let credentials = try files.load()
+        failedEndpoints.removeAll { !endpoints.contains($0) }
+        let candidates = endpoints.filter { !failedEndpoints.contains($0) } + failedEndpoints
+        var failure = HostFailure("no etcd server is known")
+        for endpoint in candidates.prefix(3) {
+            failedEndpoints.removeAll { $0 == endpoint }
+            let address = SocketAddress(ip: endpoint, port: UInt16(EtcdPlan.clientPort))
+            let client = HTTPSClient(
+                server: HTTPSServer(address: address, credentials: credentials),
+                interrupt: interrupt)
+            do throws(HostFailure) {
+                switch try client.call("/etcdserverpb." + method, request.encoded, limit: limit) {
+                case .response(let bytes):
+                    if let response = ProtobufMessage(decoding: bytes) { return .success(response) }
+                    throw HostFailure("\(address): malformed response")
+                case .failure(let message):
+                    if let rejection = Rejection(rawValue: message) { return .failure(rejection) }
+                    throw HostFailure(message)
+                }
+            } catch {
+                failure = error
+                failedEndpoints.append(endpoint)
+            }
+        }
+        throw failure
+    }
+}

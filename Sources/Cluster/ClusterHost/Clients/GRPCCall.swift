@@ -1,0 +1,140 @@
+/// One unary gRPC call on a new HTTP/2 connection (RFC 9113), without I/O.
+///
+/// A single small request needs no multiplexing, no flow control and no header table.
+package struct GRPCCall {
+    package enum Outcome: Hashable, Sendable {
+        case response([UInt8])
+        /// The server's error message.
+        case failure(String)
+    }
+
+    private enum FrameType: UInt8 {
+        case data = 0, headers = 1, reset = 3, settings = 4, ping = 6, goAway = 7
+        case windowUpdate = 8, continuation = 9
+    }
+
+    private enum Flag {
+        static let endStream: UInt8 = 1
+        static let acknowledgment: UInt8 = 1
+        static let endHeaders: UInt8 = 4
+        static let padded: UInt8 = 8
+        static let priority: UInt8 = 0x20
+    }
+
+    private static let frameHeaderSize: Int = 9
+    /// The default of SETTINGS_MAX_FRAME_SIZE.
+    private static let frameLimit: Int = 1 << 14
+    private static var malformed: HostFailure { HostFailure("malformed gRPC response") }
+
+    private var output: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
+    private var input: [UInt8] = []
+    private var receivedBytes: Int = 0
+    private var body: [UInt8] = []
+    private var headerBlock: [UInt8] = []
+    private var isLastBlock: Bool = false
+
+    /// - Parameter message: must fit in one frame, or the server rejects the call.
+    package init(path: String, authority: String, message: [UInt8]) {
+        let window = Self.bigEndian(HTTPSClient.responseLimit)
+        // SETTINGS_ENABLE_PUSH and SETTINGS_INITIAL_WINDOW_SIZE.
+        queue(.settings, [0, 2, 0, 0, 0, 0, 0, 4] + window)
+        queue(.windowUpdate, window)
+        let headers = HPACK.encode([
+            (":method", "POST"), (":scheme", "https"), (":path", path), (":authority", authority),
+            ("content-type", "application/grpc"), ("te", "trailers"),
+        ])
+        queue(.headers, headers, flags: Flag.endHeaders, stream: 1)
+        queue(.data, Self.messageHeader(message.count) + message, flags: Flag.endStream, stream: 1)
+    }
+
+    /// Removes and returns the bytes to send.
+    package mutating func takeOutput() -> [UInt8] {
+        defer { output = [] }
+        return output
+    }
+
+    /// - Returns: `nil` until the response is complete.
+    package mutating func receive(_ bytes: [UInt8]) throws(HostFailure) -> Outcome? {
+        receivedBytes += bytes.count
+        guard receivedBytes <= HTTPSClient.responseLimit else {
+            throw HostFailure("the response is too large")
+        }
+        var rest = (input + bytes)[...]
+        while rest.count >= Self.frameHeaderSize {
+            let header = Array(rest.prefix(Self.frameHeaderSize))
+            let size = header.prefix(3).reduce(0) { $0 << 8 | Int($1) }
+            guard size <= Self.frameLimit else { throw Self.malformed }
+            let payload = rest.dropFirst(Self.frameHeaderSize).prefix(size)
+            guard payload.count == size else { break }
+            rest = rest[payload.endIndex...]
+            guard let type = FrameType(rawValue: header[3]) else { continue }
+            if let outcome = try handle(type, flags: header[4], payload) { return outcome }
+        }
+        input = Array(rest)
+        return nil
+    }
+
+    private mutating func handle(_ type: FrameType, flags: UInt8, _ payload: ArraySlice<UInt8>)
+        throws(HostFailure) -> Outcome?
+    {
+        switch type {
+        case .data:
+            guard flags & Flag.endStream == 0 else { throw Self.malformed }
+            body += try Self.unpadded(payload, flags)
+        case .headers:
+            isLastBlock = flags & Flag.endStream != 0
+            headerBlock = []
+            let block = try Self.unpadded(payload, flags)
+            return try handle(
+                .continuation, flags: flags, block.dropFirst(flags & Flag.priority == 0 ? 0 : 5))
+        case .continuation:
+            headerBlock += payload
+            if isLastBlock, flags & Flag.endHeaders != 0 { return try outcome() }
+        case .settings, .ping:
+            guard flags & Flag.acknowledgment == 0 else { break }
+            queue(type, type == .ping ? Array(payload) : [], flags: Flag.acknowledgment)
+        case .reset: throw HostFailure("the server canceled the request")
+        case .goAway:
+            // A server that shuts down gracefully still completes the streams that it has accepted.
+            guard payload.prefix(4).contains(where: { $0 != 0 }) else {
+                throw HostFailure("the server closed the connection")
+            }
+        case .windowUpdate: break
+        }
+        return nil
+    }
+
+    private func outcome() throws(HostFailure) -> Outcome {
+        guard let trailers = HPACK.literalFields(in: headerBlock),
+            let status = trailers["grpc-status"]
+        else { throw Self.malformed }
+        guard status == "0" else {
+            return .failure(printable(trailers["grpc-message"] ?? "gRPC status \(status)"))
+        }
+        let message = Array(body.dropFirst(5))
+        guard body.starts(with: Self.messageHeader(message.count)) else { throw Self.malformed }
+        return .response(message)
+    }
+
+    private mutating func queue(
+        _ type: FrameType, _ payload: [UInt8], flags: UInt8 = 0, stream: Int = 0
+    ) {
+        output += Self.bigEndian(payload.count).dropFirst()
+        output += [type.rawValue, flags] + Self.bigEndian(stream) + payload
+    }
+
+    private static func unpadded(_ payload: ArraySlice<UInt8>, _ flags: UInt8) throws(HostFailure)
+        -> ArraySlice<UInt8>
+    {
+        guard flags & Flag.padded != 0 else { return payload }
+        guard let padding = payload.first, padding < payload.count else { throw malformed }
+        return payload.dropFirst().dropLast(Int(padding))
+    }
+
+    /// Precedes an uncompressed message.
+    private static func messageHeader(_ size: Int) -> [UInt8] { [0] + bigEndian(size) }
+
+    private static func bigEndian(_ value: Int) -> [UInt8] {
+        [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: value >> $0) }
+    }
+}

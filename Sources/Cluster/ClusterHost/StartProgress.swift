@@ -1,0 +1,29 @@
+import ClusterPlan
+import MeshBase
+
+/// Reports what a slow start is waiting for, in the log and in `cluster status`.
+struct StartProgress {
+    private let host: any DatastoreHost
+    private var nextReport: BootInstant
+
+    init(_ host: any DatastoreHost) {
+        self.host = host
+        nextReport = host.bootTime + host.settings.progressInterval
+    }
+
+    /// - Parameter problem: why the latest readiness check failed.
+    mutating func note(_ problem: String) {
+        guard host.bootTime >= nextReport else { return }
+        nextReport = host.bootTime + host.settings.progressInterval
+        let reason = explain(problem)
+        host.settings.inform("\(host.serviceName) is still starting: \(reason)")
+        host.report(.stillStarting(reason: reason))
+    }
+
+    /// A failed check is often only a symptom, such as a refused connection.
+    func explain(_ problem: String) -> String {
+        let output = host.service.latestOutput(logFile: host.paths.log)
+        return DatastoreLog.latestProblem(in: output).map { "\(problem); its log has: \($0)" }
+            ?? problem
+    }
+}

@@ -1,0 +1,58 @@
+import MeshBase
+
+extension K3sPlan {
+    /// Combines Kubernetes' Nodes with etcd's members, which decide the quorum. A Node is a server if it
+    /// has a member. A member without a Node is listed as a server that is not ready.
+    package static func combine(_ nodes: [K3sNode], with members: [DatastoreMember]) -> [K3sNode] {
+        var combined = nodes.map { node in
+            var node = node
+            (node.isServer, node.isVoter, node.hasLostMember) = (false, false, false)
+            node.memberID = nil
+            return node
+        }
+        for member in members {
+            let free = nodes.indices.filter { combined[$0].memberID == nil }
+            // A worker's kubelet can report any address, but cannot label its Node as a server.
+            let atAddress = free.filter {
+                member.ipv4 != nil && nodes[$0].ipv4 == member.ipv4
+                    && (nodes[$0].isServer || !member.isStarted)
+            }
+            let index =
+                free.first { nodes[$0].name == member.name }
+                ?? atAddress.first { !nodes[$0].isLeaving } ?? atAddress.first
+            var node = index.map { combined[$0] } ?? K3sNode(unregistered: member)
+            (node.isServer, node.isVoter, node.memberID) = (true, !member.isLearner, member.id)
+            if let index { combined[index] = node } else { combined.append(node) }
+        }
+        return combined
+    }
+
+    /// Like ``combine(_:with:)``, for K3s, which manages learners itself. A server that has lost its
+    /// member keeps its slot, because it joins again after a restore.
+    package static func combine(_ nodes: [K3sNode], withK3s members: [DatastoreMember]) -> [K3sNode]
+    {
+        let renamed = members.map { member in
+            var member = member
+            // K3s appends a dash and eight digits to the Node's name, or to the hostname in 1.21
+            // (`setName` in pkg/etcd/etcd.go).
+            let name = String(member.name.dropLast(9))
+            if NodeID.digits(inMemberName: name) != nil { member.name = name }
+            return member
+        }
+        var combined = combine(nodes, with: renamed)
+        for index in nodes.indices where nodes[index].isServer && !combined[index].isServer {
+            (combined[index].isServer, combined[index].hasLostMember) = (true, true)
+        }
+        return combined.filter { $0.isRegistered || $0.isVoter }
+    }
+}
+
+extension K3sNode {
+    /// A member has no name until its first start.
+    fileprivate init(unregistered member: DatastoreMember) {
+        self.init(
+            id: member.id, name: member.isStarted ? member.name : String(member.id, radix: 16),
+            ipv4: member.ipv4, isServer: true, isVoter: !member.isLearner, isReady: false)
+        isRegistered = false
+    }
+}

@@ -1,0 +1,79 @@
+import NetAddress
+
+/// The part of a Kubernetes object's metadata that the drivers read.
+package struct KubernetesMetadata: Decodable, Sendable {
+    package let name: String
+    package let uid: String?
+    package let finalizers: [String]?
+    let labels: [String: String]?
+    let deletionTimestamp: String?
+}
+
+/// A Node as the Kubernetes API encodes it.
+package struct KubernetesNode: Decodable, Sendable {
+    struct Spec: Decodable {
+        let podCIDRs: [String]?
+    }
+
+    struct Status: Decodable {
+        let addresses: [Address]?
+        let conditions: [Condition]?
+        let nodeInfo: NodeInfo?
+    }
+
+    struct NodeInfo: Decodable {
+        let kubeletVersion: String?
+    }
+
+    struct Address: Decodable {
+        let type: String?
+        let address: String?
+    }
+
+    struct Condition: Decodable {
+        let type: String?
+        let status: String?
+        let reason: String?
+    }
+
+    let metadata: KubernetesMetadata
+    let spec: Spec?
+    let status: Status?
+
+    package var kubeletVersion: String { status?.nodeInfo?.kubeletVersion ?? "unknown" }
+
+    package var isReady: Bool {
+        status?.conditions?.contains { $0.type == "Ready" && $0.status == "True" } ?? false
+    }
+}
+
+extension K3sNode {
+    /// Returns `nil` for an object without a valid UID.
+    ///
+    /// K3s versions without the condition EtcdIsVoter label a server only once it votes. The
+    /// condition's status is False for an unreachable voter too, so only its reason is read:
+    /// MemberNotLearner, Unhealthy, MemberIsLearner or NotAMember (`manageLearners` and
+    /// `setEtcdStatusCondition` in K3s' pkg/etcd/etcd.go). An unknown reason counts as a voter,
+    /// because a voter is never evicted.
+    ///
+    /// - Parameter serverRole: the role label that servers have.
+    package init?(_ object: KubernetesNode, serverRole: String) {
+        let metadata = object.metadata
+        guard let uid = metadata.uid,
+            let id = UInt64(uid.filter { $0 != "-" }.prefix(16), radix: 16)
+        else { return nil }
+        let conditions = object.status?.conditions ?? []
+        let addresses = (object.status?.addresses ?? []).filter { $0.type == "InternalIP" }
+        let vote = conditions.first { $0.type == "EtcdIsVoter" }?.reason
+        let isServer = metadata.labels?["node-role.kubernetes.io/" + serverRole] == "true"
+        let hasLostMember = isServer && vote == "NotAMember"
+        self.init(
+            id: id, name: String(metadata.name.prefix(253)),
+            ipv4: addresses.compactMap { IPAddress($0.address ?? "") }.first(where: \.isIPv4),
+            isServer: isServer, isVoter: isServer && !hasLostMember && vote != "MemberIsLearner",
+            isReady: object.isReady,
+            isLeaving: metadata.deletionTimestamp != nil, hasLostMember: hasLostMember)
+        podNetworks = PodNetworkFile.networks(
+            in: (object.spec?.podCIDRs ?? []).joined(separator: ","))
+    }
+}

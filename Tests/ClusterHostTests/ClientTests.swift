@@ -1,0 +1,142 @@
+import ClusterHost
+import ClusterPlan
+import Glibc
+import MeshBase
+import Testing
+
+@Suite("Kubernetes client") struct KubernetesClientTests {
+    private let scratch = ScratchDirectory()
+    private var kubeconfig: String { scratch.path + "/kubeconfig" }
+
+    private func readinessFailure(interrupt: Int32 = -1) -> String {
+        do {
+            try KubernetesClient(kubeconfig: kubeconfig, interrupt: interrupt).checkReadiness()
+            return "none"
+        } catch {
+            return error.description
+        }
+    }
+
+    @Test("No request reaches a server with another CA or another name")
+    func verification() {
+        let api = FakeAPI(in: scratch.path)
+        api.writeKubeconfig(kubeconfig, trusting: FakeAPI(in: scratch.path + "/other"))
+        #expect(readinessFailure().contains("TLS failed"))
+        api.writeKubeconfig(kubeconfig)
+        run(["/bin/sed", "-i", "s/^    server:/    tls-server-name: other\\n&/", kubeconfig])
+        #expect(readinessFailure().contains("mismatch"))
+        #expect(!api.requests.contains("GET"))
+        api.writeKubeconfig(kubeconfig, host: "127.0.0.1")
+        #expect(readinessFailure() == "none")
+        #expect(api.requests.contains("GET /readyz"))
+    }
+
+    @Test("A failed, truncated or malformed response, and a damaged kubeconfig, give their cause")
+    func failures() {
+        let api = FakeAPI(in: scratch.path)
+        api.writeKubeconfig(kubeconfig)
+        let checks = "[+]ping ok\n[-]etcd failed: reason withheld\n[-]a\u{1B}b failed\n"
+        for (response, cause) in [
+            (
+                "HTTP/1.1 500 -\r\nContent-Length: \(checks.utf8.count)\r\n\r\n" + checks,
+                "waiting for etcd, a b"
+            ),
+            ("HTTP/1.1 302 -\r\nLocation: /\r\nContent-Length: 0\r\n\r\n", "HTTP status 302"),
+            ("HTTP/1.1 200 -\r\nContent-Length: 9\r\n\r\nok", "the server closed the connection"),
+            ("SSH-2.0\r\n", "malformed HTTP message"),
+        ] {
+            write(scratch.path + "/raw", response)
+            #expect(readinessFailure().hasSuffix(cause))
+        }
+        run(["/bin/sed", "-i", "s/key-data: .*/key-data: AAAA/", kubeconfig])
+        #expect(readinessFailure().hasSuffix("its key is not valid"))
+        api.writeKubeconfig(kubeconfig, host: "api.invalid")
+        #expect(readinessFailure().contains("must have the form"))
+        write(kubeconfig, "users: [secret")
+        #expect(readinessFailure().hasSuffix("is not a kubeconfig"))
+    }
+
+    @Test("An interrupt aborts a request")
+    func interrupt() {
+        let api = FakeAPI(in: scratch.path)
+        api.writeKubeconfig(kubeconfig)
+        let readable = open("/dev/null", O_RDONLY | O_CLOEXEC)
+        defer { close(readable) }
+        #expect(readinessFailure(interrupt: readable).hasSuffix("interrupted"))
+        #expect(!api.requests.contains("GET"))
+    }
+}
+
+@Suite("gRPC encoding") struct GRPCTests {
+    private func frame(_ type: UInt8, flags: UInt8 = 0, _ payload: [UInt8]) -> [UInt8] {
+        [0, 0, UInt8(payload.count), type, flags, 0, 0, 0, type == 4 || type == 6 ? 0 : 1] + payload
+    }
+
+    private func field(_ name: String, _ value: String) -> [UInt8] {
+        [0x40] + [name, value].flatMap { [UInt8($0.utf8.count)] + $0.utf8 }
+    }
+
+    /// Has a ping, an unknown frame, a padded and split message, and split trailers.
+    private var response: [UInt8] {
+        let trailers = field("grpc-status", "0")
+        let frames: [[UInt8]] = [
+            frame(4, []), frame(6, Array(1...8)), frame(99, [1]), frame(1, flags: 4, [0x88]),
+            frame(0, flags: 8, [1, 0, 0, 0, 0, 2, 8, 0]), frame(0, [7]),
+            frame(1, flags: 1, Array(trailers.prefix(4))),
+            frame(9, flags: 4, Array(trailers.dropFirst(4))),
+        ]
+        return Array(frames.joined())
+    }
+
+    private func outcome(of bytes: [UInt8]) throws -> GRPCCall.Outcome? {
+        var call = GRPCCall(path: "/a", authority: "b", message: [])
+        return try call.receive(bytes)
+    }
+
+    @Test("A response may arrive byte by byte, and settings and pings are acknowledged")
+    func fragments() throws {
+        var call = GRPCCall(path: "/a", authority: "b", message: [])
+        _ = call.takeOutput()
+        let outcomes = try response.compactMap { try call.receive([$0]) }
+        let output = call.takeOutput()
+        #expect(outcomes == [.response([8, 7])])
+        #expect(output == frame(4, flags: 1, []) + frame(6, flags: 1, Array(1...8)))
+    }
+
+    @Test("A call succeeds only with status 0 and a complete message")
+    func failures() throws {
+        let error = field("grpc-status", "14") + field("grpc-message", "no\nleader")
+        #expect(try outcome(of: frame(1, flags: 5, error)) == .failure("no leader"))
+        let malformed: [[UInt8]] = [
+            frame(1, flags: 5, [0x8D]), frame(1, flags: 5, field("grpc-status", "0")),
+            frame(3, [0, 0, 0, 8]), frame(0, flags: 8, [9]), Array("HTTP/1.1 400 Bad".utf8),
+        ]
+        for bytes in malformed { #expect(throws: HostFailure.self) { try outcome(of: bytes) } }
+    }
+
+    @Test("Huffman-coded headers are decoded (RFC 7541, C.4.3)")
+    func huffman() throws {
+        let block = try #require([UInt8](hex: "828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf"))
+        #expect(HPACK.literalFields(in: block) == ["custom-key": "custom-value"])
+        #expect(HPACK.literalFields(in: Array(block.dropLast())) == nil)
+    }
+
+    @Test("A message survives encoding, and no damaged input traps a decoder")
+    func damage() {
+        let message: ProtobufMessage = [
+            1: .integer(.max), 2: .text("a"), 2: .text(""), 300: .integer(0),
+        ]
+        #expect(ProtobufMessage(decoding: message.encoded) == message)
+        for original in [message.encoded, response] {
+            for index in original.indices {
+                for byte: UInt8 in [0, 0x0A, 0x7F, 0x80, 0xFF] {
+                    var bytes = original
+                    bytes[index] = byte
+                    _ = ProtobufMessage(decoding: bytes)
+                    _ = HPACK.literalFields(in: bytes)
+                    _ = try? outcome(of: bytes)
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+"""A fake Kubernetes API, and optionally etcd's peer port: fake_api.py DIRECTORY [PEER-ADDRESS]
+
+It writes its port to the file `port`, logs to `requests`, and exits at the end of its input. Tests
+control it through other files in the directory:
+
+    nodes         one line per Node: NAME UID ADDRESS ETCD-LABEL VOTER-REASON READY DELETED POD-CIDR
+    members       the response of the peer port
+    failure       makes every API request fail with this message
+    forbid-lists  makes it treat the client as a kubelet
+    raw           sent in place of any response
+"""
+import json
+import os
+import socketserver
+import ssl
+import sys
+import threading
+from pathlib import Path
+from urllib.parse import parse_qs, urlsplit
+
+PAGE_SIZE = 2
+
+
+def node(row):
+    name, uid, address, etcd, reason, ready, deleted, pods = (
+        None if word == "<none>" else word for word in row)
+    return {
+        "metadata": {"name": name, "uid": uid, "deletionTimestamp": deleted,
+                     "labels": etcd and {"node-role.kubernetes.io/etcd": etcd},
+                     "finalizers": ["wrangler.cattle.io/node", "example.com/other"]},
+        "spec": {"podCIDRs": pods and [pods]},
+        "status": {"addresses": [{"type": "InternalIP", "address": address}],
+                   "conditions": [{"type": "EtcdIsVoter", "reason": reason},
+                                  {"type": "Ready", "status": ready}]}}
+
+
+def nodes(method, name, query):
+    rows = [line.split() for line in Path("nodes").read_text().splitlines()]
+    if not name:
+        if Path("forbid-lists").exists():
+            return 403, {}
+        # The token has characters that the client must escape.
+        start = int(query.get("continue", ["+&0"])[0].removeprefix("+&"))
+        end = start + PAGE_SIZE
+        return 200, {"metadata": {"continue": f"+&{end}" if rows[end:] else ""},
+                     "items": [node(row) for row in rows[start:end]]}
+    row = next((row for row in rows if row[0] == name), None)
+    if row is None:
+        return 404, {}
+    # A deleted Node stays until its finalizers are patched.
+    if method == "DELETE":
+        row[6] = "2026-12-18T17:00:00Z"
+    elif method == "PATCH":
+        rows.remove(row)
+    Path("nodes").write_text("".join(" ".join(each) + "\n" for each in rows))
+    return 200, node(row)
+
+
+def join_lock(method, body):
+    lock = Path("lock")
+    if method == "POST":
+        if lock.exists():
+            return 409, {}
+        lock.write_text(body)
+    stored = json.loads(lock.read_text())
+    if method == "DELETE":
+        lock.unlink()
+    return 200, stored
+
+
+def respond(method, url, body):
+    if url.path == "/members":
+        return 200, json.loads(Path("members").read_text())
+    if Path("failure").exists():
+        return 500, {"message": Path("failure").read_text()}
+    if url.path.startswith("/api/v1/nodes"):
+        return nodes(method, url.path[len("/api/v1/nodes/"):], parse_qs(url.query))
+    if "/configmaps" in url.path:
+        return join_lock(method, body)
+    if url.path.endswith("/secrets"):
+        return 200, {"metadata": {}, "items": None}
+    return 200 if url.path == "/readyz" else 404, {}
+
+
+class Handler(socketserver.StreamRequestHandler):
+    disable_nagle_algorithm = True
+
+    def handle(self):
+        method, target, _ = self.rfile.readline().decode().split()
+        headers = dict(line.decode().split(": ", 1) for line in iter(self.rfile.readline, b"\r\n"))
+        body = self.rfile.read(int(headers["Content-Length"])).decode()
+        with open("requests", "a") as log:
+            print(method, target, body, file=log)
+        if Path("raw").exists():
+            self.wfile.write(Path("raw").read_bytes())
+            return
+        try:
+            status, value = respond(method, urlsplit(target), body)
+        except FileNotFoundError:
+            status, value = 404, {}
+        data = json.dumps(value).encode()
+        self.wfile.write(b"HTTP/1.1 %d -\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n"
+                         % (status, len(data), data))
+
+
+def serve(address):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain("api/tls.crt", "api/tls.key")
+    context.load_verify_locations("api/ca.crt")
+    context.verify_mode = ssl.CERT_REQUIRED
+    socketserver.TCPServer.allow_reuse_address = True
+    server = socketserver.TCPServer(address, Handler)
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server.server_address[1]
+
+
+os.chdir(sys.argv[1])
+for peer in sys.argv[2:]:
+    serve((peer, 2380))
+Path("port").write_text(str(serve(("127.0.0.1", 0))))
+sys.stdin.read()
