@@ -15,7 +15,9 @@ import Testing
         try await withMesh(.cluster(machines: .max), policy: policy) { mesh in
             let lab = try await StretchedLab(mesh)
             try await lab.start(["a1", "a2", "a3"])
-            try await lab.start(["p1", "q1", "b1", "b2", "c1", "c2"])
+            // Three new machines that meet before they reach site a would bootstrap a second cluster.
+            try await lab.start(["p1", "q1"])
+            try await lab.start(["b1", "b2", "c1", "c2"])
             try await lab.startTraffic()
             try await followAdvice(in: lab)
             for server in try await lab.servers() {
