@@ -67,7 +67,7 @@ import Testing
             Issue.record("\(String(describing: started))")
             return
         }
-        daemon.execute(.probe(servers: [.v4(0x7F00_0003)]))
+        daemon.execute(.probe(servers: [.v4(0x7F00_0003)], site: "berlin"))
         let seen = box.next()
         guard case .observed(let observation) = seen else {
             Issue.record("\(String(describing: seen))")
@@ -75,6 +75,7 @@ import Testing
         }
         #expect(observation.clients.map(\.name) == ["n1-111111"])
         #expect(api.requests.contains("GET /api/v1/nodes/n1-111111"))
+        #expect(api.requests.contains(/PATCH .*n1-111111 .*kubernetes.io.zone": ?"berlin"/))
         let record = run(["/bin/cat", scratch.path + "/cluster/record"]).output
         #expect(record.contains("endpoints=127.0.0.3\n"), "\(record)")
         daemon.execute(.stop(reason: "the test ends"))

@@ -37,7 +37,7 @@ protocol DatastoreHost: AnyObject {
     func startAgent(_ delivery: GrantDelivery)
     /// - Parameter servers: the machines that advertise themselves as ready servers.
     func restartExisting(servers: [IPAddress])
-    func probe(servers: [IPAddress])
+    func probe(servers: [IPAddress], site: String?)
     /// Removes a member that never became a voter. Does nothing if it has become one since.
     func evict(_ memberID: UInt64)
     /// Removes a server or an agent by name or address. Succeeds if it is already gone.
@@ -102,9 +102,11 @@ extension DatastoreHost {
                 }
                 stopDatastore()
                 report(.startFailed(.dataLost, reason: RollbackDetector.reason))
-            case .probe(let servers):
+            case .probe(let servers, let site):
                 // Some datastores restart their etcd themselves and never exit.
-                guard rollback.isProven(by: recentOutput) else { return probe(servers: servers) }
+                guard rollback.isProven(by: recentOutput) else {
+                    return probe(servers: servers, site: site)
+                }
                 stopDatastore()
                 report(.exited(reason: RollbackDetector.reason))
             case .evict(let memberID): evict(memberID)

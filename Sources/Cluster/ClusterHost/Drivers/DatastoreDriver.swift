@@ -97,6 +97,8 @@ protocol DatastoreDriver: AnyObject {
     var rotatedSecret: [UInt8]? { get }
     /// - Throws: if the running datastore is unhealthy.
     func checkHealth(_ record: HostRecord) throws(HostFailure)
+    /// Returns a client with the credentials of `role`, if the datastore is Kubernetes.
+    func kubernetes(_ role: DatastoreRole) -> KubernetesClient?
     /// Lists all servers and agents. The read needs a quorum.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode]
     /// Adds what the members of ``etcd`` show to a list of Nodes.
@@ -131,6 +133,7 @@ extension DatastoreDriver {
     var etcd: LocalEtcd? { nil }
     func environment(_ record: HostRecord) -> [String] { [] }
     func maintainHost(_ record: HostRecord) {}
+    func kubernetes(_ role: DatastoreRole) -> KubernetesClient? { nil }
     func unit(_ role: DatastoreRole) -> String { name }
     func service(child: SupervisedService) -> any InitSystem { child }
 

@@ -117,6 +117,12 @@ extension DriverHost {
                 etcd?.moveLeadership(from: address, settings)
             }
             try remove(node, record, reason: reason)
+            // K3s removes the member later, and the only other server needs its vote for that.
+            if let members = try? etcd?.members(at: record.address), members.count == 2,
+                members.contains(where: { $0.id == node.memberID })
+            {
+                throw HostFailure("\(node.name) is still a member of etcd")
+            }
         }
     }
 

@@ -135,7 +135,7 @@ extension DriverHost {
 
     /// Reports health, members and agents. Also saves the servers' addresses for the next start,
     /// and points this machine's configuration at a live server.
-    func probe(servers: [IPAddress]) {
+    func probe(servers: [IPAddress], site: String?) {
         do throws(HostFailure) {
             var record = try loadRecord()
             guard service.isRunning else {
@@ -154,6 +154,7 @@ extension DriverHost {
             }
             try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
             try driver.connectPods(of: nodes, record)
+            labelZone(site, among: nodes, record)
             let voters = nodes.filter(\.isVoter)
             let addresses = voters.compactMap(\.ipv4).sorted()
             let known = record

@@ -19,6 +19,8 @@ final class DriverHost: DatastoreHost {
     private(set) var startedAt: BootInstant?
     /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false
+    /// Keeps a repeated failure out of the log.
+    var hasZoneLabelFailed: Bool = false
     var lastPostponement: String = ""
     /// The Nodes at the last successful probe.
     var lastNodes: [K3sNode] = []

@@ -200,10 +200,13 @@ extension EtcdHost {
     }
 
     /// Reports health, members and agents, and saves the members' addresses for the next start.
-    func probe(servers: [IPAddress]) {
+    func probe(servers: [IPAddress], site: String?) {
         do throws(HostFailure) {
             var record = try loadRecord()
-            let endpoints = record.phase == .agent ? record.endpoints : [record.address]
+            // Every recorded server may have moved since the last probe.
+            let others = servers.filter { !record.endpoints.contains($0) }.prefix(
+                EtcdPlan.memberLimit)
+            let endpoints = record.phase == .agent ? record.endpoints + others : [record.address]
             let agents = try control.agents(at: endpoints)
             try registerIfMissing(record, among: agents)
             let members = try control.members(at: endpoints)

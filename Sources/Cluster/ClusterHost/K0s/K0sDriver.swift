@@ -151,16 +151,23 @@ final class K0sDriver: DatastoreDriver {
     /// worker. A worker relies on the Nodes' role labels, and may see only its own Node.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
         guard record.role == .server else {
-            // kubelet.conf always points at the controller that admitted this worker, which may be
-            // gone. The kubelet uses the load balancer's copy (pkg/component/worker/nllb/reconciler.go).
-            let balanced = settings.runDirectory + "/nllb/kubeconfig.yaml"
-            let kubelet = KubernetesClient(
-                kubeconfig: fileExists(balanced) ? balanced : data + "/kubelet.conf",
-                interrupt: interrupt)
             return try kubelet.nodes(own: record.name, serverRole: "control-plane")
         }
         let nodes = try control.nodes(own: nil, serverRole: "control-plane")
         return combine(nodes, with: try etcd?.members(at: record.address) ?? [])
+    }
+
+    private var kubelet: KubernetesClient {
+        // kubelet.conf always points at the controller that admitted this worker, which may be
+        // gone. The kubelet uses the load balancer's copy (pkg/component/worker/nllb/reconciler.go).
+        let balanced = settings.runDirectory + "/nllb/kubeconfig.yaml"
+        return KubernetesClient(
+            kubeconfig: fileExists(balanced) ? balanced : data + "/kubelet.conf",
+            interrupt: interrupt)
+    }
+
+    func kubernetes(_ role: DatastoreRole) -> KubernetesClient? {
+        role == .server ? control : kubelet
     }
 
     /// pkg/component/controller/etcd.go

@@ -357,6 +357,8 @@ final class K3sDriver: DatastoreDriver {
             interrupt: interrupt)
     }
 
+    func kubernetes(_ role: DatastoreRole) -> KubernetesClient? { control(role) }
+
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.name == record.name }
 
     // MARK: - Other machines

@@ -166,6 +166,8 @@ final class KubeadmDriver: DatastoreDriver {
         return combine(nodes, with: try etcdClient.members(at: [record.address]))
     }
 
+    func kubernetes(_ role: DatastoreRole) -> KubernetesClient? { api(role) }
+
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.name == record.name }
 
     func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure) {

@@ -14,6 +14,8 @@ package struct K3sNode: Hashable, Sendable {
     /// Whether the Node is being deleted and waits for a finalizer. It then counts as gone, except
     /// for a joiner with the same name.
     package var isLeaving = false
+    /// `nil` for a member that has no Node.
+    package var zone: ZoneLabel?
     /// The Node's `spec.podCIDRs`.
     package var podNetworks: [IPPrefix] = []
     /// A server whose Node remains although its etcd member is gone, as after a restore.

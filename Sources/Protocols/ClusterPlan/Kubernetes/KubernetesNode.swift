@@ -6,6 +6,7 @@ package struct KubernetesMetadata: Decodable, Sendable {
     package let uid: String?
     package let finalizers: [String]?
     let labels: [String: String]?
+    let annotations: [String: String]?
     let deletionTimestamp: String?
 }
 
@@ -73,6 +74,9 @@ extension K3sNode {
             isServer: isServer, isVoter: isServer && !hasLostMember && vote != "MemberIsLearner",
             isReady: object.isReady,
             isLeaving: metadata.deletionTimestamp != nil, hasLostMember: hasLostMember)
+        zone = ZoneLabel(
+            value: metadata.labels?[ZoneLabel.key],
+            written: metadata.annotations?[ZoneLabel.annotation])
         podNetworks = PodNetworkFile.networks(
             in: (object.spec?.podCIDRs ?? []).joined(separator: ","))
     }

@@ -52,6 +52,13 @@ def update(store, key, change):
             return item
 
 
+def merged(old, new):
+    """Applies a merge patch that deletes nothing (RFC 7386)."""
+    if not (isinstance(old, dict) and isinstance(new, dict)):
+        return new
+    return {**old, **{key: merged(old.get(key), value) for key, value in new.items()}}
+
+
 class API(http.server.ThreadingHTTPServer):
     daemon_threads = True
     allow_reuse_address = True
@@ -225,7 +232,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.status(404, "not found")
         is_own = kind == "Node" and words and user == "system:node:" + words[0]
         # As Kubernetes since 1.32: a kubelet reads and writes its own Node, and lists none.
-        if not (is_admin or is_own and method in ("GET", "PUT")):
+        if not (is_admin or is_own and method in ("GET", "PUT", "PATCH")):
             return self.status(403, '%ss is forbidden: User "%s" cannot %s them'
                                % (kind.lower(), user, method.lower()))
         if not words and method == "GET":
@@ -249,7 +256,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if method == "PATCH":
             metadata = self.body()["metadata"]
             item = update(store, prefix + name, lambda old: old and {
-                **old, "metadata": {**old["metadata"], **metadata}})
+                **old, "metadata": merged(old["metadata"], metadata)})
             return self.answer(200, item) if item else self.status(404, "not found")
         if method == "DELETE":
             if kind == "Node":
@@ -276,9 +283,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             kept = {"uid": os.urandom(16).hex(), "finalizers": finalizers}
             if old:
                 kept = {key: old["metadata"][key]
-                        for key in ("uid", "finalizers", "deletionTimestamp")
+                        for key in ("uid", "finalizers", "deletionTimestamp", "labels", "annotations")
                         if key in old["metadata"]}
-            return {**item, "metadata": {**item["metadata"], **kept}, "heartbeat": time.time(),
+            return {**item, "metadata": merged(kept, item["metadata"]), "heartbeat": time.time(),
                     "spec": old["spec"] if old else self.pod_ranges(store, name)}
 
         kept = update(store, NODES + name, registered)

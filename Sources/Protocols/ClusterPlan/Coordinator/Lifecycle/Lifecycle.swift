@@ -198,7 +198,10 @@ struct Lifecycle: Sendable {
 
     private mutating func probe(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
         shareSecret(mesh: mesh, into: &actions)
-        order(.probe(servers: members(in: mesh).serverAddresses), at: now, into: &actions)
+        let own = mesh.configuration
+        let site = own.kind.isKubernetes ? mesh.siteMap.sites[own.node] : nil
+        order(
+            .probe(servers: members(in: mesh).serverAddresses, site: site), at: now, into: &actions)
     }
 
     /// Stops the datastore and moves its data to a backup directory.

@@ -1,0 +1,36 @@
+import Testing
+
+@Suite("Moving a server", .serialized) struct ServerMoveTests {
+    @Test(
+        "The only server swaps roles with an agent, and the Nodes get their zones",
+        arguments: [ClusterLab.Kind.etcd, .k3s])
+    func onlyServerMoves(_ kind: ClusterLab.Kind) async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "1", "--servers", "1"], kind: kind) {
+            cluster in
+            let nodes = cluster.nodes
+            try nodes[0].start()
+            try await cluster.settle([nodes[0]], servers: 1, agents: 0, within: .seconds(120))
+            try nodes[1].start(["--site", "berlin"])
+            try nodes[2].start()
+            try await cluster.settle(nodes, servers: 1, agents: 2, within: .seconds(120))
+            let move = [try Lab.binary(), "cluster", "move", "--from", "n1", "--to", "n2"]
+            try await eventually("the move succeeds once the agent is ready", every: .seconds(2)) {
+                let result = try await nodes[0].host.attempt(
+                    move + ["--api", "unix:\(nodes[0].directory)/api"], within: .seconds(180))
+                try #require(
+                    result.status == 0 || result.output.contains("not a working agent"), "\(result)"
+                )
+                return result.status == 0
+            }
+            let after = try await cluster.settle(nodes, servers: 1, agents: 2, within: waitLimit)
+            #expect(after.map(\.cluster.role) == ["agent", "server", "agent"])
+            for node in nodes { #expect(try await node.ask(["wait-for", "cluster"]).status == 0) }
+            guard kind == .k3s else { return }
+            let column = #"custom-columns=ZONE:.metadata.labels.topology\.kubernetes\.io/zone"#
+            try await eventually("each Node has its zone") {
+                try await nodes[1].kubectl(["get", "nodes", "--no-headers", "-o", column]).output
+                    .split(whereSeparator: \.isWhitespace) == ["site-n1", "berlin", "site-n1"]
+            }
+        }
+    }
+}
