@@ -241,16 +241,8 @@ struct CopySimulationTests {
         "Crashes, moves, duplicates and delays never make a node give up its identity",
         arguments: UInt64(1)...6)
     func hostileWorld(seed: UInt64) {
-        var options = SimulationOptions.hostile(seed: seed)
-        options.startsWithStoredKeys = true
-        let world = Simulation(options: options)
-        world.run(until: world.now + .seconds(120))
-        world.heal()
-        let hasConverged = world.run(until: world.now + .seconds(900)) {
-            $0.outstandingProblems.isEmpty
-        }
-        #expect(hasConverged, "\(world.outstandingProblems)")
-        #expect(count("copy", in: world) == 0)
-        #expect(world.safetyViolations == [])
+        let run = DeploymentRun(.underBootFaults(seed: seed)) { $0.startsWithStoredKeys = true }
+        #expect(run.failure == nil, "\(run.report)")
+        #expect(count("copy", in: run.simulation) == 0)
     }
 }

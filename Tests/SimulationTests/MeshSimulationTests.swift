@@ -41,10 +41,8 @@ func aSeedReplaysToTheSameTrace() {
     "The same seed produces the same trace through faults and recovery",
     arguments: [UInt64(5), 14, 477]) func aHostileSeedReplaysToTheSameTrace(seed: UInt64)
 {
-    var options = SimulationOptions.hostile(seed: seed)
-    options.hashesEveryStep = true
-    let first = Trial(options, faultsFor: .seconds(45))
-    let second = Trial(options, faultsFor: .seconds(45))
+    let first = DeploymentRun(.underBootFaults(seed: seed)) { $0.hashesEveryStep = true }
+    let second = DeploymentRun(.underBootFaults(seed: seed)) { $0.hashesEveryStep = true }
     #expect(first.simulation.steps == second.simulation.steps)
     #expect(first.simulation.traceHash == second.simulation.traceHash)
     #expect(first.simulation.story == second.simulation.story)

@@ -62,9 +62,8 @@ struct NodeLogTests {
         "Logs written under random faults replay without a difference",
         arguments: [UInt64(5), 14, 31, 477]) func soDoTheLogsOfHostileWorlds(seed: UInt64) throws
     {
-        var options = SimulationOptions.hostile(seed: seed)
-        options.keepsLogs = true
-        let world = Trial(options, faultsFor: .seconds(60)).simulation
+        let world = DeploymentRun(.underBootFaults(seed: seed)) { $0.keepsLogs = true }.simulation
+        let options = world.options
         var lives = 0
         for index in 0..<options.machines {
             for (life, log) in world.foundingLogs(of: index).enumerated() where !log.isEmpty {

@@ -47,8 +47,9 @@ func aPartitionThatSessionsOutliveHealsAtOnce() {
 /// either while the server restarts or while the new node is partitioned.
 @Test("A server keeps its address when a new node claims it", arguments: [UInt64(57), 251, 412])
 func aServerKeepsItsAddress(seed: UInt64) {
-    let trial = Trial(.hostile(seed: seed))
-    #expect(trial.problems.isEmpty, "\(trial.story())")
+    var deployment = Deployment.underBootFaults(seed: seed, machines: 8)
+    deployment.options.insert(.smallAddressRange)
+    expectPasses(deployment)
 }
 
 // MARK: - Restarts
@@ -275,17 +276,6 @@ func aLostOwnerIsSucceededAndJoinsItsSuccessor() {
     world.rejoin()
     expectConverged(world)
     #expect(world.status(of: first)?.founding.generation == 2)
-}
-
-/// Boot clock rates differ by up to 40 percent, and wall clocks by centuries.
-@Test("The cluster converges despite wrong and drifting clocks", arguments: UInt64(1)...4)
-func clocksAreWrong(seed: UInt64) {
-    var options = SimulationOptions(seed: seed, machines: 4, policy: voters(4))
-    options.faults.clockDrift = 0.2
-    options.faults.wallClockError = 100 * 365 * 86_400
-    options.faults.crashInterval = .seconds(60)
-    let trial = Trial(options, faultsFor: .seconds(120))
-    #expect(trial.problems.isEmpty, "\(trial.story())")
 }
 
 /// The halves never saw each other, and their discovery queries have backed off when the partition

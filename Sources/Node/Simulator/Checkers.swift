@@ -121,18 +121,20 @@ extension Simulation {
 
 /// The liveness conditions, which must hold after the faults end.
 extension Simulation {
+    var included: [SimulatedMachine] { machines.filter { !$0.isExcluded } }
+
     /// The liveness conditions that are not met yet.
     package var outstandingProblems: [String] {
         var result: [String] = []
-        if !machines.allSatisfy(\.isUp) { result.append("machines are down") }
+        if !included.allSatisfy(\.isUp) { result.append("machines are down") }
         if !isFullyConnected { result.append("some nodes are not connected") }
         if !ledgersAgree { result.append("ledgers differ") }
         result += addressProblems
         result += writeProblems
         if let policy = options.policy, policy.foundsFromTokenAlone, !needsOperator {
             let (servers, agents) = clusterMembers
-            let wanted = min(policy.servers, machines.count - options.agents)
-            if servers != wanted || servers + agents != machines.count {
+            let wanted = min(policy.servers, included.count - options.agents)
+            if servers != wanted || servers + agents != included.count {
                 result.append("\(servers) servers and \(agents) agents, not \(wanted) servers")
             }
         }
@@ -147,14 +149,14 @@ extension Simulation {
 
     /// Whether every running node holds the same ledger.
     package var ledgersAgree: Bool {
-        let digests = machines.compactMap { $0.node?.ledgerDigest }
-        return digests.count == machines.count && Set(digests).count == 1
+        let digests = included.compactMap { $0.node?.ledgerDigest }
+        return digests.count == included.count && Set(digests).count == 1
     }
 
     /// Whether every running node knows all others and has the sessions that it wants.
     package var isFullyConnected: Bool {
-        let present = Set(machines.compactMap { $0.node?.configuration.identity.node })
-        return machines.allSatisfy { machine in
+        let present = Set(included.compactMap { $0.node?.configuration.identity.node })
+        return included.allSatisfy { machine in
             guard let node = machine.node else { return false }
             let own = node.configuration.identity.node
             guard node.members.count >= present.count - 1,
@@ -170,14 +172,15 @@ extension Simulation {
     /// Checks that addresses are unique and that all nodes agree on them.
     private var addressProblems: [String] {
         var owners: [IPAddress: Int] = [:]
-        for machine in machines {
+        for machine in included {
             guard let node = machine.node else { continue }
             guard let own = node.ipv4 else { return ["\(machine.name) has no IPv4 address"] }
             if let other = owners.updateValue(machine.index, forKey: own) {
                 return ["n\(other) and \(machine.name) both have \(own)"]
             }
-            for other in machines where other.index != machine.index {
-                let known = other.node?.members[node.configuration.identity.node]?.ipv4
+            let id = node.configuration.identity.node
+            for other in included where other.index != machine.index {
+                let known = other.withNode { $0.members[id]?.ipv4 }
                 if known != own {
                     let text = known?.description ?? "nothing"
                     return ["\(other.name) lists \(text) for \(machine.name), which has \(own)"]
@@ -189,10 +192,10 @@ extension Simulation {
 
     /// Checks that every acknowledged write can be read on every machine.
     private var writeProblems: [String] {
-        for author in machines {
+        for author in included {
             guard let owner = author.node?.configuration.identity.node else { continue }
             for (key, value) in author.written.sorted(by: { $0.key < $1.key }) {
-                for machine in machines {
+                for machine in included {
                     let held = machine.node?.ledgerEntries(bucket: "users")
                         .first { $0.owner == owner && $0.key == key }
                     if held?.value != value {
@@ -210,7 +213,7 @@ extension Simulation {
     package var clusterMembers: (servers: Int, agents: Int) {
         var servers = 0
         var agents = 0
-        for machine in machines where machine.host.isRunning {
+        for machine in included where machine.host.isRunning {
             guard let view = machine.node?.status(at: machine.clock.local(now)).cluster,
                 view.phase == .ready || view.phase == .joined
             else { continue }

@@ -21,7 +21,25 @@ package enum SimulatedNAT: String, Sendable, CaseIterable {
     var isSymmetric: Bool { self == .symmetric || self == .symmetricSequential }
 }
 
-/// One router in front of one machine.
+/// The routers that one or more machines share.
+final class SimulatedGateway {
+    /// Innermost first.
+    var routers: [NATBox] = []
+
+    init() {}
+
+    init(_ kind: SimulatedNAT?, address: IPAddress, acceptsInput: Bool) {
+        guard let kind else { return }
+        if kind == .doubleNAT {
+            routers = [
+                NATBox(.portRestricted, address: .v4(0x6440_0002), acceptsInput: acceptsInput)
+            ]
+        }
+        routers.append(NATBox(kind, address: address, acceptsInput: acceptsInput))
+    }
+}
+
+/// One router.
 struct NATBox {
     private struct Flow: Hashable {
         var inner: SocketAddress
@@ -68,7 +86,9 @@ struct NATBox {
         // Linux maps each flow separately, and preserves the port if it can.
         let isPerFlow = kind.isSymmetric || acceptsInput
         let flow = Flow(inner: inner, remote: isPerFlow ? remote : nil)
-        let known = ports[flow].flatMap { isFresh($0, to: flow.remote, at: now) ? $0 : nil }
+        let known = ports[flow].flatMap {
+            inners[$0] == inner && isFresh($0, to: flow.remote, at: now) ? $0 : nil
+        }
         let port = known ?? freePort(for: inner, to: remote, at: now, random: &random)
         ports[flow] = port
         inners[port] = inner
@@ -82,23 +102,22 @@ struct NATBox {
     mutating func incoming(
         to port: UInt16, from remote: SocketAddress, at now: BootInstant
     ) -> SocketAddress? {
-        if let inner = inners[port], let contacts = contactsByPort[port] {
-            let isAllowed = contacts.contains { contact, entry in
-                guard isFresh(entry, at: now) else { return false }
-                return switch kind {
-                case .fullCone: true
-                case .addressRestricted: contact.ip == remote.ip
-                case .firewall, .portRestricted, .symmetric, .symmetricSequential, .doubleNAT:
-                    contact == remote
-                }
-            }
-            if isAllowed {
-                if contacts[remote] != nil { contactsByPort[port]?[remote]?.hasReply = true }
-                return inner
-            }
+        if let inner = inners[port], admits(remote, to: port, at: now) {
+            contactsByPort[port]?[remote]?.hasReply = true
+            return inner
         }
         if acceptsInput { inputFlows[inputFlow(port, remote)] = now }
         return nil
+    }
+
+    private func admits(_ remote: SocketAddress, to port: UInt16, at now: BootInstant) -> Bool {
+        if isFresh(port, to: remote, at: now) { return true }
+        return switch kind {
+        case .fullCone: isFresh(port, to: nil, at: now)
+        case .addressRestricted:
+            contactsByPort[port]?.contains { $0.ip == remote.ip && isFresh($1, at: now) } == true
+        case .firewall, .portRestricted, .symmetric, .symmetricSequential, .doubleNAT: false
+        }
     }
 
     /// Clears all mappings and sets the external address, as after a power cut or renumbering.
@@ -148,7 +167,8 @@ struct NATBox {
             } else {
                 port = UInt16(1_024 + random.next(upperBound: 64_000 as UInt64))
             }
-        } while inners[port] != nil
+        } while isFresh(port, to: nil, at: now)
+        contactsByPort[port] = nil
         return port
     }
 }

@@ -8,7 +8,7 @@ package enum SimulationKind: String, CaseIterable, Sendable {
     case crowds
     /// ``LeaseSimulation``
     case leases
-    /// ``Simulation``: complete nodes with real cryptography.
+    /// ``Deployment``: complete nodes with real cryptography.
     case nodes
 }
 
@@ -44,9 +44,9 @@ package enum SeedRunner {
             world.run()
             return SimulationOutcome(seed: seed, violation: world.violation, events: world.events)
         case .nodes:
-            let trial = Trial(.hostile(seed: seed))
-            let problem = trial.problems.isEmpty ? nil : trial.problems.joined(separator: "; ")
-            return SimulationOutcome(seed: seed, violation: problem, events: trial.simulation.steps)
+            let run = DeploymentRun(Deployment(seed: seed))
+            return SimulationOutcome(
+                seed: seed, violation: run.failure?.text, events: run.simulation.steps)
         }
     }
 

@@ -32,19 +32,19 @@ struct SimulatedInbox {
 extension Simulation {
     /// Delivers a datagram, or queues it if the simulation models processing time.
     func arrived(_ bytes: [UInt8], at machine: SimulatedMachine, from source: SocketAddress) {
-        guard options.serviceTime > .zero else { return deliver(bytes, to: machine, from: source) }
+        guard machine.serviceTime > .zero else { return deliver(bytes, to: machine, from: source) }
         guard machine.isUp else { return }
         machine.inbox.put(bytes, from: source, at: now)
         guard !machine.inbox.isServing else { return }
         machine.inbox.isServing = true
-        add(.serve(machine: machine.index, life: machine.life), after: options.serviceTime)
+        add(.serve(machine: machine.index, life: machine.life), after: machine.serviceTime)
     }
 
     func serve(_ machine: SimulatedMachine) {
         machine.inbox.isServing = false
         guard let (bytes, source) = machine.inbox.take(at: now) else { return }
         machine.inbox.isServing = true
-        add(.serve(machine: machine.index, life: machine.life), after: options.serviceTime)
+        add(.serve(machine: machine.index, life: machine.life), after: machine.serviceTime)
         deliver(bytes, to: machine, from: source)
     }
 }

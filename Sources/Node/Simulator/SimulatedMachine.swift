@@ -10,13 +10,24 @@ import WireGuard
 final class SimulatedMachine {
     let index: Int
     var token: NetworkToken
-    let role: RolePreference
     /// What the operator has configured. It survives restarts.
     var settings: NodeSettings
     var address: SocketAddress
     var disk: SimulatedDisk
+    /// The machines of one site reach each other without a router, and receive its multicast.
+    var site = 0
+    var gateway = SimulatedGateway()
     /// The NAT routers in front of the machine, innermost first.
-    var routers: [NATBox] = []
+    var routers: [NATBox] { gateway.routers }
+    /// The configured peers. If `nil`, the simulation's options decide.
+    var peers: [SocketAddress]?
+    /// Whether other machines are configured with this one's address, so that it never moves.
+    var hasStaticAddress = false
+    /// An excluded machine does not start, and the liveness conditions ignore it.
+    var isExcluded = false
+    /// The time to process one datagram, during which others queue.
+    var serviceTime = Duration.zero
+    var dataPlane = SimulatedDataPlane()
     var extraSockets = SimulatedExtraSockets()
     var streams = SimulatedStreams()
     var canOpenSockets = false
@@ -59,7 +70,7 @@ final class SimulatedMachine {
     ) {
         self.index = index
         self.token = token
-        self.role = role
+
         settings = NodeSettings(hostname: "n\(index)")
         settings.usesLocalDiscovery = usesLocalDiscovery
         settings.dhtMode = .off
@@ -76,19 +87,15 @@ final class SimulatedMachine {
     var name: String { "n\(index)" }
     /// The LAN that all machines share, unless they have their own.
     static let network = IPPrefix(.v4(0xC0A8_0000), length: 16) ?? IPPrefix(host: .v4(0xC0A8_0000))
-    private(set) var network = SimulatedMachine.network
+    var network = SimulatedMachine.network
     var outsideNetworks: [OutsideNetwork] = []
 
     /// Gives the machine its own network, behind a NAT or with a public address.
     func settle(behind kind: SimulatedNAT?, acceptingInput acceptsInput: Bool) {
         let block = UInt32(index + 1) << 8
         let outside = IPAddress.v4(0x2D12_0002 + block)
-        routers = kind.map { [NATBox($0, address: outside, acceptsInput: acceptsInput)] } ?? []
-        if kind == .doubleNAT {
-            let between = IPAddress.v4(0x6440_0002 + block)
-            routers.insert(
-                NATBox(.portRestricted, address: between, acceptsInput: acceptsInput), at: 0)
-        }
+        site = index
+        gateway = SimulatedGateway(kind, address: outside, acceptsInput: acceptsInput)
         let isPublic = kind == nil || kind == .firewall
         address = SocketAddress(ip: isPublic ? outside : .v4(0xC0A8_0002 + block), port: 41_641)
         network = IPPrefix(address.ip, length: 24) ?? IPPrefix(host: address.ip)
@@ -107,6 +114,7 @@ final class SimulatedMachine {
         // If every token holder may vote, the node becomes a voter on demand.
         let mayVote =
             !token.grantsVoters && token.issuer(for: voting, of: identity.signingKey) != nil
+        let role = settings.clusterRole
         let roles = mayVote && role != .agent && role != .none ? voting : .member
         guard let issuer = token.issuer(for: roles, of: identity.signingKey),
             let certificate = disk.certificate
@@ -140,6 +148,7 @@ final class SimulatedMachine {
     func stop() {
         node = nil
         isUp = false
+        dataPlane = SimulatedDataPlane()
         routes = [:]
         wakeAt = nil
         inbox = SimulatedInbox()
@@ -181,6 +190,8 @@ final class SimulatedMachine {
         if peer.address != source { inputs.append(.endpointMoved(peer.key, to: source)) }
         if let first = payload.first, first >> 4 != 4, first >> 4 != 6 {
             inputs.append(.controlFrame(payload, from: peer.key))
+        } else if let packet = EchoPacket(decoding: payload) {
+            dataPlane.received = (packet, peer)
         }
         return inputs
     }

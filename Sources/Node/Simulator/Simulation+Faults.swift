@@ -37,7 +37,7 @@ extension Simulation {
         addressesGiven += 1
         for router in machines[index].routers.indices {
             let address = machines[index].routers[router].address
-            machines[index].routers[router].reboot(
+            machines[index].gateway.routers[router].reboot(
                 address: renumbering && router == outermost
                     ? .v4(0x2D13_0002 + addressesGiven << 8) : address)
         }
@@ -105,7 +105,8 @@ extension Simulation {
     package func move(_ index: Int) {
         addressesGiven += 1
         let machine = machines[index]
-        machine.address.ip = .v4(0xC0A8_0100 + addressesGiven)
+        guard case .v4(let network) = machine.network.address else { return }
+        machine.address.ip = .v4(network + 0x100 + addressesGiven)
         tell("\(machine.name) moves to \(machine.address)")
         step(machine, .interfaces([machine.interface]))
     }
@@ -251,7 +252,7 @@ extension Simulation {
     }
 
     func randomMove(_ machine: SimulatedMachine) {
-        guard !faultsAreOver else { return }
+        guard !faultsAreOver, !machine.hasStaticAddress else { return }
         move(machine.index)
         scheduleMove(of: machine.index)
     }

@@ -4,15 +4,41 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
+/// One direction between two sites.
+struct SiteLink: Hashable {
+    var source: Int
+    var destination: Int
+}
+
+/// What a site's connection to the Internet adds to each packet.
+struct SimulatedUplink {
+    var delay = Duration.zero
+    /// 0...1.
+    var loss = 0.0
+}
+
 /// The virtual network: loss, delay and address translation.
 extension Simulation {
+    /// Whether packets from the first machine to the second are dropped.
     func isCut(_ first: Int, _ second: Int) -> Bool {
         partition.contains(first) != partition.contains(second)
             || separated.contains(first) && separated.contains(second)
+            || cuts.contains(
+                SiteLink(source: machines[first].site, destination: machines[second].site))
     }
 
-    private func hasNoUDP(_ first: Int, _ second: Int) -> Bool {
-        withoutUDP.contains(first) || withoutUDP.contains(second)
+    /// Returns the combined uplinks between two machines.
+    func uplink(from sender: SimulatedMachine, to receiver: SimulatedMachine) -> SimulatedUplink {
+        guard sender.site != receiver.site, let near = uplinks[sender.site],
+            let far = uplinks[receiver.site]
+        else { return SimulatedUplink() }
+        return SimulatedUplink(delay: near.delay + far.delay, loss: near.loss + far.loss)
+    }
+
+    private func isLost(from sender: SimulatedMachine, to receiver: SimulatedMachine) -> Bool {
+        let isBlocked = withoutUDP.contains(sender.index) || withoutUDP.contains(receiver.index)
+        return isCut(sender.index, receiver.index) || isBlocked && sender.site != receiver.site
+            || chance(faults.loss + uplink(from: sender, to: receiver).loss)
     }
 
     /// - Parameters:
@@ -31,22 +57,35 @@ extension Simulation {
             return
         }
         sender.traffic.count(bytes, kind: bytes.first ?? 0)
-        let source = outside(of: sender, to: target, extraPort: extraPort)
-        // A lost datagram has passed the sender's NAT, but never reaches the receiver's.
-        guard arrives, let place = machine(at: target.ip),
-            !isCut(sender.index, place.index), !hasNoUDP(sender.index, place.index),
-            !chance(faults.loss),
-            !isLostInitiation(bytes, from: sender.index, to: place.index),
-            let port = innerPort(of: place, at: target, from: source)
+        var source = SocketAddress(ip: sender.address.ip, port: extraPort ?? sender.address.port)
+        var destination = target
+        var site = sender.site
+        if !sender.network.contains(target.ip) {
+            source = translate(source, leaving: sender.gateway, to: target)
+            // A lost datagram has passed the sender's NAT, but never reaches the receiver's.
+            guard arrives, let far = machine(at: target.ip), far.site != site,
+                !isLost(from: sender, to: far),
+                let inner = translate(target, entering: far.gateway, from: source)
+            else { return }
+            (destination, site) = (inner, far.site)
+        }
+        guard
+            let receiver = machines.first(where: {
+                $0.site == site && $0.address.ip == destination.ip
+            }),
+            site != sender.site || !isLost(from: sender, to: receiver),
+            !isLostInitiation(bytes, from: sender.index, to: receiver.index)
         else { return }
+        let port = destination.port
         let copies = chance(faults.duplication) ? 2 : 1
         for _ in 0..<copies {
-            let delay = random.duration(in: faults.delay)
-            if port == place.address.port {
-                add(.datagram(machine: place.index, bytes, source: source), after: delay)
+            let delay = random.duration(in: faults.delay) + uplink(from: sender, to: receiver).delay
+            if port == receiver.address.port {
+                add(.datagram(machine: receiver.index, bytes, source: source), after: delay)
             } else {
                 add(
-                    .extraSocketDatagram(machine: place.index, bytes, port: port, source: source),
+                    .extraSocketDatagram(
+                        machine: receiver.index, bytes, port: port, source: source),
                     after: delay)
             }
         }
@@ -59,40 +98,31 @@ extension Simulation {
         return initiationsLost.insert([sender, target]).inserted
     }
 
-    /// Returns the machine with this public address.
-    func machine(at ip: IPAddress) -> SimulatedMachine? {
-        if let known = machineByAddress[ip], machines[known].outerAddress == ip {
-            return machines[known]
-        }
-        let found = machines.first { $0.outerAddress == ip }
-        machineByAddress[ip] = found?.index
-        return found
-    }
+    /// Returns a machine with this public address. The machines behind a NAT share one.
+    func machine(at ip: IPAddress) -> SimulatedMachine? { machines.first { $0.outerAddress == ip } }
 
     /// Returns a datagram's source address after NAT.
-    private func outside(of machine: SimulatedMachine, to target: SocketAddress, extraPort: UInt16?)
-        -> SocketAddress
-    {
-        var source = SocketAddress(ip: machine.address.ip, port: extraPort ?? machine.address.port)
-        for index in machine.routers.indices {
-            source = machine.routers[index].outgoing(
-                from: source, to: target, at: now, random: &random)
+    private func translate(
+        _ source: SocketAddress, leaving gateway: SimulatedGateway, to target: SocketAddress
+    ) -> SocketAddress {
+        gateway.routers.indices.reduce(source) {
+            gateway.routers[$1].outgoing(from: $0, to: target, at: now, random: &random)
         }
-        return source
     }
 
-    /// Returns a datagram's destination port after NAT, or `nil` if it is filtered.
-    private func innerPort(
-        of machine: SimulatedMachine, at target: SocketAddress, from source: SocketAddress
-    ) -> UInt16? {
-        var place = target
-        for index in machine.routers.indices.reversed() {
-            guard place.ip == machine.routers[index].address,
-                let inner = machine.routers[index].incoming(to: place.port, from: source, at: now)
+    /// Returns a datagram's destination after NAT, or `nil` if it is filtered.
+    private func translate(
+        _ target: SocketAddress, entering gateway: SimulatedGateway, from source: SocketAddress
+    ) -> SocketAddress? {
+        var destination = target
+        for index in gateway.routers.indices.reversed() {
+            guard
+                let inner = gateway.routers[index].incoming(
+                    to: destination.port, from: source, at: now)
             else { return nil }
-            place = inner
+            destination = inner
         }
-        return place.ip == machine.address.ip || machine.routers.isEmpty ? place.port : nil
+        return destination
     }
 
     func transmitMulticast(
@@ -101,7 +131,7 @@ extension Simulation {
         sender.traffic.count(bytes, kind: 0)
         var source = sender.address
         source.port = 5_353
-        for receiver in machines where receiver.index != sender.index {
+        for receiver in machines where receiver !== sender && receiver.site == sender.site {
             if case .unicast(let address, _) = target, address.ip != receiver.address.ip {
                 continue
             }

@@ -14,6 +14,10 @@ struct SimulatedStreams {
     /// Keyed by the stream's local virtual address.
     private(set) var peers: [SocketAddress: Peer] = [:]
     private var nextPort: UInt16 = 1
+    var stalledSince: [SocketAddress: BootInstant] = [:]
+
+    /// The runtime closes a stream whose data is not acknowledged for this long.
+    static let timeout = Duration.seconds(6)
 
     mutating func reserve() -> SocketAddress {
         defer { nextPort += 1 }
@@ -40,7 +44,7 @@ extension Simulation {
     func connect(_ machine: SimulatedMachine, to address: SocketAddress, _ kind: StreamKind) {
         guard options.usesStreams, kind == .plain, let target = self.machine(at: address.ip),
             target.routers.isEmpty, target.address == address, target.isUp,
-            !isCut(machine.index, target.index)
+            target.settings.relayBudget != .off, exchangesSegments(machine.index, target.index)
         else {
             report(.failed(address, kind), to: machine)
             return
@@ -51,17 +55,24 @@ extension Simulation {
         machine.streams.open(near, to: .init(machine: target.index, virtual: far))
         target.streams.open(far, to: .init(machine: machine.index, virtual: near))
         let source = SocketAddress(ip: machine.outerAddress, port: near.port)
-        report(.accepted(far, from: source), to: target, after: segmentDelay)
-        report(.connected(near, to: address, kind), to: machine, after: segmentDelay * 2)
+        let delay = segmentDelay(machine, target)
+        report(.accepted(far, from: source), to: target, after: delay)
+        report(.connected(near, to: address, kind), to: machine, after: delay * 2)
     }
 
     func sendInStream(_ bytes: [UInt8], from machine: SimulatedMachine, by virtual: SocketAddress) {
         machine.traffic.count(bytes, kind: bytes.first ?? 0)
-        guard let peer = machine.streams.peers[virtual], !isCut(machine.index, peer.machine) else {
+        guard let peer = machine.streams.peers[virtual] else { return }
+        guard exchangesSegments(machine.index, peer.machine) else {
+            let since = machine.streams.stalledSince[virtual] ?? now
+            machine.streams.stalledSince[virtual] = since
+            if now - since >= SimulatedStreams.timeout { disconnect(virtual, of: machine) }
             return
         }
+        machine.streams.stalledSince[virtual] = nil
         add(
-            .datagram(machine: peer.machine, bytes, source: peer.virtual), after: segmentDelay)
+            .datagram(machine: peer.machine, bytes, source: peer.virtual),
+            after: segmentDelay(machine, machines[peer.machine]))
     }
 
     /// Closes a stream and notifies both ends.
@@ -70,7 +81,7 @@ extension Simulation {
         report(.ended(virtual), to: machine)
         let other = machines[peer.machine]
         if other.streams.close(peer.virtual) != nil {
-            report(.ended(peer.virtual), to: other, after: segmentDelay)
+            report(.ended(peer.virtual), to: other, after: segmentDelay(machine, other))
         }
     }
 
@@ -79,5 +90,12 @@ extension Simulation {
     }
 
     /// Always the maximum delay, so that segments are never reordered.
-    private var segmentDelay: Duration { options.faults.delay.upperBound }
+    private func segmentDelay(_ first: SimulatedMachine, _ second: SimulatedMachine) -> Duration {
+        options.faults.delay.upperBound + uplink(from: first, to: second).delay
+    }
+
+    /// TCP needs both directions.
+    private func exchangesSegments(_ first: Int, _ second: Int) -> Bool {
+        !isCut(first, second) && !isCut(second, first)
+    }
 }

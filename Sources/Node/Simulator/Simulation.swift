@@ -26,6 +26,12 @@ package final class Simulation {
     var partition: Set<Int> = []
     /// Machines that cannot reach each other, but can reach all others.
     var separated: Set<Int> = []
+    /// The directions between sites in which all packets are lost.
+    var cuts: Set<SiteLink> = []
+    /// By site. Traffic between two sites passes the uplinks of both.
+    var uplinks: [Int: SimulatedUplink] = [:]
+    /// When each echo flow last received a reply.
+    var echoReplies: [UInt32: BootInstant] = [:]
     /// The machines whose networks block UDP.
     var withoutUDP: Set<Int> = []
     /// The machines whose kernels corrupt GSO sends.
@@ -53,8 +59,7 @@ package final class Simulation {
     /// Called when a maintenance task has taken effect, before the node receives its result.
     package var maintenanceObserver: ((_ machine: Int, MaintenanceTask) -> Void)?
     private var queue = EventQueue<SimulatedEvent>()
-    /// A cache of machine indexes, by public address.
-    var machineByAddress: [IPAddress: Int] = [:]
+
     private var trace = Fingerprint()
     private var nextCheck = BootInstant.zero
     private var pace = (second: UInt64(0), steps: 0)
@@ -89,6 +94,7 @@ package final class Simulation {
             if options.usesDHT { machines[index].settings.dhtMode = .private }
             if options.startsWithStoredKeys { machines[index].identityOrigin = .stored }
             machines[index].keepsLog = options.keepsLogs
+            machines[index].serviceTime = options.serviceTime
             machines[index].settings.fixedIPv4 = options.fixedAddresses[index]
             machines[index].outsideNetworks = options.outsideNetworks[index] ?? []
             machines[index].settings.offeredNetworks = options.offeredNetworks[index] ?? []
@@ -202,8 +208,8 @@ package final class Simulation {
 
     // MARK: - Machines
 
-    private func start(_ machine: SimulatedMachine) {
-        guard !machine.isUp else { return }
+    func start(_ machine: SimulatedMachine) {
+        guard !machine.isUp, !machine.isExcluded else { return }
         machine.life += 1
         machine.clock = newClock()
         var actions: [NodeAction] = []
@@ -211,7 +217,9 @@ package final class Simulation {
         tell("\(machine.name) starts")
         carryOut(actions, of: machine)
         step(machine, .interfaces([machine.interface]))
-        if options.usesDHT {
+        if let peers = machine.peers {
+            step(machine, .candidates(peers))
+        } else if options.usesDHT {
             step(machine, .dhtBootstrap([machines[0].address]))
         } else if !machine.settings.usesLocalDiscovery, machine.index != 0 {
             step(machine, .candidates([machines[0].address]))
@@ -286,7 +294,7 @@ package final class Simulation {
             case .maintenance(let output):
                 execute(output, of: machine)
             case .log(let level, let text):
-                if level != .debug { tell("\(machine.name): \(text)") }
+                if level != .debug || options.tracesPaths { tell("\(machine.name): \(text)") }
             case .pong:
                 machine.pongs += 1
             case .forwardingChanged:
@@ -327,6 +335,7 @@ package final class Simulation {
             }
             step(machine, input)
         }
+        receiveEcho(at: machine)
     }
 
     /// Returns the datagrams that a machine has received since ``recordsDatagrams`` was set, oldest

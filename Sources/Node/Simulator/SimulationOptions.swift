@@ -62,6 +62,8 @@ package struct SimulationOptions: Sendable {
     package var hashesEveryStep = false
     /// Whether every node runs clone detection at each start, as a node with stored keys does.
     package var startsWithStoredKeys = false
+    /// Whether the trace includes debug messages, such as every change of a path.
+    package var tracesPaths = false
     /// Whether every node writes its bootstrap log.
     package var keepsLogs = false
     /// The minimum size of datastore grants. Real grants span several messages.
@@ -73,6 +75,14 @@ package struct SimulationOptions: Sendable {
         policy.map { machines - growth - agents > $0.identityLimit } ?? false
     }
 
+    var tokenRequest: TokenRequest {
+        var request = TokenRequest()
+        request.name = "sim"
+        request.policy = policy
+        request.ipv4Range = ipv4Range
+        return request
+    }
+
     static let traceLimit = 20_000
 
     package init(seed: UInt64, machines: Int, policy: GenesisPolicy? = nil) {
@@ -82,58 +92,13 @@ package struct SimulationOptions: Sendable {
     }
 }
 
-extension SimulationOptions {
-    /// Generates a size, a policy and faults from a seed.
-    package static func hostile(seed: UInt64) -> SimulationOptions {
-        var rng = SeededGenerator(seed: seed ^ 0x0DD_D1CE)
-        func oneIn(_ count: UInt64) -> Bool { rng.next(upperBound: count) == 0 }
-        func number(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &rng) }
-
-        let machines = number(3...6)
-        let servers = machines >= 4 && oneIn(2) ? 3 : oneIn(3) ? 1 : 3
-        let policy = GenesisPolicy(voterLimit: machines, servers: servers)
-        var options = SimulationOptions(seed: seed, machines: machines, policy: policy)
-        // Limit the agents so that a quorum of voters remains.
-        if oneIn(3) { options.agents = min(number(1...2), machines - policy.quorum) }
-        if oneIn(3) { options.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28) }
-        options.usesLocalDiscovery = !oneIn(4)
-        options.startSpread = oneIn(3) ? .zero : .seconds(number(1...20))
-
-        var faults = FaultPlan()
-        faults.loss = [0, 0.05, 0.2, 0.4][number(0...3)]
-        faults.duplication = [0, 0.1, 0.3][number(0...2)]
-        faults.delay = .milliseconds(1)...(.milliseconds([3, 50, 400][number(0...2)]))
-        if oneIn(2) { faults.partitionInterval = .seconds(number(15...60)) }
-        if oneIn(3) {
-            faults.beginsSplit = true
-            faults.partitionLength = .seconds(10)...(.seconds(60))
-        }
-        if !oneIn(3) { faults.crashInterval = .seconds(number(20...120)) }
-        faults.orderlyStop = oneIn(2) ? 0 : 0.3
-        if oneIn(3) {
-            faults.diskLoss = 0.3
-            faults.diskLossLimit = policy.diskLosses
-        }
-        faults.wallClockError = oneIn(2) ? 0 : 100 * 365 * 86_400
-        faults.clockDrift = oneIn(2) ? 0 : 0.2
-        if options.usesLocalDiscovery, oneIn(3) { faults.moveInterval = .seconds(number(20...90)) }
-        faults.hostFailure = oneIn(2) ? 0 : 0.2
-        faults.writeInterval = .seconds(number(5...30))
-        options.faults = faults
-        return options
-    }
-}
-
 /// The token of a simulated mesh, generated from the simulation's random source.
 struct SimulationToken {
     private(set) var token: NetworkToken
     let rootKey: SigningKey
 
     init(options: SimulationOptions, random: inout SeededGenerator) {
-        var request = TokenRequest()
-        request.name = "sim"
-        request.policy = options.policy
-        request.ipv4Range = options.ipv4Range
+        let request = options.tokenRequest
         guard let made = try? NetworkToken.make(request, random: &random) else {
             preconditionFailure("the simulation's token request is valid")
         }
@@ -143,9 +108,7 @@ struct SimulationToken {
 
     /// Creates a token with which only `founder` can bootstrap a cluster.
     init(options: SimulationOptions, founder: NodeID, random: inout SeededGenerator) {
-        var request = TokenRequest()
-        request.name = "sim"
-        request.ipv4Range = options.ipv4Range
+        let request = options.tokenRequest
         guard let made = try? NetworkToken.make(request, founder: founder, random: &random) else {
             preconditionFailure("the simulation's token request is valid")
         }

@@ -30,6 +30,14 @@ extension SimulationReport {
         violation = world.violation
     }
 
+    init(_ run: DeploymentRun) {
+        headline = "seed \(run.deployment.seed): \(run.deployment.machines.count) complete nodes"
+        lines = run.simulation.story
+        standing = run.deployment.summary
+        events = run.simulation.steps
+        violation = run.failure?.text
+    }
+
     init(_ replay: NodeLogReplay) {
         headline = "bootstrap log of a node" + (replay.isFull ? ", up to its size limit" : "")
         lines = replay.story

@@ -33,11 +33,7 @@ package struct SimulationRun {
                 headline: "seed \(seed): six machines and one lease", lines: world.story,
                 events: world.events, violation: world.violation)
         case .nodes:
-            let trial = Trial(.hostile(seed: seed))
-            report = SimulationReport(
-                headline: "seed \(seed): \(trial.simulation.options.machines) complete nodes",
-                lines: trial.simulation.story, events: trial.simulation.steps,
-                violation: trial.problems.isEmpty ? nil : trial.problems.joined(separator: "; "))
+            report = SimulationReport(DeploymentRun(Deployment(seed: seed)).shrunk())
         }
         return report
     }

@@ -13,7 +13,7 @@ package enum RelayFrame {
     static let headerCount = 8
     private static let kind: UInt8 = 4
 
-    static func encapsulate(_ datagram: [UInt8], channel: UInt32) -> [UInt8] {
+    package static func encapsulate(_ datagram: [UInt8], channel: UInt32) -> [UInt8] {
         var writer = ByteWriter(capacity: datagram.count + headerCount)
         writer.write(raw: EnvelopeFormat.magic)
         writer.write(EnvelopeFormat.version)

@@ -1,0 +1,117 @@
+import ClusterPlan
+import MeshBase
+
+/// Swarm testing (Groce et al., ISSTA 2012): a seed first chooses which features exist at all, so
+/// that no feature hides the faults of another in every run.
+extension Deployment {
+    package init(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 0x0DD_D1CE)
+        let traits = Trait.allCases.filter { $0 != .hub && random.oneIn(3) }
+        let hasBootFaults = random.oneIn(3)
+        let options = Option.allCases.filter {
+            Option.bootFaults.contains($0) ? hasBootFaults && random.oneIn(2) : random.oneIn(4)
+        }
+        let kinds = DeploymentEvent.Kind.allCases.filter { _ in random.oneIn(3) }
+
+        self.init(seed: seed, token: .meshOnly, sites: [], machines: [])
+        addLayout(&random)
+        addCluster(&random)
+        for option in options { propose { $0.options.insert(option) } }
+        if random.oneIn(4) {
+            propose { $0.access = AccessMatrix(bits: random.pick(AccessMatrix.allBits)) }
+        }
+        for trait in traits {
+            add(trait, &random)
+            if trait == .subnetRouter { add(.acceptsRoutes, &random) }
+            if trait == .exitNode { add(.usesExit, &random) }
+        }
+        for source in machines.indices.shuffled(using: &random).prefix(8) {
+            // Pairs without a hub are the ones that need a relay.
+            for _ in 0..<3 where machines[source].pings.map({ machines[$0].has(.hub) }) != false {
+                propose { $0.machines[source].pings = random.pick($0.machines.indices) }
+            }
+        }
+        addEvents(of: kinds, &random)
+    }
+
+    /// Applies a change if the deployment stays valid.
+    private mutating func propose(_ change: (inout Deployment) -> Void) {
+        if let changed = changing(change) { self = changed }
+    }
+
+    /// Returns `nil` if the change has no effect or makes the deployment invalid.
+    func changing(_ change: (inout Deployment) -> Void) -> Deployment? {
+        var copy = self
+        change(&copy)
+        return copy != self && copy.isValid ? copy : nil
+    }
+
+    private mutating func addLayout(_ random: inout SeededGenerator) {
+        // The cost of a run grows with the square of its size. Connections are lazy from ten.
+        let size = random.pick(random.oneIn(14) ? 17...40 : random.oneIn(4) ? 10...16 : 1...9)
+        let siteCount = min(size, random.pick([1, 1, 2, 3, 4, 4, 5]))
+        let hubs = siteCount == 1 ? random.pick(0...1) : siteCount < 4 || random.oneIn(4) ? 1 : 2
+        let (isLossy, blocksUDP) = (random.oneIn(3), random.oneIn(4))
+        let nats: [SimulatedNAT?] =
+            SimulatedNAT.allCases + [nil, .symmetric, .symmetric, .portRestricted]
+        for number in 0..<siteCount {
+            sites.append(
+                Site(
+                    nat: siteCount == 1 ? .portRestricted : number < hubs ? nil : random.pick(nats),
+                    latency: random.pick(1...50), loss: isLossy ? random.pick(0...15) : 0,
+                    blocksUDP: blocksUDP && number >= max(hubs, 1) && random.oneIn(2)))
+        }
+        let populated = (siteCount == 1 || random.oneIn(3) ? 0 : hubs)..<siteCount
+        machines = (0..<size).map {
+            Machine($0, site: $0 < siteCount ? $0 : random.pick(populated), $0 < hubs ? [.hub] : [])
+        }
+    }
+
+    private mutating func addCluster(_ random: inout SeededGenerator) {
+        let (hasServers, hasAgents, hasOutsiders) = (
+            random.oneIn(3), random.oneIn(2), random.oneIn(2)
+        )
+        for (rank, index) in machines.indices.shuffled(using: &random).enumerated() {
+            machines[index].role =
+                if rank < 3 { hasServers ? .server : .auto } else if hasOutsiders && random.oneIn(2)
+                { .none } else { hasServers || hasAgents && random.oneIn(2) ? .agent : .auto }
+        }
+        for _ in 0..<2 { propose { $0.token = random.pick(Token.allCases + [.counted]) } }
+    }
+
+    private mutating func add(_ trait: Trait, _ random: inout SeededGenerator) {
+        for _ in 0..<random.pick(1...2 + machines.count / 4) {
+            let index = random.pick(machines.indices)
+            propose { $0.machines[index].traits.insert(trait) }
+        }
+    }
+
+    private mutating func addEvents(
+        of kinds: [DeploymentEvent.Kind], _ random: inout SeededGenerator
+    ) {
+        let count = kinds.isEmpty ? 0 : random.pick(1...5)
+        for _ in 0..<count * 4 where events.count < count {
+            var event = DeploymentEvent(random.pick(kinds), random.pick(machines.indices))
+            // Faults at the relays affect the most pairs.
+            if random.oneIn(4) { event.machine = random.pick(0...1) }
+            if event.kind.hasDuration { event.seconds = random.pick([1, 2, 8, 25, 40]) }
+            if event.kind == .accessApply { event.argument = random.pick(AccessMatrix.allBits) }
+            if event.kind == .cut || event.kind == .oneWayCut {
+                event.argument = random.oneIn(2) ? random.pick(0...1) : random.pick(sites.indices)
+            }
+            propose { $0.events.append(event) }
+        }
+    }
+}
+
+extension SeededGenerator {
+    fileprivate mutating func oneIn(_ count: UInt64) -> Bool { next(upperBound: count) == 0 }
+
+    fileprivate mutating func pick<Choices: RandomAccessCollection>(_ choices: Choices)
+        -> Choices.Element
+    {
+        choices[
+            choices.index(
+                choices.startIndex, offsetBy: Int.random(in: 0..<choices.count, using: &self))]
+    }
+}

@@ -1,0 +1,177 @@
+import ClusterPlan
+import Consensus
+import MeshBase
+
+/// A whole deployment as data: its layout, its configuration and what happens to it.
+///
+///     Deployment+Generating    a seed chooses the features, and then their parameters
+///     DeploymentRun            runs it with complete nodes, and checks the invariants
+///     Deployment+Shrinking     removes everything that a failure does not need
+package struct Deployment: Hashable, Sendable {
+    package struct Site: Hashable, Sendable {
+        /// `nil` if the machines have public addresses.
+        package var nat: SimulatedNAT?
+        /// The one-way delay of the uplink, in milliseconds.
+        package var latency: Int
+        /// The uplink's packet loss, in parts per thousand.
+        package var loss: Int
+        package var blocksUDP: Bool
+
+        package init(nat: SimulatedNAT?, latency: Int = 5, loss: Int = 0, blocksUDP: Bool = false) {
+            (self.nat, self.latency, self.loss, self.blocksUDP) = (nat, latency, loss, blocksUDP)
+        }
+    }
+
+    package struct Machine: Hashable, Sendable {
+        /// Determines the hostname, the keys and the access group, so shrinking preserves them.
+        package var index: Int
+        package var site: Int
+        package var role: RolePreference
+        package var traits: Set<Trait>
+        /// The machine that this one pings twice per second.
+        package var pings: Int?
+
+        package init(
+            _ index: Int, site: Int = 0, role: RolePreference = .auto, _ traits: Set<Trait> = [],
+            pings: Int? = nil
+        ) {
+            (self.index, self.site, self.role) = (index, site, role)
+            (self.traits, self.pings) = (traits, pings)
+        }
+
+        func has(_ trait: Trait) -> Bool { traits.contains(trait) }
+        var mayServe: Bool { role == .auto || role == .server }
+        var mayVote: Bool { mayServe && !has(.invited) && !has(.growthToken) }
+    }
+
+    package enum Trait: String, CaseIterable, Sendable {
+        /// All other machines have its address as a configured peer.
+        case hub
+        /// Starts after the others have converged.
+        case late
+        case invited, growthToken, metered, ephemeral, noRelay
+        case subnetRouter, acceptsRoutes, exitNode, usesExit
+    }
+
+    package enum Token: String, CaseIterable, Sendable {
+        case meshOnly
+        /// `--nodes` is the number of machines that may vote.
+        case counted
+        /// `--nodes 3`, on any number of machines.
+        case threeNodes
+        case namedVoters, founder
+        /// The operator runs `cluster init`.
+        case manualInit
+        /// Derived from an edgevpn token, without an admin key.
+        case edgevpn
+    }
+
+    /// A property of the whole deployment.
+    package enum Option: String, CaseIterable, Sendable {
+        case noMulticast, dht, birthdayPunching, smallAddressRange, staggeredStart
+        /// Every private site uses the same subnet.
+        case sameSubnets
+        /// See ``NATBox/acceptsInput``.
+        case openRouters
+        case wrongClocks
+        // Random faults during the first minute, while the cluster bootstraps.
+        case heavyLoss, reordering, partitions, crashes, diskLoss, addressChanges, datastoreErrors
+
+        static let bootFaults: Set<Option> = [
+            .heavyLoss, .reordering, .partitions, .crashes, .diskLoss, .addressChanges,
+            .datastoreErrors,
+        ]
+    }
+
+    package var seed: UInt64
+    package var token: Token
+    package var sites: [Site]
+    /// Sorted by index. The operator works on the first one, which never leaves the mesh.
+    package var machines: [Machine]
+    package var options: Set<Option>
+    /// The access policy at the start.
+    package var access: AccessMatrix?
+    package var events: [DeploymentEvent]
+
+    package init(
+        seed: UInt64, token: Token, sites: [Site] = [Site(nat: .portRestricted)],
+        machines: [Machine],
+        options: Set<Option> = [], events: [DeploymentEvent] = []
+    ) {
+        (self.seed, self.token, self.sites) = (seed, token, sites)
+        (self.machines, self.options, self.events) = (machines, options, events)
+    }
+
+    func machine(_ index: Int) -> Machine? { machines.first { $0.index == index } }
+    func isInCluster(_ machine: Machine) -> Bool { token != .meshOnly && machine.role != .none }
+    var voters: [Machine] { machines.filter(\.mayVote) }
+    var usedSites: [Int] { Set(machines.map(\.site)).sorted() }
+    var hasBootFaults: Bool { !options.isDisjoint(with: Option.bootFaults) }
+
+    /// `nil` for a token that has no policy or designates a founder.
+    var policy: GenesisPolicy? {
+        switch token {
+        case .meshOnly, .founder: nil
+        case .counted, .edgevpn: GenesisPolicy(voterLimit: voters.count)
+        case .threeNodes: GenesisPolicy(voterLimit: 3)
+        case .namedVoters: GenesisPolicy(mode: .voters, voterLimit: voters.count)
+        case .manualInit:
+            GenesisPolicy(mode: voters.count == 1 ? .single : .external, voterLimit: voters.count)
+        }
+    }
+
+    var wantedServers: Int { token == .meshOnly ? 0 : policy?.servers ?? 3 }
+
+    /// The names of the features that occur, for the coverage table.
+    package var features: Set<String> {
+        var names = ["token \(token)"] + options.map(\.rawValue) + events.map(\.kind.rawValue)
+        names += machines.flatMap(\.traits).map(\.rawValue)
+        if token != .meshOnly { names += machines.map { "role \($0.role)" } }
+        if access != nil { names.append("accessPolicy") }
+        if machines.count >= 10 { names.append("tenOrMoreMachines") }
+        for site in usedSites.map({ sites[$0] }) where usedSites.count > 1 {
+            names.append("nat \(site.nat?.rawValue ?? "none")")
+            if site.loss > 0 { names.append("lossyUplink") }
+            if site.blocksUDP { names.append("blockedUDP") }
+        }
+        return Set(names)
+    }
+
+    /// One line for the deployment, and one for each site, machine and event.
+    package var summary: [String] {
+        var lines = [["token \(token)"] + options.map(\.rawValue).sorted()]
+        if let access { lines[0].append("access policy \(access.bits)") }
+        for number in usedSites {
+            let site = sites[number]
+            lines.append(
+                [
+                    "site \(number): \(site.nat?.rawValue ?? "public")", "\(site.latency) ms",
+                    "loss \(site.loss)/1000",
+                ]
+                    + (site.blocksUDP ? ["no UDP"] : []))
+            for machine in machines where machine.site == number {
+                let pings: [String] = machine.pings.map { ["pings n\($0)"] } ?? []
+                lines.append(
+                    ["  n\(machine.index): role \(machine.role)"]
+                        + machine.traits.map(\.rawValue).sorted() + pings)
+            }
+        }
+        return lines.map { $0.joined(separator: ", ") } + events.map { "event: \($0)" }
+    }
+}
+
+/// An access policy for three groups. A machine's group is its index modulo three.
+package struct AccessMatrix: Hashable, Sendable {
+    /// One bit for each source group and destination.
+    var bits: Int
+
+    static let groups = 3
+    /// The destinations that follow the groups.
+    static let subnet = 3
+    static let internet = 4
+    static let allBits = 0...(1 << 15) - 1
+
+    func allows(group: Int, to destination: Int) -> Bool {
+        bits >> (destination * Self.groups + group) & 1 == 1
+    }
+}

@@ -1,0 +1,87 @@
+import ClusterPlan
+
+/// What must work at the moment. It follows from the deployment and its events, and never reads a
+/// node.
+struct DeploymentModel {
+    enum Target: Hashable {
+        case machine(Int)
+        case subnet, internet, guest
+    }
+
+    /// The deployment with the operator's changes so far.
+    var deployment: Deployment
+    /// The machines that have not started yet, or have left the mesh.
+    var absent: Set<Int>
+    /// The machines that left the datastore but not the mesh.
+    var retired: Set<Int> = []
+    /// The machines that the current fault affects.
+    var victims: Set<Int> = []
+    var cuts: Set<SiteLink> = []
+    var guestHost: Int?
+
+    init(_ deployment: Deployment) {
+        self.deployment = deployment
+        absent = Set(deployment.machines.filter { $0.has(.late) }.map(\.index))
+    }
+
+    var present: [Deployment.Machine] { deployment.machines.filter { !absent.contains($0.index) } }
+
+    var clusterMachines: [Deployment.Machine] {
+        present.filter { deployment.isInCluster($0) && !retired.contains($0.index) }
+    }
+
+    /// The destinations other than machines that a machine is configured to use.
+    func gateways(of machine: Deployment.Machine) -> [Target] {
+        (machine.has(.acceptsRoutes) ? [.subnet] : []) + (machine.has(.usesExit) ? [.internet] : [])
+    }
+
+    /// Whether the access policy allows a ping.
+    func allows(_ source: Deployment.Machine, to target: Target) -> Bool {
+        guard let access = deployment.access else { return true }
+        let group = source.index % AccessMatrix.groups
+        return switch target {
+        case .machine(let index):
+            access.allows(group: group, to: index % AccessMatrix.groups)
+                || deployment.isInCluster(source)
+                    && deployment.machine(index).map(deployment.isInCluster) == true
+        case .subnet: access.allows(group: group, to: AccessMatrix.subnet)
+        case .internet: access.allows(group: group, to: AccessMatrix.internet)
+        case .guest: false
+        }
+    }
+
+    /// Whether pings must get replies.
+    func reaches(_ source: Deployment.Machine, _ target: Target) -> Bool {
+        let exit = deployment.exitNode?.index
+        return allows(source, to: target)
+            && deployment.machines.contains { machine in
+                let serves =
+                    switch target {
+                    case .machine(let index): machine.index == index
+                    case .subnet: machine.has(.subnetRouter)
+                    case .internet: machine.index == exit
+                    case .guest: machine.index == guestHost
+                    }
+                return serves && canCommunicate(source, machine)
+            }
+    }
+
+    /// Hole punching may connect more pairs, but only a LAN and a common hub always work.
+    func canCommunicate(_ first: Deployment.Machine, _ second: Deployment.Machine) -> Bool {
+        guard isWorking(first), isWorking(second) else { return false }
+        return first.site == second.site
+            || deployment.machines.contains {
+                $0.has(.hub) && isWorking($0) && areLinked($0.site, first.site)
+                    && areLinked($0.site, second.site)
+            }
+    }
+
+    private func isWorking(_ machine: Deployment.Machine) -> Bool {
+        !absent.contains(machine.index) && !victims.contains(machine.index)
+    }
+
+    private func areLinked(_ first: Int, _ second: Int) -> Bool {
+        !cuts.contains(SiteLink(source: first, destination: second))
+            && !cuts.contains(SiteLink(source: second, destination: first))
+    }
+}

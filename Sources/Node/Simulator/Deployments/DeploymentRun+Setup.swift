@@ -1,0 +1,149 @@
+import AdminLog
+import ClusterPlan
+import Consensus
+import Cryptography
+import MeshBase
+import MeshNode
+import NetAddress
+
+extension Deployment {
+    static let subnetHost = IPAddress.v4(0x0AC8_0005)
+    static let subnet = IPPrefix(subnetHost, length: 24) ?? IPPrefix(host: subnetHost)
+    static let internetHost = IPAddress.v4(0x2D63_0001)
+
+    var simulationOptions: SimulationOptions {
+        var result = SimulationOptions(seed: seed, machines: (machines.last?.index ?? 0) + 1)
+        result.usesStreams = true
+        result.usesLocalDiscovery = !options.contains(.noMulticast)
+        result.startSpread = .seconds(options.contains(.staggeredStart) ? 20 : 1)
+        result.faults = faults
+        return result
+    }
+
+    private var faults: FaultPlan {
+        var random = SeededGenerator(seed: seed)
+        var faults = FaultPlan()
+        faults.writeInterval = .seconds(10)
+        for option in Option.allCases {
+            // Drawn for every option, so that removing one does not change the others.
+            let severity = Int.random(in: 1...4, using: &random)
+            guard options.contains(option) else { continue }
+            switch option {
+            case .heavyLoss: faults.loss = 0.1 * Double(severity)
+            case .reordering:
+                faults.duplication = 0.07 * Double(severity)
+                faults.delay = .milliseconds(1)...(.milliseconds(100 * severity))
+            case .partitions:
+                faults.partitionInterval = .seconds(60 / severity)
+                faults.beginsSplit = severity.isMultiple(of: 2)
+            case .crashes:
+                (faults.crashInterval, faults.orderlyStop) = (.seconds(80 / severity), 0.2)
+            case .diskLoss:
+                faults.crashInterval = faults.crashInterval ?? .seconds(60)
+                (faults.diskLoss, faults.diskLossLimit) = (0.3, 1)
+            case .addressChanges: faults.moveInterval = .seconds(80 / severity)
+            case .datastoreErrors: faults.hostFailure = 0.05 * Double(severity)
+            case .wrongClocks:
+                (faults.wallClockError, faults.clockDrift) = (
+                    100 * 365 * 86_400, 0.05 * Double(severity)
+                )
+            case .noMulticast, .dht, .birthdayPunching, .smallAddressRange, .staggeredStart,
+                .sameSubnets, .openRouters:
+                break
+            }
+        }
+        return faults
+    }
+
+    func makeToken(in simulation: Simulation) -> (token: NetworkToken, adminKey: SigningKey) {
+        var random = SeededGenerator(seed: seed)
+        var request = SimulationOptions(seed: seed, machines: machines.count, policy: policy)
+        if options.contains(.smallAddressRange) {
+            request.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28)
+        }
+        let voters = voters.map { simulation.machines[$0.index].disk.identity.node }
+        var made =
+            token == .founder
+            ? SimulationToken(options: request, founder: voters[0], random: &random)
+            : SimulationToken(options: request, random: &random)
+        for voter in voters where token == .namedVoters { made.name(voter: voter) }
+        guard token == .edgevpn else { return (made.token, made.rootKey) }
+        let file = Array(EdgevpnToken.newFile(random: &random).utf8).base64
+        guard let derived = try? EdgevpnToken.token(from: file, request: request.tokenRequest)
+        else {
+            preconditionFailure("a generated edgevpn token is valid")
+        }
+        return (derived, made.rootKey)
+    }
+}
+
+/// Builds the sites, and configures the machines as their operator would.
+extension DeploymentRun {
+    func setUp() throws(DeploymentFailure) {
+        for machine in simulation.machines { (machine.isExcluded, machine.site) = (true, -1) }
+        for site in deployment.usedSites { build(site) }
+        for machine in deployment.machines { configure(machine) }
+        simulation.start(simulation.machines[0])
+        if let access = deployment.access { try apply(access) }
+
+        let invited = deployment.machines.filter { $0.has(.invited) }
+        guard !invited.isEmpty else { return }
+        let issuer = SigningKey(seed: newSecret())
+        try administer {
+            try $0.invite(
+                issuer: issuer.publicKey, uses: invited.count, lifetime: nil, sponsors: [id(of: 0)])
+        }
+        for machine in invited {
+            simulation.machines[machine.index].token = token.invitation(
+                issuerKey: issuer, owner: token.root)
+        }
+    }
+
+    private func build(_ number: Int) {
+        let site = deployment.sites[number]
+        let acceptsInput = deployment.options.contains(.openRouters)
+        let outside = 0x2D20_0000 + UInt32(number) << 16
+        let inside =
+            0xAC10_0000 + UInt32(deployment.options.contains(.sameSubnets) ? 0 : number) << 16
+        let network = site.nat == nil || site.nat == .firewall ? outside : inside
+        let gateway = SimulatedGateway(
+            site.nat, address: .v4(outside + 1), acceptsInput: acceptsInput)
+        simulation.uplinks[number] = SimulatedUplink(
+            delay: .milliseconds(site.latency), loss: Double(site.loss) / 1_000)
+        for (position, planned) in deployment.machines.filter({ $0.site == number }).enumerated() {
+            let machine = simulation.machines[planned.index]
+            let ip = IPAddress.v4(network + 10 + UInt32(position))
+            machine.site = number
+            machine.address.ip = ip
+            machine.network = IPPrefix(ip, length: 16) ?? machine.network
+            machine.gateway =
+                site.nat == .firewall
+                ? SimulatedGateway(.firewall, address: ip, acceptsInput: false) : gateway
+            machine.hasStaticAddress = planned.has(.hub) || site.nat == .firewall
+            if site.blocksUDP { simulation.withoutUDP.insert(planned.index) }
+        }
+    }
+
+    private func configure(_ planned: Deployment.Machine) {
+        let machine = simulation.machines[planned.index]
+        machine.isExcluded = planned.has(.late)
+        machine.canOpenSockets = true
+        machine.token = planned.has(.growthToken) ? token.grown() : token
+        machine.peers = deployment.machines.filter { $0.has(.hub) && $0 != planned }.map {
+            simulation.machines[$0.index].address
+        }
+        machine.settings.clusterKind = deployment.isInCluster(planned) ? .etcd : .none
+        machine.settings.clusterRole = planned.role
+        machine.settings.dhtMode = deployment.options.contains(.dht) ? .private : .off
+        machine.settings.guessesPorts = deployment.options.contains(.birthdayPunching)
+        machine.settings.isMetered = planned.has(.metered)
+        machine.settings.isEphemeral = planned.has(.ephemeral)
+        machine.settings.offersExit = planned.has(.exitNode)
+        if planned.has(.noRelay) { machine.settings.relay = .off }
+        if planned.has(.subnetRouter) { machine.settings.offeredNetworks = [Deployment.subnet] }
+        if planned.has(.acceptsRoutes) { machine.settings.acceptedNetworks = [Deployment.subnet] }
+        if planned.has(.usesExit) {
+            machine.settings.exitNode = deployment.exitNode.map { "n\($0.index)" }
+        }
+    }
+}

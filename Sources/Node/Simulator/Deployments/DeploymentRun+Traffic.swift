@@ -1,0 +1,163 @@
+import DNS
+import MeshBase
+import MeshNode
+import NetAddress
+import PathDiscovery
+
+/// Pings from one machine to one destination, at every tick.
+struct MonitoredFlow: CustomStringConvertible {
+    let id: UInt32
+    let source: Deployment.Machine
+    let target: DeploymentModel.Target
+    /// Since when the flow has had to work; `nil` while an event excuses it.
+    var sparedSince: BootInstant?
+
+    var description: String { "n\(source.index) to \(target)" }
+}
+
+/// The invariants about packets, paths and DNS.
+extension DeploymentRun {
+    /// The longest interruption of a flow that a fault spares, and the longest wait for a first reply.
+    private static let outageSeconds = 10
+    private static let settlingSeconds = 20
+    private static let calmSeconds = 60
+    /// Every ping needs a handshake, so larger deployments are sampled.
+    private static let pingedPairs = 30
+
+    func startFlows() throws(DeploymentFailure) {
+        for machine in deployment.machines {
+            let targets = model.gateways(of: machine) + (machine.pings.map { [.machine($0)] } ?? [])
+            flows += targets.map { newFlow(from: machine, to: $0) }
+        }
+        try converge()
+        restartMonitoring()
+    }
+
+    private func newFlow(from source: Deployment.Machine, to target: DeploymentModel.Target)
+        -> MonitoredFlow
+    {
+        nextFlow += 1
+        return MonitoredFlow(id: nextFlow, source: source, target: target)
+    }
+
+    func restartMonitoring() {
+        for index in flows.indices where flows[index].sparedSince == nil {
+            flows[index].sparedSince = simulation.now
+        }
+        updateSparedFlows()
+    }
+
+    func updateSparedFlows() {
+        for (index, flow) in flows.enumerated() where !model.reaches(flow.source, flow.target) {
+            flows[index].sparedSince = nil
+        }
+    }
+
+    func ping(_ flow: MonitoredFlow) {
+        let machine = simulation.machines[flow.source.index]
+        guard let source = machine.withNode({ $0.ipv4 }), let destination = address(of: flow.target)
+        else { return }
+        simulation.send(
+            EchoPacket(flow: flow.id, source: source, destination: destination), from: machine)
+    }
+
+    private func address(of target: DeploymentModel.Target) -> IPAddress? {
+        switch target {
+        case .machine(let index): simulation.machines[index].withNode { $0.ipv4 }
+        case .subnet: Deployment.subnetHost
+        case .internet: Deployment.internetHost
+        case .guest: guestAddress
+        }
+    }
+
+    /// A flow that should work and has had no recent reply.
+    var flowProblem: DeploymentFailure? {
+        flows.first {
+            simulation.now - simulation.echoReplies[$0.id, default: .zero] > Self.tick * 3
+                && model.reaches($0.source, $0.target)
+        }.map { DeploymentFailure(.reachability, "\($0) gets no reply") }
+    }
+
+    func checkOutages() throws(DeploymentFailure) {
+        for flow in flows {
+            guard let since = flow.sparedSince else { continue }
+            let outage = simulation.now - max(since, simulation.echoReplies[flow.id] ?? since)
+            guard outage > .seconds(Self.outageSeconds) else { continue }
+            throw DeploymentFailure(
+                .outage, "\(flow) has had no reply for \(Self.outageSeconds) s at \(simulation.now)"
+            )
+        }
+    }
+
+    /// Without a fault, no flow moves to a relay, or from one relay to another.
+    func checkCalm() throws(DeploymentFailure) {
+        try run(seconds: Self.settlingSeconds)
+        simulation.tell("the network is calm")
+        var former = flows.map(relayChannel)
+        for _ in 0..<Self.calmSeconds {
+            try run(seconds: 1)
+            let current = flows.map(relayChannel)
+            for index in flows.indices where current[index] != former[index] && current[index] != 0
+            {
+                throw DeploymentFailure(
+                    .stability, "\(flows[index]) changes its path at \(simulation.now)")
+            }
+            former = current
+        }
+        if let problem = doctorProblem { throw problem }
+    }
+
+    private func relayChannel(of flow: MonitoredFlow) -> UInt32 {
+        guard flow.sparedSince != nil, let address = address(of: flow.target) else { return 0 }
+        return simulation.machines[flow.source.index].dataPlane.peer(for: address)?.channel ?? 0
+    }
+
+    /// Exactly the pairs that the policy allows exchange packets and resolve each other.
+    func checkReachability() throws(DeploymentFailure) {
+        simulation.tell("idle pairs start to ping")
+        var pairs: [MonitoredFlow] = []
+        for source in deployment.machines where simulation.machines[source.index].isUp {
+            var targets = model.gateways(of: source)
+            targets += deployment.machines.filter { $0 != source }.map { .machine($0.index) }
+            if let host = model.guestHost, host != source.index { targets.append(.guest) }
+            // Revoked machines may still reach each other.
+            if model.absent.contains(source.index) {
+                targets = model.present.map { .machine($0.index) }
+            }
+            pairs += targets.map { newFlow(from: source, to: $0) }
+        }
+        for source in model.present { try checkDNS(on: source) }
+        let allowed = pairs.filter { model.reaches($0.source, $0.target) }
+        let denied = pairs.filter { !model.reaches($0.source, $0.target) }
+        flows = denied + allowed.shuffled(using: &simulation.random).prefix(Self.pingedPairs)
+        restartMonitoring()
+        repeat {
+            try run(seconds: 2)
+            flows.removeAll { simulation.echoReplies[$0.id] != nil }
+        } while flows.contains { $0.sparedSince != nil }
+        if let flow = denied.first(where: { simulation.echoReplies[$0.id] != nil }) {
+            throw DeploymentFailure(.reachability, "\(flow) gets a reply, but is not allowed")
+        }
+    }
+
+    private func checkDNS(on source: Deployment.Machine) throws(DeploymentFailure) {
+        guard let node = simulation.node(of: source.index) else { return }
+        let table = node.names(filteredBy: node.packetFilter())
+        for target in simulation.machines where target.isUp && target.index != source.index {
+            let hostname = target.settings.hostname
+            let answer = DNSName(hostname)?.appending(table.zone).flatMap {
+                table.answer(DNSQuestion($0, .a))
+            }
+            let found = answer?.answers.map(\.data) ?? []
+            var expected: [RecordData] = []
+            if model.reaches(source, .machine(target.index)),
+                let address = address(of: .machine(target.index))
+            {
+                expected = [.address(address)]
+            }
+            guard found != expected else { continue }
+            throw DeploymentFailure(
+                .dns, "n\(source.index) resolves \(hostname) to \(found), not \(expected)")
+        }
+    }
+}
