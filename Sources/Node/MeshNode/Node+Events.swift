@@ -89,8 +89,14 @@ extension Node {
                 {
                     guard let found = $0.members[member] else { return }
                     $0.reachability.dataSent(to: member, found, at: $0.context.now.boot)
+                    guard let restart = $0.reachability.paths.restartTime(of: member) else {
+                        return
+                    }
+                    $0.membership.replaceSession(with: found, lostAt: restart, &$0.context)
                 }
             ]
+        case .packetsQueued(let member):
+            [{ $0.reachability.paths.recordTraffic(with: member, sent: $0.context.now.boot) }]
         case .pathTimersDue:
             [{ $0.reachability.runPathTimers(among: $0.members, &$0.context) }]
         case .pathNeeded(let member, let candidates):
@@ -135,6 +141,7 @@ extension Node {
                 {
                     if $0.membership.isMissingPeers { $0.reachability.queryLocalLinks(&$0.context) }
                 },
+                { $0.updateLeadingCandidates() },
                 { $0.updateHomeRelay() },
                 { $0.membership.searchMissingMembers(&$0.context) },
                 { $0.updateProbePlan() },
@@ -322,6 +329,7 @@ extension Node {
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
                 { if facts.release == .knowsGuests { $0.recordGuestRemovals() } },
                 { $0.membership.setEphemeral(facts.isEphemeral, member) },
+                { if facts.isVoterCandidate { $0.candidateFound() } },
                 {
                     if $0.membership.isFullMesh || $0.membership.connected.contains(member) {
                         $0.updateProbePlan()

@@ -50,6 +50,8 @@ enum NodeEvent: Sendable {
     case pathBroke(to: NodeID)
     /// Data was sent to a member in the last second.
     case dataSent(to: NodeID)
+    /// Packets wait for a session or a path.
+    case packetsQueued(for: NodeID)
     /// A member has advertised other capabilities.
     case capabilitiesChanged
     /// Paths are due to be probed, selected or expired.

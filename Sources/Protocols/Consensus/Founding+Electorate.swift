@@ -82,6 +82,13 @@ extension Founding {
         return policy.mode == .designated(node) || operatorWantsInit
     }
 
+    /// Returns as many of the candidates as may become voters, by rank. A candidate that reaches
+    /// these can form a quorum with them, or learns that it is not needed.
+    package func leading(among candidates: [NodeID]) -> Set<NodeID> {
+        let ranked = candidates.map { (rendezvousWeight(of: $0), $0) }.sorted(by: <)
+        return Set(ranked.prefix(policy?.identityLimit ?? 0).map(\.1))
+    }
+
     /// The quorum, given the voters that this node knows.
     var quorum: Int { quorum(knowing: record.voters.count) }
 

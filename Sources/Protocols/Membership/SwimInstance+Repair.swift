@@ -57,8 +57,10 @@ extension SwimInstance {
     /// When to ask for rows, because the table is changing and some members' states are unknown.
     /// Probes also do that, but they slow down on a busy node.
     var nextTableRequest: BootInstant? {
-        let due = lastTableRequest + timing.probeInterval / 2
-        let isNeeded = unknownCount > 0 && presentCount > 0 && !plan.isAllMetered
+        let due =
+            lastTableRequest
+            + (plan.isAllMetered ? timing.reviveInterval : timing.probeInterval / 2)
+        let isNeeded = unknownCount > 0 && presentCount > 0
         return isNeeded && !isSettled(at: due) ? due : nil
     }
 

@@ -154,6 +154,7 @@ extension SwimInstance {
                 rumor.subject, to: rumor.state, incarnation: rumor.incarnation, at: now,
                 into: &actions)
             spread(rumor, isArrival: member.state == .unknown, at: now)
+            if member.state != .unknown { sendToMeteredTargets(rumor, into: &actions) }
         case .suspect, .dead:
             // Recent direct contact outweighs a rumor, but the subject needs a chance to refute it.
             if let silence, silence <= timing.probeInterval {
@@ -295,6 +296,17 @@ extension SwimInstance {
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)
         message.rumors = [rumor]
         actions.append(.send(to: rumor.subject, message.encode()))
+    }
+
+    /// A metered node has one source of rumors and repairs its table rarely, so random gossip could
+    /// leave it without a refutation for minutes.
+    private func sendToMeteredTargets(_ rumor: Rumor, into actions: inout [SwimAction]) {
+        guard plan.targets.count > 1 else { return }
+        var message = SwimMessage(kind: .gossip, incarnation: incarnation)
+        message.rumors = [rumor]
+        for target in plan.metered.sorted() where target != rumor.subject {
+            actions.append(.send(to: target, message.encode()))
+        }
     }
 
     /// Returns the table row of `node` as a rumor.

@@ -129,6 +129,19 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
+    /// Replaces a session that the peer lost at `time`. WireGuard itself would notice after 15 s.
+    package mutating func reconnect(
+        _ key: StaticPublicKey, ifOlderThan time: BootInstant, at now: Now,
+        random: inout SeededGenerator, into actions: inout [TunnelAction]
+    ) {
+        guard var peer = peers[key], peer.attempt == nil, let last = peer.lastHandshake, last < time
+        else { return }
+        beginAttempt(&peer, at: now)
+        peer.attempt?.usesFastRetransmit = true
+        continueAttempt(&peer, at: now, random: &random, into: &actions)
+        store(peer)
+    }
+
     /// Switches a running attempt to fast retransmission, because its path was verified.
     private mutating func enableFastRetransmit(_ peer: inout TunnelPeer) {
         guard var attempt = peer.attempt, !attempt.usesFastRetransmit else { return }

@@ -52,7 +52,10 @@ package struct ControlFrame: Hashable, Sendable {
     func receiver(from sender: NodeID) -> Node.EventHandler {
         switch kind {
         case .ledger:
-            { $0.records.receive(body, from: sender, &$0.context) }
+            {
+                $0.resumeReplication(for: sender)
+                $0.records.receive(body, from: sender, &$0.context)
+            }
         case .founding:
             { $0.cluster.stepFounding(.message(body, from: sender), &$0.context) }
         case .cluster:

@@ -65,6 +65,9 @@ package struct Member: Sendable {
         lastPresent = now
     }
 
+    /// Whether packets or control frames wait for a session.
+    var hasQueuedTraffic: Bool { hasQueuedPackets || !waiting.isEmpty }
+
     /// Whether the member is alive or suspect.
     var isPresent: Bool { state == .alive || state == .suspect }
 

@@ -5,7 +5,7 @@ import MeshBase
 ///
 /// - In a small mesh, they are all members. In a larger one, ``SessionGraph`` selects them.
 /// - A metered node has one neighbor, its home relay, and is not part of the graph.
-/// - Voters are neighbors of each other until the bootstrap ends.
+/// - Until the bootstrap ends, a node that may vote adds the voters and the leading candidates.
 ///
 /// Any other member gets a path and a session only while it has traffic.
 extension Members {
@@ -64,15 +64,14 @@ extension Members {
             uniqueKeysWithValues: wantedSessions.map { ($0, neighbors[$0] ?? now) })
     }
 
-    /// Voters connect to all other voters until the bootstrap ends, because a quorum can exceed a
-    /// node's neighbors. The policy bounds their number. If voters are not yet chosen and the
-    /// quorum is that large, all nodes interconnect, in a mesh of up to four times the voter limit.
+    /// Bootstrap messages go only to connected members, and the graph may link no two voters. The
+    /// policy bounds their number.
     private func needsFoundingSession(with member: Member) -> Bool {
-        guard let policy = token.policy, !election.isOver else { return false }
-        let votes = certificate.roles.contains(.voter)
-        if votes, member.certificate.roles.contains(.voter) { return true }
-        return policy.quorum >= SessionGraph.fullMeshLimit
-            && known.count < 4 * policy.voterLimit && (votes || election.isCandidate)
+        guard token.policy != nil, !election.isOver,
+            election.isCandidate || certificate.roles.contains(.voter)
+        else { return false }
+        return member.certificate.roles.contains(.voter)
+            || leadingCandidates.contains(member.certificate.nodeID)
     }
 
     /// Returns a metered member's home relay, unless that relay is absent.

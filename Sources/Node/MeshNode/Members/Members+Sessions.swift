@@ -15,6 +15,7 @@ extension Members {
     mutating func requestSession(withKey key: StaticPublicKey, _ context: inout StepContext) {
         guard let member = nodesByKey[key] else { return }
         if known[member]?.sending == nil { known[member]?.hasQueuedPackets = true }
+        context.emit(.packetsQueued(for: member))
         requestSession(with: member, &context)
     }
 
@@ -37,6 +38,20 @@ extension Members {
         tunnels.connect(
             key, isPathVerified: isPathConfirmed, at: context.now, random: &context.random,
             into: &results)
+        apply(results, &context)
+    }
+
+    /// A restarted member opens new sessions only with its neighbors, and gets a second to do so.
+    mutating func replaceSession(
+        with member: Member, lostAt restart: BootInstant, _ context: inout StepContext
+    ) {
+        guard context.now.boot - restart >= .seconds(1),
+            member.activity?.received ?? .zero < restart
+        else { return }
+        var results: [TunnelAction] = []
+        tunnels.reconnect(
+            member.certificate.staticKey, ifOlderThan: restart, at: context.now,
+            random: &context.random, into: &results)
         apply(results, &context)
     }
 
@@ -193,7 +208,7 @@ extension Members {
         tunnels.setEndpoint(found.certificate.staticKey, address)
         context.act(.forwardingChanged)
         let isWanted =
-            found.hasQueuedPackets || !found.waiting.isEmpty
+            found.hasQueuedTraffic
             || !found.isConnected && wantsSession(with: member)
         if found.sending == nil, isWanted, found.suites != nil {
             requestSession(with: member, &context)
@@ -241,7 +256,7 @@ extension Members {
             pathSelected(path, for: member, &context)
         }
         guard introduction.isProven else { return }
-        if known[member]?.hasQueuedPackets == true || wantsSession(withIntroduced: member) {
+        if known[member]?.hasQueuedTraffic == true || wantsSession(withIntroduced: member) {
             requestSession(with: member, &context)
         }
     }

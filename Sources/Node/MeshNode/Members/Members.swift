@@ -33,6 +33,8 @@ struct Members: Sendable {
     var tunnels: TunnelDevice
     var swim: SwimInstance
     var election = ElectionState()
+    /// The candidates that are first in line to become voters, as of the last search.
+    var leadingCandidates: Set<NodeID> = []
     var pings: [UInt32: PendingPing] = [:]
     /// When to search again for members without a path.
     var nextSearch: BootInstant

@@ -38,6 +38,16 @@ extension Node {
         }
     }
 
+    /// A metered member that sends ledger frames has made this node its home relay, and has no other
+    /// way to publish that.
+    mutating func resumeReplication(for member: NodeID) {
+        guard membership.homeRelay == nil, members[member]?.isReplicationPaused == true else {
+            return
+        }
+        membership.known[member]?.isReplicationPaused = false
+        records.connected(member, pullsOwners: members[member]?.pullsOwners == true, &context)
+    }
+
     private var bestHomeRelay: NodeID? {
         let paths = reachability.paths
         if let current = membership.homeRelay, membership.connected.contains(current),

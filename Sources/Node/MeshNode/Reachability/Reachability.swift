@@ -127,6 +127,9 @@ struct Reachability {
     private mutating func receiveRelayed(
         _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) {
+        var results: [PathAction] = []
+        paths.followRelayFrame(bytes, from: source, at: context.now.boot, into: &results)
+        apply(results, &context)
         switch paths.decapsulate(bytes, from: source) {
         case .forward(let target):
             context.act(.send(bytes, to: target))

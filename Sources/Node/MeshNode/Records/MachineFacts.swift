@@ -33,6 +33,8 @@ package struct MachineFacts: Hashable, Sendable {
         case ephemeral = 10
         /// The node ID of a metered machine's home relay. If absent, the machine has all neighbors.
         case homeRelay = 11
+        /// Present, with an empty value, on a machine that may become a voter for the bootstrap.
+        case voterCandidate = 12
     }
 
     private var values: [UInt8: [UInt8]] = [:]

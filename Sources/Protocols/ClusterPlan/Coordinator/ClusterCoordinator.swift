@@ -290,6 +290,7 @@ package struct ClusterCoordinator: Sendable {
         if mesh.roleFacts[configuration.node]?.isReady == true, !members.isServing {
             publisher.publishNotReady(mesh: mesh, into: &actions)
         }
+        if case .retired = lifecycle.stage { publisher.clearAgentRole(mesh: mesh, into: &actions) }
         health.update(members, at: now.boot)
         let role = lifecycle.stage.joinedRole
         let isBeingPromoted = promotion.isBeingPromoted && role == nil

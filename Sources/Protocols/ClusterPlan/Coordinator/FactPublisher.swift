@@ -54,6 +54,12 @@ struct FactPublisher: Sendable {
         publish(ClusterFactKey.conflict, [], into: &actions)
     }
 
+    /// Publishes that this agent has left. Machines outside the datastore have no other list of agents.
+    mutating func clearAgentRole(mesh: MeshView, into actions: inout [ClusterAction]) {
+        guard mesh.roleFacts[mesh.configuration.node]?.role == .agent else { return }
+        publish(ClusterFactKey.role, [], into: &actions)
+    }
+
     /// Publishes that this node is no longer ready.
     mutating func publishNotReady(mesh: MeshView, into actions: inout [ClusterAction]) {
         // A fact from a previous run stays in effect until it is overwritten.

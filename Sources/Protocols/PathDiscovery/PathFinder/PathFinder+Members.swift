@@ -82,6 +82,9 @@ extension PathFinder {
         }
     }
 
+    /// When the member last proved that it has restarted.
+    package func restartTime(of node: NodeID) -> BootInstant? { peers[node]?.restartedAt }
+
     /// Whether the member has proved possession of the tunnel key in its certificate.
     package func hasProvenKey(_ node: NodeID) -> Bool { messages.hasProvenKey(node) }
 
@@ -97,13 +100,32 @@ extension PathFinder {
         guard !address.isVirtual,
             address.isUsableCandidate || (address.ip.isLoopback && address.port != 0)
         else { return }
+        if source == .configured { configured.insert(address) }
         if now < twins.searchUntil { twins.probe(address, at: now) }
         addTarget(address, source: source, at: now)
     }
 
     /// Stops the unlimited hellos to an address that the user no longer configures.
     package mutating func removeConfigured(_ address: SocketAddress) {
+        configured.remove(address)
         firstContact.demote(address)
+    }
+
+    /// The members that have responded at a configured address, over UDP or TCP, in the last ten
+    /// minutes. They may be the only relays that all members share.
+    package func configuredMembers(at now: BootInstant) -> [NodeID] {
+        guard !configured.isEmpty else { return [] }
+        let hosts = Set(configured.map(\.ip))
+        let addresses =
+            configured
+            + streams.addresses.filter {
+                streams.kind(of: $0) != nil && hosts.contains(remote(of: $0).ip)
+            }
+        return peers.filter { _, peer in
+            addresses.contains {
+                peer.paths[$0]?.lastResponse.map { now - $0 < .seconds(600) } == true
+            }
+        }.map(\.key).sorted()
     }
 
     /// Adds a hello target. Unlike a candidate from outside this module, it may be a virtual

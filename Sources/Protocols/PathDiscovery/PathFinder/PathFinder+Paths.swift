@@ -100,10 +100,12 @@ extension PathFinder {
         let minimumTimeout =
             firstContact.isCrowded && !peer.isActive(at: now)
             ? firstContact.helloTimeout * 2 : .zero
-        for address in peer.paths.keys {
+        for (address, path) in peer.paths
+        where path.oldestProbe != nil || path.minimumTimeout != minimumTimeout {
             peers[node]?.paths[address]?.minimumTimeout = minimumTimeout
             guard peers[node]?.paths[address]?.expireProbes(at: now) == true else { continue }
             if address == peer.selected { actions.append(.pathBroke(node)) }
+            if !address.isRelayed { relayPathBroke(to: node, at: now, into: &actions) }
             guard address.isDirect,
                 // A relay may have been selected already when the path began to lose probes.
                 address == peer.selected || peer.selected?.isDirect == false
@@ -111,13 +113,13 @@ extension PathFinder {
             punching.pathBroke(to: node)
             relayClient.retryNow(for: node)
             // This node's external address may have changed, and idle paths would report that late.
-            for relay in relays(at: now).prefix(2) where relay != node {
-                guard let selected = peers[relay]?.selected else { continue }
-                _ = peers[relay]?.requestProbe(of: selected, at: now)
+            for relay in outsideRelays(at: now).prefix(2) where relay != node {
+                verify(relay, at: now)
             }
             // The peer may have restarted and no longer know this node.
             if !address.isVirtual { retryHello(to: address, at: now) }
         }
+        verifyRelays(to: node, at: now)
     }
 
     /// Sends one ping. The response makes the path live.
@@ -161,6 +163,7 @@ extension PathFinder {
         if former != address || reason != .kept { peers[node]?.reason = reason }
         guard former != address else { return }
         peers[node]?.selected = address
+        peers[node]?.relaySource = nil
         actions.append(.selected(node, address))
         if relayServer.serves(node) || relayClient.uses(node) { actions.append(.channelsChanged) }
     }
@@ -180,6 +183,10 @@ extension PathFinder {
         case .probe:
             probe(node, at: address, now: now, random: &random, into: &actions)
         case .revalidate(let addresses):
+            // An invited node has a tunnel before it can respond to probes.
+            if !hasProvenKey(node), peers[node]?.hasUsablePath(at: now) == false {
+                select(address, .unvalidated, for: node, into: &actions)
+            }
             for address in addresses {
                 probe(node, at: address, now: now, random: &random, into: &actions)
             }
@@ -193,16 +200,15 @@ extension PathFinder {
     /// Records when tunnel data was last sent to and received from a member, which sets the probe
     /// rate.
     package mutating func recordTraffic(
-        with node: NodeID, sent: BootInstant?, received: BootInstant?
+        with node: NodeID, sent: BootInstant?, received: BootInstant? = nil
     ) {
+        if let received { peers[node]?.lastReceived = received }
+        guard let sent, sent > peers[node]?.lastSent ?? .zero else { return }
         // An idle path is not checked between its probes.
-        if let sent, sent != peers[node]?.lastSent, peers[node]?.isActive(at: sent) == false,
-            peers[node]?.nextCheck != nil
-        {
+        if peers[node]?.isActive(at: sent) == false, peers[node]?.nextCheck != nil {
             peers[node]?.check(by: sent)
         }
         peers[node]?.lastSent = sent
-        peers[node]?.lastReceived = received
     }
 
     // MARK: - Keepalive
@@ -211,7 +217,7 @@ extension PathFinder {
     private static let peerKeepaliveWindow = Duration.seconds(30)
     /// Long enough for a path to validate or break. With more, two nodes would keep each other
     /// probing forever.
-    private static let validationWindow = Duration.seconds(5)
+    static let validationWindow = Duration.seconds(5)
     /// Beyond this many maintained peers, keepalives are not returned. That many flows give two nodes
     /// in a mesh of 250 a common relay 98 times in 100.
     private static let returnedKeepaliveLimit = 32

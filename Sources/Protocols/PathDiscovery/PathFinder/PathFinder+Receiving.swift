@@ -77,13 +77,16 @@ extension PathFinder {
             sendContact(.welcome, hello.transaction, to: source, random: &random, into: &actions)
             return
         }
-        guard !defersContact(from: source, at: now) else { return }
+        guard !defersContact(from: source, at: now), extraSockets.accepts(node, from: source) else {
+            return
+        }
         // A hello may be a replay, so its source address never changes an existing path.
         let isFirstPath =
-            peers[node]?.selected == nil && extraSockets.accepts(node, from: source)
+            peers[node]?.selected == nil
         if isFirstPath {
             try addUnadmittedPeer(credential, into: &actions)
             peers[node]?.capabilities = hello.capabilities
+            peers[node]?.isIntroduced = true
             peers[node]?.addPath(source, at: now)
             peers[node]?.selected = source
         }
@@ -97,7 +100,7 @@ extension PathFinder {
         }
         // A challenge confirms that the member moved or restarted. Skip it if the boot and the
         // address are known, or two multihomed members would challenge each other forever.
-        if !isFirstPath, let peer = peers[node], extraSockets.accepts(node, from: source),
+        if !isFirstPath, let peer = peers[node],
             !messages.isPresent(hello.bootNonce, of: node)
                 || peer.selected != source && !peer.isUsable(source, at: now)
         {
@@ -134,8 +137,10 @@ extension PathFinder {
     ) {
         let node = credential.node
         peers[node]?.capabilities = welcome.capabilities
+        peers[node]?.isIntroduced = true
         requestClaimsIfReplaced(
             welcome.bootNonce, of: node, at: source, random: &random, into: &actions)
+        if !messages.isPresent(welcome.bootNonce, of: node) { peers[node]?.restartedAt = now }
         messages.acceptBoot(welcome.bootNonce, of: node)
         recordObserved(welcome.observed, by: node, at: source, now: now, into: &actions)
         introduce(credential, welcome, at: source, isProven: true, into: &actions)
@@ -167,7 +172,9 @@ extension PathFinder {
             message = try? PathMessage(decoding: opened.body)
             if message == nil { throw .malformed }
         }
-        guard messages.isFromCurrentBoot(opened) || isFreshResponse(message, of: node, at: source)
+        guard
+            messages.isFromCurrentBoot(opened)
+                || isFreshResponse(message, of: node, at: source, now: now)
         else {
             // Either the sender restarted or this is a replay.
             guard extraSockets.accepts(node, from: source) else { throw .replayed }
@@ -180,7 +187,9 @@ extension PathFinder {
         }
         requestClaimsIfReplaced(
             opened.bootNonce, of: node, at: source, random: &random, into: &actions)
+        let hasRestarted = !messages.isFromCurrentBoot(opened)
         let (isNewest, isFirstProof) = try messages.accept(opened)
+        if hasRestarted { peers[node]?.restartedAt = now }
         // A path message on a working path must not trigger probes, or two slow nodes with two
         // paths each would probe forever.
         let isRoutine = message != nil && peers[node]?.isUsable(source, at: now) == true
@@ -216,10 +225,11 @@ extension PathFinder {
 
     /// Whether the message responds to a recent ping, which rules out a replay.
     private func isFreshResponse(
-        _ message: PathMessage?, of node: NodeID, at source: SocketAddress
+        _ message: PathMessage?, of node: NodeID, at source: SocketAddress, now: BootInstant
     ) -> Bool {
         guard case .pong(let id, _)? = message else { return false }
-        return messages.isChallenge(id, of: node) || peers[node]?.paths[source]?.awaits(id) == true
+        return messages.isChallenge(id, of: node)
+            || peers[node]?.paths[source]?.awaits(id, at: now) == true
     }
 
     private mutating func handle(
@@ -228,8 +238,9 @@ extension PathFinder {
     ) {
         switch message {
         case .ping(let id):
-            sendPong(id, to: node, at: source, random: &random, into: &actions)
+            // A pong would make another peer's temporary socket look like a path to this node.
             guard extraSockets.accepts(node, from: source) else { return }
+            sendPong(id, to: node, at: source, random: &random, into: &actions)
             handleKeepalive(of: node, at: source, now: now, random: &random, into: &actions)
         case .pong(let id, let observed):
             handlePong(
@@ -280,6 +291,8 @@ extension PathFinder {
         }
         guard extraSockets.accepts(node, from: source) else { return }
         recordObserved(observed, by: node, at: source, now: now, into: &actions)
+        // A handshake needs the cipher suites, and the hellos may have gone to other addresses.
+        if peers[node]?.isIntroduced == false { retryHello(to: source, at: now) }
         if source.isDirect {
             punching.succeed(with: node)
             finishGuessing(with: node, through: source, at: now, into: &actions)

@@ -13,9 +13,52 @@ extension PathFinder {
         to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        for relay in relayClient.nextRelays(for: node, among: peers, at: now) {
-            send(.openRelay(to: node), to: relay, random: &random, into: &actions)
+        guard let peer = peers[node], relayClient.isRequestDue(for: node, peer, at: now) else {
+            return
         }
+        let relays = relayClient.nextRelays(
+            for: node, peer, nearest: relays(at: now), configured: configuredMembers(at: now),
+            at: now)
+        for relay in relays {
+            send(
+                .openRelay(to: node), to: relay, at: unrelayedAddress(of: relay), random: &random,
+                into: &actions)
+        }
+    }
+
+    /// The relays that can report this node's external address, configured peers first.
+    func outsideRelays(at now: BootInstant) -> [NodeID] {
+        let configured = configuredMembers(at: now)
+        let relays = relays(at: now).filter { unrelayedAddress(of: $0).map(isOnLink) == false }
+        return relays.filter(configured.contains) + relays.filter { !configured.contains($0) }
+    }
+
+    /// Probes a relay now, because its idle path would reveal a failure or a new NAT mapping late.
+    mutating func verify(_ relay: NodeID, at now: BootInstant) {
+        guard let address = unrelayedAddress(of: relay),
+            peers[relay].map({ $0.timeSinceProbe(of: address, at: now) > .seconds(1) }) == true,
+            peers[relay]?.requestProbe(of: address, at: now) == true
+        else { return }
+        keepAlive(relay, candidates: [], for: Self.validationWindow, at: now)
+    }
+
+    /// Probes the relays whose channels to a member keep losing probes.
+    mutating func verifyRelays(to node: NodeID, at now: BootInstant) {
+        for (address, path) in peers[node]?.paths ?? [:]
+        where path.consecutiveLosses > 1 && path.isUsable(at: now) {
+            if let relay = relayClient.channels[address]?.relay { verify(relay, at: now) }
+        }
+    }
+
+    /// Probes the channels through a member that has stopped responding, so that none of them
+    /// still counts as a working alternative.
+    mutating func relayPathBroke(
+        to relay: NodeID, at now: BootInstant, into actions: inout [PathAction]
+    ) {
+        for (address, channel) in relayClient.channels where channel.relay == relay {
+            _ = peers[channel.peer]?.requestProbe(of: address, at: now)
+        }
+        if relayServer.serves(relay) || relayClient.uses(relay) { actions.append(.channelsChanged) }
     }
 
     /// Adds a channel to a member after a relay has confirmed it.
@@ -64,6 +107,7 @@ extension PathFinder {
         guard configuration.capabilities & PathCapability.relays != 0, node != other,
             !address.isRelayed, unrelayedAddress(of: node) != nil,
             let otherAddress = unrelayedAddress(of: other),
+            peers[other]?.paths[otherAddress]?.hasReceived == true,
             let channel = relayServer.open(node, other, at: now, random: &random)
         else {
             send(.relayRefused(to: other), to: node, random: &random, into: &actions)
@@ -79,9 +123,21 @@ extension PathFinder {
             into: &actions)
     }
 
-    /// Returns the selected path to a member, unless it is relayed.
-    private func unrelayedAddress(of node: NodeID) -> SocketAddress? {
-        peers[node]?.selected.flatMap { $0.isRelayed ? nil : $0 }
+    private func unrelayedAddress(of node: NodeID) -> SocketAddress? { peers[node]?.unrelayedPath }
+
+    /// Moves a member's channels to the working path from which it sends its relay frames. The two
+    /// ends of a path select independently, and may disagree.
+    package mutating func followRelayFrame(
+        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
+        into actions: inout [PathAction]
+    ) {
+        guard let channel = RelayFrame.channel(of: datagram).flatMap({ relayServer.channels[$0] })
+        else { return }
+        for end in [channel.first, channel.second]
+        where unrelayedAddress(of: end) != source && peers[end]?.isLive(source, at: now) == true {
+            peers[end]?.relaySource = source
+            actions.append(.channelsChanged)
+        }
     }
 
     // MARK: - Data plane

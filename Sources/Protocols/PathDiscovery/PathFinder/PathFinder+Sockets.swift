@@ -48,6 +48,7 @@ extension PathFinder {
             streams.resetBackoff()
             relayClient.retryNow(for: node)
             peers[node]?.paths[address] = nil
+            relayPathBroke(to: node, at: now, into: &actions)
             if let peer = peers[node], peer.keepAliveUntil > now { peers[node]?.nextCheck = now }
             selectPath(to: node, at: now, into: &actions)
         }
@@ -64,14 +65,18 @@ extension PathFinder {
     mutating func checkStreams(at now: BootInstant, into actions: inout [PathAction]) {
         guard configuration.canOpenSockets, let due = streams.deadline, due <= now else { return }
         var commands: [SocketCommand]
-        if streams.beginCheck(among: peers, at: now) {
+        if streams.beginCheck(among: peers, isOnLink: localEndpoints.isOnLink, at: now) {
             commands = streams.close(at: now)
         } else {
             for address in streams.retryByUDP(at: now) {
                 addTarget(address, source: .lan, at: now)
             }
+            let reached = peers.values.flatMap { peer in
+                peer.provenAddresses.filter { peer.isUsable($0, at: now) }.map(\.ip)
+            }
             commands = streams.connect(
-                to: firstContact.addresses, among: peers, except: extraSockets.remoteHosts,
+                to: firstContact.addresses, among: peers,
+                except: extraSockets.remoteHosts.union(reached),
                 at: now)
         }
         actions += commands.map { .socket($0) }

@@ -31,6 +31,8 @@ package struct PathFinder {
     var guessing = PortGuessing()
     var relayClient = RelayClient()
     var relayServer = RelayServer()
+    /// The addresses of the configured peers.
+    var configured: Set<SocketAddress> = []
     var streams = StreamFallback()
     /// The destinations routed through the mesh.
     var overlay = OverlayDestinations()

@@ -40,6 +40,8 @@ struct Path {
     private(set) var roundTrip: Duration?
     /// The newest measurement. On an idle path, ``roundTrip`` takes minutes to follow a change.
     private(set) var lastSample: RoundTripSample?
+    /// The lowest RTT since the path became usable, which a burst of load does not change.
+    private(set) var baseRoundTrip: Duration?
     private(set) var lastResponse: BootInstant?
     private(set) var lastProbe: BootInstant?
     /// Whether an authenticated packet from the peer has arrived on this path.
@@ -63,6 +65,11 @@ struct Path {
     /// Allows for two lost probes on an idle path.
     static let validity = Duration.seconds(65)
 
+    /// A relayed probe crosses twice as many links, so more of them are lost by chance.
+    private let minimumLossLimit: Int
+
+    init(isRelayed: Bool) { minimumLossLimit = isRelayed ? 5 : 3 }
+
     // MARK: - State
 
     func state(at now: BootInstant) -> PathState {
@@ -74,12 +81,13 @@ struct Path {
 
     func isUsable(at now: BootInstant) -> Bool { state(at: now).isUsable }
 
-    /// The number of consecutive losses that breaks the path: three, or more on a lossy path. At
+    /// The number of consecutive losses that breaks the path, which is higher on a lossy path. At
     /// 33% loss, a working path loses three in a row every minute.
-    private var lossLimit: Int { 3 + (history >> consecutiveLosses).nonzeroBitCount / 2 }
+    private var lossLimit: Int {
+        minimumLossLimit + (history >> consecutiveLosses).nonzeroBitCount / 2
+    }
 
-    /// Whether the next loss breaks the path.
-    var isAboutToBreak: Bool { consecutiveLosses >= lossLimit - 1 }
+    var isBroken: Bool { lastResponse != nil && consecutiveLosses >= lossLimit }
 
     /// The number of losses among the last ``probed`` probes.
     var lost: Int { history.nonzeroBitCount }
@@ -114,8 +122,9 @@ struct Path {
     }
 
     /// Whether a response to this probe would still be accepted.
-    func awaits(_ id: UInt64) -> Bool {
-        outstanding.contains { $0.id == id } || late.contains { $0.id == id }
+    func awaits(_ id: UInt64, at now: BootInstant) -> Bool {
+        outstanding.contains { $0.id == id }
+            || late.contains { $0.id == id && now - $0.sentAt < Self.lateLimit }
     }
 
     /// Records the response to a probe, which makes the path live.
@@ -154,6 +163,7 @@ struct Path {
     mutating func validate(at now: BootInstant, roundTrip measured: Duration? = nil) {
         // Losses from before validation or during an outage do not reflect the loss rate.
         if !isUsable(at: now) {
+            baseRoundTrip = nil
             history >>= consecutiveLosses
             probed = max(probed - consecutiveLosses, 0)
         }
@@ -161,7 +171,9 @@ struct Path {
         lastResponse = now
         hasReceived = true
         if roundTrip == nil { roundTrip = measured }
-        if let measured { lastSample = RoundTripSample(value: measured, measuredAt: now) }
+        guard let measured else { return }
+        lastSample = RoundTripSample(value: measured, measuredAt: now)
+        baseRoundTrip = min(baseRoundTrip ?? measured, measured)
     }
 
     private mutating func record(isLost: Bool) {

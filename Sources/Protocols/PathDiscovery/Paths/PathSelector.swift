@@ -16,11 +16,13 @@ package struct PathSnapshot: Hashable, Sendable {
     package var hasReceived: Bool
     /// The newest RTT, for status output.
     package var lastSample: RoundTripSample?
+    /// The RTT without queueing.
+    package var baseRoundTrip: Duration?
 
     package init(
         _ address: SocketAddress, _ state: PathState, isSuperseded: Bool = false,
         roundTrip: Duration? = nil, lost: Int = 0, probed: Int = 16, hasReceived: Bool = true,
-        lastSample: RoundTripSample? = nil
+        lastSample: RoundTripSample? = nil, baseRoundTrip: Duration? = nil
     ) {
         self.address = address
         self.state = state
@@ -30,6 +32,7 @@ package struct PathSnapshot: Hashable, Sendable {
         self.probed = probed
         self.hasReceived = hasReceived
         self.lastSample = lastSample
+        self.baseRoundTrip = baseRoundTrip ?? roundTrip
     }
 
     /// Whether the path can carry traffic.
@@ -53,11 +56,19 @@ package enum PathReason: String, Hashable, Sendable {
 ///    half as high. A relay accumulates loss over two legs.
 /// 3. The lowest RTT wins, with a bonus of 3 ms for a private address and 2 ms for IPv6. To prevent
 ///    flapping, it must beat the selected path by more than 5 ms and 10%.
+/// 4. A stream beats a relay. A relay replaces a working one only if it halves the RTT.
+/// 5. A path that has lost its last probe does not replace one that works.
 package enum PathSelector {
     package static func choose(_ paths: [PathSnapshot], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
     {
-        let usable = paths.filter(\.isUsable)
+        var usable = paths.filter(\.isUsable)
+        if usable.contains(where: { $0.state == .live || $0.address == current }) {
+            usable.removeAll { $0.state != .live && $0.address != current }
+        }
+        if usable.contains(where: \.address.isStream) {
+            usable.removeAll(where: \.address.isRelayed)
+        }
         guard !usable.isEmpty else { return chooseUnusable(among: paths, current: current) }
         let direct = usable.filter { $0.address.isDirect }
         let indirect = usable.filter { !$0.address.isDirect }
@@ -75,12 +86,20 @@ package enum PathSelector {
         }
         guard let best = pool.min(by: { order($0) < order($1) }) else { return nil }
         if let current, let present = pool.first(where: { $0.address == current }),
-            present.address != best.address
+            present.address != best.address, !isClearlyFaster(best, than: present)
         {
-            let gain = cost(present) - cost(best)
-            if gain <= .milliseconds(5) || gain * 10 <= cost(present) { return (current, .kept) }
+            return (current, .kept)
         }
         return (best.address, reason)
+    }
+
+    private static func isClearlyFaster(_ path: PathSnapshot, than current: PathSnapshot) -> Bool {
+        guard current.address.isRelayed else {
+            let gain = cost(current) - cost(path)
+            return gain > .milliseconds(5) && gain * 10 > cost(current)
+        }
+        guard let new = path.baseRoundTrip, let old = current.baseRoundTrip else { return false }
+        return old - new > max(new, .milliseconds(20))
     }
 
     /// Keeps the selected path if no path is usable. Without one, prefers a path that has received

@@ -109,6 +109,8 @@ extension PeerPaths {
         case .live, .doubtful:
             return alternativeInterval(of: path, at: address, use)
         case .unvalidated, .stale, .broken:
+            // A stream that is still open has survived the outage, or closes if it has not.
+            if address.isStream, !use.isDirect { return Self.returnInterval }
             guard let former = use.formerDirect, address == former else { return nil }
             let isRecent = now - (path.lastResponse ?? .zero) < Self.outage
             return isRecent ? Self.returnInterval : Self.lateReturnInterval

@@ -13,6 +13,12 @@ struct PeerPaths {
     private(set) var candidates: [SocketAddress] = []
     /// The peer's signed capabilities; see ``PathCapability``.
     var capabilities: UInt32 = 0
+    /// Whether a hello or a welcome has reported the capabilities and cipher suites in this run.
+    var isIntroduced = false
+    /// When the peer last proved that it has restarted.
+    var restartedAt: BootInstant?
+    /// The path from which the peer sends relay frames, if that is not the selected one.
+    var relaySource: SocketAddress?
     /// This node keeps the paths alive until this time.
     private(set) var keepAliveUntil = BootInstant.zero
     /// The peer is expected to keep its path to this node alive until this time.
@@ -107,7 +113,7 @@ struct PeerPaths {
             guard let victim = unusable.keys.min() else { return }
             paths[victim] = nil
         }
-        paths[address] = Path()
+        paths[address] = Path(isRelayed: address.isRelayed)
     }
 
     /// The UDP addresses from which authenticated packets have arrived, sorted.
@@ -174,26 +180,38 @@ struct PeerPaths {
             PathSnapshot(
                 address, path.state(at: now), isSuperseded: isSuperseded(path, at: address, now),
                 roundTrip: path.roundTrip, lost: path.lost, probed: path.probed,
-                hasReceived: path.hasReceived, lastSample: path.lastSample)
+                hasReceived: path.hasReceived, lastSample: path.lastSample,
+                baseRoundTrip: path.baseRoundTrip)
         }.sorted { $0.address < $1.address }
     }
 
-    /// Whether the peer appears to have moved away from a usable path. That is the case if another
-    /// path is live and this one is about to break, or missed a probe while a path of the same kind
-    /// responded.
+    /// Whether the peer appears to have moved: this direct path missed a probe, and another direct
+    /// path has responded since.
     private func isSuperseded(_ path: Path, at address: SocketAddress, _ now: BootInstant) -> Bool {
-        guard path.consecutiveLosses > 0 || path.isResponseOverdue(at: now) else { return false }
+        guard address.isDirect, path.consecutiveLosses > 0 || path.isResponseOverdue(at: now),
+            let since = path.consecutiveLosses > 0 ? path.lastResponse : path.oldestProbe
+        else { return false }
         return paths.contains { other, rival in
-            guard other != address, rival.state(at: now) == .live, let answered = rival.lastResponse
-            else { return false }
-            if path.isAboutToBreak { return true }
-            guard other.isDirect == address.isDirect else { return false }
-            return answered >= path.oldestProbe ?? .distantFuture || path.consecutiveLosses > 0
+            other != address && other.isDirect && rival.state(at: now) == .live
+                && rival.lastResponse ?? .zero >= since
         }
+    }
+
+    /// The path for relay frames to and from the peer, because relays cannot be chained.
+    var unrelayedPath: SocketAddress? {
+        if let relaySource, paths[relaySource]?.isBroken == false { return relaySource }
+        guard selected?.isRelayed == true else { return selected }
+        return paths.filter { !$0.isRelayed && $1.lastResponse != nil && !$1.isBroken }
+            .max {
+                ($0.value.lastResponse ?? .zero, $0.key) < ($1.value.lastResponse ?? .zero, $1.key)
+            }?.key
     }
 
     func fingerprint(into hash: inout Fingerprint) {
         hash.mix(selected?.description ?? "-")
+        hash.mix(relaySource?.description ?? "-")
+        hash.mix(isIntroduced)
+        hash.mix(restartedAt)
         hash.mix(keepAliveUntil)
         hash.mix(probedUntil)
         hash.mix(nextCheck)

@@ -3,7 +3,7 @@ import NetAddress
 
 /// Requests relay channels to peers that have no direct path, and keeps track of them.
 ///
-/// 1. ``nextRelays(for:among:at:)`` picks the closest relays to request a channel from.
+/// 1. ``nextRelays(for:_:nearest:configured:at:)`` picks the relays to request a channel from.
 /// 2. The relay sends a random channel number to both nodes: ``add(_:at:among:)``.
 /// 3. The channel's virtual address (``SocketAddress/init(relay:channel:)``) becomes another path
 ///    to the peer.
@@ -62,18 +62,25 @@ struct RelayClient {
         }.sorted { $0.0 == $1.0 ? $0.1 < $1.1 : $0.0 < $1.0 }.map(\.1)
     }
 
-    /// Returns the relays to request a channel from now: two while no direct path responds,
-    /// including those in use, whose channels need renewal.
-    mutating func nextRelays(
-        for node: NodeID, among peers: PeerTable<PeerPaths>, at now: BootInstant
-    ) -> [NodeID] {
-        guard let peer = peers[node] else { return [] }
+    func isRequestDue(for node: NodeID, _ peer: PeerPaths, at now: BootInstant) -> Bool {
         let former = requests[node] ?? Requests()
         let isOnlyRelayFailing =
             now - former.last >= Self.doubtfulInterval && peer.isOnlyRelayFailing(at: now)
-        guard former.next <= now || isOnlyRelayFailing, peer.needsRelay(at: now) else { return [] }
-        let nearest = Self.relays(among: peers, at: now)
-        let chosen = choose(among: nearest, for: node, peer, requests: former.count, at: now)
+        return (former.next <= now || isOnlyRelayFailing) && peer.needsRelay(at: now)
+    }
+
+    /// Returns the relays to request a channel from now, including those in use, whose channels need
+    /// renewal.
+    ///
+    /// - Parameter configured: the configured peers, which the other end probably reaches too.
+    mutating func nextRelays(
+        for node: NodeID, _ peer: PeerPaths, nearest: [NodeID], configured: [NodeID],
+        at now: BootInstant
+    ) -> [NodeID] {
+        let former = requests[node] ?? Requests()
+        let chosen = choose(
+            among: nearest.filter { $0 != node }, configured: configured, peer,
+            requests: former.count, at: now)
         guard !chosen.isEmpty else { return [] }
         let hasUsable = peer.paths.contains { $0.key.isRelayed && $0.value.isUsable(at: now) }
         // Try every relay before backing off.
@@ -87,22 +94,26 @@ struct RelayClient {
         return chosen
     }
 
-    /// Picks relays with working channels first, then the closest. While none works, rotates
-    /// through them in pairs, because not every relay reaches every member.
+    /// Picks the selected relay and a standby. While none works, picks the configured peers and
+    /// rotates through the others in pairs, because not every relay reaches every member.
     private func choose(
-        among relays: [NodeID], for node: NodeID, _ peer: PeerPaths, requests count: Int,
+        among nearest: [NodeID], configured: [NodeID], _ peer: PeerPaths, requests count: Int,
         at now: BootInstant
     ) -> [NodeID] {
-        let nearest = relays.filter { $0 != node }
-        let used = Set(
-            peer.paths.compactMap { address, path in
-                path.isUsable(at: now) ? channels[address]?.relay : nil
-            })
-        if used.isEmpty, nearest.count > 2 {
-            return (count * 2..<count * 2 + 2).map { nearest[$0 % nearest.count] }
+        let working = peer.paths.compactMap { $1.isUsable(at: now) ? channels[$0]?.relay : nil }
+        let shared = nearest.filter(configured.contains).prefix(2)
+        let others = nearest.filter { !shared.contains($0) }
+        guard !working.isEmpty else {
+            return shared
+                + (0..<min(2, others.count)).map { others[(count * 2 + $0) % others.count] }
         }
-        return Array(
-            (nearest.filter(used.contains) + nearest.filter { !used.contains($0) }).prefix(2))
+        let selected = peer.selected.flatMap { channels[$0]?.relay }
+        var chosen = working.filter { $0 == selected }
+        for relay in nearest.filter(working.contains) + shared + others
+        where chosen.count < 2 && !chosen.contains(relay) {
+            chosen.append(relay)
+        }
+        return chosen
     }
 
     /// Allows an immediate request for a peer after one of its paths broke.

@@ -101,12 +101,14 @@ struct StreamFallback {
     ///
     /// - Returns: whether a member on another network responds over UDP. If so, call ``close(at:)``
     ///   next; otherwise call ``retryByUDP(at:)`` and ``connect(to:among:except:at:)``.
-    mutating func beginCheck(among peers: PeerTable<PeerPaths>, at now: BootInstant) -> Bool {
+    mutating func beginCheck(
+        among peers: PeerTable<PeerPaths>, isOnLink: (SocketAddress) -> Bool, at now: BootInstant
+    ) -> Bool {
         deadline = nil
         attempts = attempts.filter { now - $0.value < Self.attemptTime }
         return peers.values.contains { peer in
             peer.paths.contains { address, path in
-                !address.isVirtual && !address.ip.isPrivate && !address.ip.isLinkLocal
+                !address.isVirtual && !address.ip.isPrivate && !isOnLink(address)
                     && path.isUsable(at: now)
             }
         }
@@ -145,7 +147,7 @@ struct StreamFallback {
     ///
     /// - Parameters:
     ///   - targets: the hello targets, configured ones first.
-    ///   - reached: hosts that other virtual paths already reach.
+    ///   - reached: hosts that other paths already reach.
     mutating func connect(
         to targets: [(address: SocketAddress, source: CandidateSource)],
         among peers: PeerTable<PeerPaths>, except reached: Set<IPAddress>, at now: BootInstant

@@ -57,6 +57,8 @@ struct MemberView {
         if canListMembers, let observation = observed.last { return observation.agents }
         guard let cluster = shownCluster else { return [] }
         return mesh.roleFacts.filter { $0.value.cluster == cluster && $0.value.role == .agent }
+            // A revoked or forgotten machine cannot retract its report.
+            .filter { mesh.peers[$0.key] != nil }
             .map { ClusterAgent(name: $0.value.name, node: $0.key) }
             .sorted { ($0.name, $0.node) < ($1.name, $1.node) }
     }

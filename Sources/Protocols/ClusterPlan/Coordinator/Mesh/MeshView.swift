@@ -56,6 +56,8 @@ struct MeshView: Sendable {
         into actions: inout [ClusterAction]
     ) throws(DecodingFailure) -> Bool {
         switch key {
+        case ClusterFactKey.role where value == []:
+            roleFacts[owner] = nil
         case ClusterFactKey.role:
             roleFacts[owner] = try value.map { bytes throws(DecodingFailure) in
                 try RoleFact(decoding: bytes)
