@@ -138,7 +138,9 @@ package struct SimulatedDatastores {
         case .expel(let leaver, let nonce, _):
             for cluster in clusters.keys {
                 clusters[cluster]?.members.removeAll { $0.name == leaver.name }
-                clusters[cluster]?.agents.removeAll { $0.name == leaver.name }
+                clusters[cluster]?.agents.removeAll {
+                    $0.name == leaver.name || $0.node == leaver.node
+                }
             }
             return .expelled(leaver.node, nonce: nonce)
         case .retire:

@@ -91,7 +91,7 @@ extension Simulation {
 
     /// Always the maximum delay, so that segments are never reordered.
     private func segmentDelay(_ first: SimulatedMachine, _ second: SimulatedMachine) -> Duration {
-        options.faults.delay.upperBound + uplink(from: first, to: second).delay
+        faults.delay.upperBound + uplink(from: first, to: second).delay
     }
 
     /// TCP needs both directions.

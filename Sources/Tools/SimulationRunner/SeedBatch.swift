@@ -14,8 +14,8 @@ package struct SeedBatch {
         self.progress = progress
     }
 
-    /// A batch takes a few seconds, so an interruption loses little work.
-    private static let partSize: UInt64 = 1_000
+    /// A batch takes at most a minute, so an interruption loses little work.
+    private var partSize: UInt64 { world == .nodes ? 10 : 1_000 }
 
     /// Prints each violation to standard error when it is found.
     package func run(threads: Int) async throws -> SeedBatchReport {
@@ -42,7 +42,7 @@ package struct SeedBatch {
         let end = seeds.upperBound
         let kind = world
         while done.next < end {
-            let part = done.next..<min(done.next + Self.partSize, end)
+            let part = done.next..<min(done.next + partSize, end)
             let outcomes = await SeedRunner.run(part, lanes: threads) {
                 SeedRunner.outcome(of: kind, seed: $0)
             }

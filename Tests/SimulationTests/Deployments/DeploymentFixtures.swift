@@ -1,9 +1,12 @@
 import Simulator
 import Testing
 
-func expectPasses(_ deployment: Deployment, sourceLocation: SourceLocation = #_sourceLocation) {
-    let run = DeploymentRun(deployment)
-    #expect(run.failure == nil, "\(run.shrunk().report)", sourceLocation: sourceLocation)
+func expectPasses(
+    _ deployment: Deployment, through last: DeploymentRun.Stage = .reachability,
+    sourceLocation: SourceLocation = #_sourceLocation
+) {
+    let run = DeploymentRun(deployment, through: last)
+    #expect(run.failure == nil, "\(run.report)", sourceLocation: sourceLocation)
 }
 
 extension Deployment {

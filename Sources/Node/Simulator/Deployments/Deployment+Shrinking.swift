@@ -62,8 +62,9 @@ extension DeploymentRun {
     /// Returns the run of the smallest deployment that violates the same invariant, if any.
     package func shrunk() -> DeploymentRun {
         guard let invariant = failure?.invariant else { return self }
-        return DeploymentRun(
-            deployment.shrunk { DeploymentRun($0).failure?.invariant == invariant }
-        ) { $0.tracesPaths = true }
+        let smallest = deployment.shrunk {
+            DeploymentRun($0, through: stage).failure?.invariant == invariant
+        }
+        return DeploymentRun(smallest) { $0.tracesPaths = true }
     }
 }

@@ -1,4 +1,5 @@
 import ClusterPlan
+import Membership
 import MeshBase
 import MeshNode
 
@@ -9,7 +10,16 @@ extension DeploymentRun {
 
     var convergenceProblem: DeploymentFailure? {
         clusterProblem ?? simulation.outstandingProblems.first.map { DeploymentFailure(.mesh, $0) }
-            ?? doctorProblem
+            ?? livenessProblem ?? doctorProblem
+    }
+
+    private var livenessProblem: DeploymentFailure? {
+        let ids = model.present.map { id(of: $0.index) }
+        return model.present.first { machine in
+            simulation.machines[machine.index].withNode { node in
+                ids.contains { node.members[$0].map { $0.state != .alive } == true }
+            } == true
+        }.map { DeploymentFailure(.mesh, "n\($0.index) does not list all machines as alive") }
     }
 
     var servers: [Int] {

@@ -101,7 +101,10 @@ extension DeploymentRun {
 
     private func build(_ number: Int) {
         let site = deployment.sites[number]
-        let acceptsInput = deployment.options.contains(.openRouters)
+        // This models Linux, which always filters by address and port.
+        let acceptsInput =
+            deployment.options.contains(.openRouters) && site.nat != .fullCone
+            && site.nat != .addressRestricted
         let outside = 0x2D20_0000 + UInt32(number) << 16
         let inside =
             0xAC10_0000 + UInt32(deployment.options.contains(.sameSubnets) ? 0 : number) << 16

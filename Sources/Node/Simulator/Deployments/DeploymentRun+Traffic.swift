@@ -18,7 +18,8 @@ struct MonitoredFlow: CustomStringConvertible {
 /// The invariants about packets, paths and DNS.
 extension DeploymentRun {
     /// The longest interruption of a flow that a fault spares, and the longest wait for a first reply.
-    private static let outageSeconds = 10
+    /// Drifting clocks expire a session at different times, which WireGuard notices after 15 s.
+    private var outageSeconds: Int { deployment.options.contains(.wrongClocks) ? 25 : 10 }
     private static let settlingSeconds = 20
     private static let calmSeconds = 60
     /// Every ping needs a handshake, so larger deployments are sampled.
@@ -82,9 +83,9 @@ extension DeploymentRun {
         for flow in flows {
             guard let since = flow.sparedSince else { continue }
             let outage = simulation.now - max(since, simulation.echoReplies[flow.id] ?? since)
-            guard outage > .seconds(Self.outageSeconds) else { continue }
+            guard outage > .seconds(outageSeconds) else { continue }
             throw DeploymentFailure(
-                .outage, "\(flow) has had no reply for \(Self.outageSeconds) s at \(simulation.now)"
+                .outage, "\(flow) has had no reply for \(outageSeconds) s at \(simulation.now)"
             )
         }
     }
@@ -99,6 +100,10 @@ extension DeploymentRun {
             let current = flows.map(relayChannel)
             for index in flows.indices where current[index] != former[index] && current[index] != 0
             {
+                // A direct path that loses packets may lose enough in a row to fail over.
+                if former[index] == 0, deployment.sites.contains(where: { $0.loss > 0 }) {
+                    continue
+                }
                 throw DeploymentFailure(
                     .stability, "\(flows[index]) changes its path at \(simulation.now)")
             }

@@ -18,17 +18,24 @@ package struct DeploymentFailure: Error, Hashable, Sendable {
     }
 }
 
-/// Runs a deployment:
-///
-/// 1. The machines boot, possibly under random faults, and converge. Late machines follow.
-/// 2. Pings start. Each event happens, and the deployment converges again.
-/// 3. The network stays calm, and no path may change.
-/// 4. Pairs of machines ping and resolve each other.
+/// Runs a deployment with complete nodes, up to the first violation of an invariant.
 package final class DeploymentRun {
+    package enum Stage: CaseIterable, Comparable, Sendable {
+        /// The machines boot, possibly under random faults, and converge. Late machines follow.
+        case boot
+        /// Pings start. Each event happens, and the deployment converges again.
+        case events
+        /// Nothing happens, and no path may change.
+        case calm
+        /// Idle pairs ping and resolve each other.
+        case reachability
+    }
+
     package let deployment: Deployment
     package let simulation: Simulation
     package private(set) var failure: DeploymentFailure?
 
+    private(set) var stage = Stage.boot
     var model: DeploymentModel
     var flows: [MonitoredFlow] = []
     var nextFlow: UInt32 = 0
@@ -44,8 +51,10 @@ package final class DeploymentRun {
     private static let lookupTicks = 120
 
     /// - Parameter configure: turns on logs or hashes.
-    package init(_ deployment: Deployment, configure: (inout SimulationOptions) -> Void = { _ in })
-    {
+    package init(
+        _ deployment: Deployment, through last: Stage = .reachability,
+        configure: (inout SimulationOptions) -> Void = { _ in }
+    ) {
         precondition(deployment.isValid, "the deployment is one that the documentation supports")
         self.deployment = deployment
         model = DeploymentModel(deployment)
@@ -54,13 +63,19 @@ package final class DeploymentRun {
         simulation = Simulation(options: options)
         (token, adminKey) = deployment.makeToken(in: simulation)
         do throws(DeploymentFailure) {
-            try boot()
+            for next in Stage.allCases where next <= last { try run(next) }
+        } catch { failure = error }
+    }
+
+    private func run(_ next: Stage) throws(DeploymentFailure) {
+        stage = next
+        switch next {
+        case .boot: try boot()
+        case .events:
             try startFlows()
             for event in deployment.events { try run(event) }
-            try checkCalm()
-            try checkReachability()
-        } catch {
-            failure = error
+        case .calm: try checkCalm()
+        case .reachability: try checkReachability()
         }
     }
 

@@ -1,0 +1,86 @@
+import ClusterPlan
+import Simulator
+import Testing
+
+@Suite("Faults that generated deployments have found")
+struct DeploymentRegressionTests {
+    private typealias Machine = Deployment.Machine
+    private typealias Site = Deployment.Site
+
+    /// Two hubs, and two sites that reach each other only through a hub. The first hub is closer.
+    private func relayed(
+        seed: UInt64, loss: Int = 0, blocksUDP: Bool = false, _ events: [DeploymentEvent]
+    ) -> Deployment {
+        let site = Site(nat: .symmetric, latency: 30, loss: loss, blocksUDP: blocksUDP)
+        let machines = (2..<8).map { Machine($0, site: 2 + $0 % 2, pings: $0 ^ 1) }
+        return Deployment(
+            seed: seed, token: .meshOnly,
+            sites: [Site(nat: nil), Site(nat: nil, latency: 20), site, site],
+            machines: [Machine(0, [.hub]), Machine(1, site: 1, [.hub])] + machines, events: events)
+    }
+
+    @Test(
+        "Three servers bootstrap among agents, although they are no neighbors",
+        arguments: UInt64(1)...4)
+    func serversMeetAmongAgents(seed: UInt64) {
+        let machines = (0..<20).map { Machine($0, role: $0 < 17 ? .agent : .server) }
+        expectPasses(Deployment(seed: seed, token: .counted, machines: machines), through: .boot)
+    }
+
+    @Test("Relayed traffic survives brief losses while hole punching runs")
+    func briefLosses() {
+        let losses = Array(repeating: DeploymentEvent(.oneWayCut, 2, 0, seconds: 1), count: 5)
+        var deployment = relayed(seed: 1, losses)
+        deployment.machines.remove(at: 1)
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test(
+        "Relayed traffic fails over when a relay dies or cannot be reached",
+        arguments: [false, true])
+    func relayFailover(blocksUDP: Bool) {
+        let events: [DeploymentEvent] = [
+            .init(.oneWayCut, 2, 0, seconds: 25), .init(.isolation, 2, seconds: 8),
+            .init(.powerCut, 1, seconds: 25), .init(.natForgets, 3),
+        ]
+        expectPasses(relayed(seed: 1, blocksUDP: blocksUDP, events), through: .events)
+    }
+
+    @Test("Ordinary packet loss does not move traffic between relays")
+    func relaysAreStable() {
+        expectPasses(relayed(seed: 1, loss: 15, []), through: .calm)
+    }
+
+    @Test("A site with public addresses and blocked UDP falls back to TCP, although its LAN works")
+    func publicSiteWithoutUDP() {
+        expectPasses(
+            Deployment(
+                seed: 1, token: .counted,
+                sites: [Site(nat: nil), Site(nat: .firewall, blocksUDP: true)],
+                machines: [Machine(0, [.hub]), Machine(1, site: 1), Machine(2, site: 1)]))
+    }
+
+    @Test(
+        "A machine outside the cluster reports no problem about an agent that is gone",
+        arguments: [DeploymentEvent.Kind.clusterLeave, .revoke, .forget])
+    func departedAgent(kind: DeploymentEvent.Kind) {
+        let machines = [Machine(0, role: .none), Machine(1), Machine(2), Machine(3, role: .agent)]
+        expectPasses(
+            Deployment(seed: 1, token: .counted, machines: machines, events: [.init(kind, 3)]))
+    }
+
+    @Test("A metered node publishes its new home relay when the previous one stops relaying")
+    func homeRelayChanges() {
+        let machines = [
+            Machine(0, pings: 3), Machine(1, pings: 3), Machine(2, pings: 3),
+            Machine(3, [.metered]),
+        ]
+        let events = (0..<3).flatMap { relay -> [DeploymentEvent] in
+            [
+                .init(.setMetered, relay), .init(.slowCPU, relay, seconds: 40),
+                .init(.setMetered, relay),
+            ]
+        }
+        expectPasses(Deployment(seed: 1, token: .meshOnly, machines: machines, events: events))
+    }
+}
