@@ -83,6 +83,10 @@ extension Deployment {
             }
         }
         let nat = sites[target.site].nat
+        let isIntact =
+            token != .meshOnly && !options.contains(.diskLoss)
+            && !departed.contains(where: \.mayServe)
+            && !events[..<position].contains { $0.kind == event.kind }
         return switch event.kind {
         case .powerCut, .restart, .slowCPU, .sitePowerCut, .accessApply, .revoke, .withdraw,
             .forget:
@@ -99,6 +103,9 @@ extension Deployment {
             !target.has(.ephemeral) && !options.contains(.smallAddressRange)
                 && !events[..<position].contains { $0.kind == .addGuest }
         case .clusterLeave, .clusterRemove: isInCluster(target)
+        case .clusterRestore, .clusterUpgrade: isIntact
+        case .clusterMove:
+            isIntact && token != .namedVoters && machines.count { $0.role == .auto } > wantedServers
         }
     }
 }

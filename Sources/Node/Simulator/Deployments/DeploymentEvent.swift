@@ -10,6 +10,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         // Operator commands
         case setHostname, setMetered, setRelay, addGuest, accessApply
         case revoke, withdraw, forget, clusterLeave, clusterRemove
+        // Operator commands for which `machine` selects one of the current servers
+        case clusterRestore, clusterUpgrade, clusterMove
 
         var removesFromMesh: Bool { [.revoke, .withdraw, .forget, .clusterRemove].contains(self) }
         var removesFromCluster: Bool { removesFromMesh || self == .clusterLeave }

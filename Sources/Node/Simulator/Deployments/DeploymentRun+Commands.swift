@@ -117,6 +117,41 @@ extension DeploymentRun {
         }
     }
 
+    func server(selectedBy index: Int) -> Int { servers[index % servers.count] }
+
+    /// Runs a restore or an upgrade to its end. An upgrade restarts one machine at a time.
+    func maintain(on server: Int, _ start: (Int) -> Void) throws(DeploymentFailure) {
+        start(server)
+        try wait(seconds: Self.retrySeconds + 40 * deployment.machines.count) {
+            guard let outcome = simulation.maintenanceOutcome(on: server), outcome != .done else {
+                return nil
+            }
+            if case .rejected = outcome { start(server) }
+            return DeploymentFailure(.command, "the maintenance on n\(server) is \(outcome)")
+        }
+    }
+
+    func moveServer(_ server: Int) throws(DeploymentFailure) {
+        let runner = servers[0]
+        guard
+            let agent = model.clusterMachines.last(where: {
+                $0.role == .auto && !servers.contains($0.index)
+            })?.index
+        else { throw DeploymentFailure(.command, "no agent can become a server") }
+        try wait(seconds: Self.retrySeconds) {
+            execute(on: runner) {
+                try $0.moveServers([("n\(server)", "n\(agent)")], at: $1, into: &$2)
+            }
+        }
+        try wait(seconds: Self.retrySeconds * 2) {
+            let now = simulation.clock(of: runner).boot
+            let state = simulation.machines[runner].withNode { $0.serverMove(at: now)?.state }
+            if case .done = state, servers.contains(agent), !servers.contains(server) { return nil }
+            return DeploymentFailure(
+                .command, "the move from n\(server) to n\(agent) is \(state ?? .running)")
+        }
+    }
+
     private func exclude(_ index: Int) {
         simulation.machines[index].isExcluded = true
         model.absent.insert(index)

@@ -71,6 +71,11 @@ extension DeploymentRun {
         case .forget: try forget(index)
         case .clusterLeave: try leaveCluster(index)
         case .clusterRemove: try decommission(index)
+        case .clusterRestore:
+            try maintain(on: server(selectedBy: index)) { simulation.restore(on: $0) }
+        case .clusterUpgrade:
+            try maintain(on: server(selectedBy: index)) { simulation.upgrade(on: $0) }
+        case .clusterMove: try moveServer(server(selectedBy: index))
         }
     }
 }
