@@ -22,6 +22,15 @@ import Testing
         }
     }
 
+    @Test("Machines join a server whose admissions take longer than their response timeout")
+    func slowAdmissions() {
+        var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .agent])
+        mesh.admissionDelay = .seconds(12)
+        mesh.foundByNode0()
+        let isFormed = mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 1) }
+        #expect(isFormed, "\(mesh.story)")
+    }
+
     @Test("A joiner does not fall back to the member lists of removed servers")
     func listsOfRemovedServers() throws {
         var mesh = SimulatedMesh.threeServers(of: 4)

@@ -43,6 +43,8 @@ struct SimulatedMesh {
     var nonMembers: Set<Int> = []
     /// Malicious members whose messages the test injects.
     var maliciousPeers: [ClusterPeer] = []
+    /// Added to the duration of every admission.
+    var admissionDelay = Duration.zero
     var longestDelay = Duration.milliseconds(200)
     /// Facts that the ledger holds, replayed to a restarted node.
     var facts: [Int: [String: [UInt8]]] = [:]
@@ -179,7 +181,8 @@ struct SimulatedMesh {
     private mutating func startNextCommand(_ index: Int) {
         guard !nodes[index].isBusy, !nodes[index].commands.isEmpty else { return }
         nodes[index].isBusy = true
-        let duration = random.duration(in: Duration.milliseconds(10)...Duration.seconds(2))
+        var duration = random.duration(in: Duration.milliseconds(10)...Duration.seconds(2))
+        if case .admit = nodes[index].commands.first { duration += admissionDelay }
         schedule(.commandEnds(index, life: nodes[index].life), after: duration)
     }
 

@@ -122,6 +122,8 @@ extension AdmissionQueue {
             return nil
         }
         if case .admit(let current) = pending, current.joiner.node == peer.id {
+            // Without a response, the joiner changes its nonce and then rejects the late result.
+            answer(peer.id, .wait(nonce: nonce, .busy), into: &actions)
             return nil
         }
         var admission = Admission(
@@ -145,6 +147,7 @@ extension AdmissionQueue {
         }
         if let index = queue.firstIndex(where: { $0.joiner.node == peer.id }) {
             queue[index] = admission
+            answer(peer.id, .wait(nonce: nonce, .busy), into: &actions)
         } else if queue.count < AdmissionQueue.queueLimit {
             queue.append(admission)
         } else {
