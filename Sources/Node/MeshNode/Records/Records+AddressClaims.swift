@@ -234,6 +234,8 @@ extension Records {
         context.log(.notice, "address \(own) belongs to another node; choosing a new one")
         address.priority = .requested
         address.candidate += 1
+        // The other claimant gets the address when the claims are resolved again.
+        zoneContent.membersChanged = true
         renewAddress(mesh, &context)
     }
 
@@ -245,6 +247,11 @@ extension Records {
     /// Ends the probation period. If another member still claims the address, that member has held
     /// it longer, so this node moves.
     mutating func endAddressProbation(_ mesh: MeshView, _ context: inout StepContext) {
+        // A restart also ends the probation, so two machines may both consider a claim settled.
+        if mesh.cluster.coordinator.isAddressRejected, conflictingClaimant(in: mesh.members) != nil
+        {
+            return yieldAddress(mesh, &context)
+        }
         guard !address.isSettled, let provenAt = address.provenAt, provenAt <= context.now.boot
         else { return }
         address.isSettled = true

@@ -341,6 +341,14 @@ package struct ClusterCoordinator: Sendable {
     /// Whether the last call of ``moveLeader(from:at:random:into:)`` has nothing left to wait for.
     package var isLeaderMoved: Bool { handover.isDone }
 
+    /// Whether a server has postponed this machine's join because it has no address there.
+    package var isAddressRejected: Bool {
+        guard case .requesting(let attempt) = lifecycle.stage,
+            case .wait(.addressUnsettled) = attempt.answer
+        else { return false }
+        return true
+    }
+
     /// The target number of servers.
     package var wantedServers: Int { mesh.wantedServers }
 
