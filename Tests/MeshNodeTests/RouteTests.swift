@@ -118,11 +118,15 @@ struct RouteTests {
         facts.networkResolvers = networks.compactMap {
             NetworkResolver(suffix: "lan", server: SocketAddress(ip: $0.address, port: 53))
         }
-        #expect(MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [.ephemeral, .homeRelay])
+        #expect(
+            MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [
+                .ephemeral, .homeRelay, .voterCandidate,
+            ])
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
-        // A node that is ephemeral or has a home relay is not in a cluster, so it has no pods.
+        // A node with these facts is not in a cluster, so it has no pods.
         facts.podNetworks = []
         facts.isEphemeral = true
+        facts[.voterCandidate] = []
         facts.homeRelay = NodeID(.zero)
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
     }

@@ -15,6 +15,8 @@ extension Node {
         facts.mappedNetworks = configuration.mappedNetworks
         facts.acceptedNetworks = settings.acceptedNetworks
         facts.podNetworks = routes.pods.local.networks
+        // A machine with pods is past the bootstrap, and both facts may not fit in one entry.
+        if !routes.pods.local.networks.isEmpty { facts.isVoterCandidate = false }
         facts.networkResolvers = configuration.networkResolvers
         facts.offeredExit =
             configuration.offersExit ? routes.internet.intersection(routes.forwardable) : nil
