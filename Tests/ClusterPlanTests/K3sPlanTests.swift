@@ -101,11 +101,12 @@ struct K3sPlanTests {
             id: 0x5D9A_B0AA_7E2F_4B4C, name: "n1-1a2b3c", ipv4: IPAddress("10.1.0.1"),
             isServer: true, isVoter: true, isReady: true, isLeaving: true)
         expected.podNetworks = ["10.42.0.0/24", "fd42::/64"].compactMap { IPPrefix($0) }
+        expected.zone = ZoneLabel(value: nil, written: nil)
         #expect(try decode(json) == expected)
-        #expect(
-            try decode(#"{"metadata": {"name": "a", "uid": "1"}}"#)
-                == K3sNode(
-                    id: 1, name: "a", ipv4: nil, isServer: false, isVoter: false, isReady: false))
+        var minimal = K3sNode(
+            id: 1, name: "a", ipv4: nil, isServer: false, isVoter: false, isReady: false)
+        minimal.zone = expected.zone
+        #expect(try decode(#"{"metadata": {"name": "a", "uid": "1"}}"#) == minimal)
         #expect(try decode(#"{"metadata": {"name": "a", "uid": "zz"}}"#) == nil)
     }
 

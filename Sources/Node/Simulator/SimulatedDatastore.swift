@@ -253,6 +253,7 @@ package struct SimulatedDatastores {
             guard let index else { return .startFailed(.removed, reason: "not a member") }
             let started = member(identity)
             clusters[delivery.cluster]?.members[index] = started
+            clusters[delivery.cluster]?.agents.removeAll { $0.node == identity.node }
             data = .server(delivery.cluster)
         case .agent:
             let agent = ClusterAgent(name: identity.name, node: identity.node)
