@@ -28,6 +28,7 @@ package final class SupervisedService: InitSystem {
     private let onExit: @Sendable (pid_t) -> Void
     /// The log file as it was before the last start; `nil` if there was none.
     private var earlierLog: stat?
+    private var lastStart: (program: Substring, logFile: String)?
 
     /// - Parameters:
     ///   - supervisor: the executable and leading arguments that invoke `superviseDatastore`.
@@ -56,6 +57,7 @@ package final class SupervisedService: InitSystem {
         guard socketpair(AF_UNIX, type, 0, &ends) == 0 else {
             throw HostFailure("socketpair: \(errnoText(errno))")
         }
+        lastStart = (order.command.first?.split(separator: "/").last ?? "", order.logFile)
         var log = stat()
         earlierLog = stat(order.logFile, &log) == 0 ? log : nil
         // Sent through the socket, so that only the datastore has them in its environment.
@@ -107,14 +109,22 @@ package final class SupervisedService: InitSystem {
     }
 
     package func release() throws(HostFailure) {
-        guard let process, isRunning else { throw HostFailure("the datastore is not running") }
+        guard let process, isRunning else { throw exitFailure }
         // Written before the release, so that a daemon that dies in between finds the process.
         try writeProcessFile(process.id)
         guard control >= 0 else { return }
         send(CPROCESS_RELEASE, 0)
         guard expect(CPROCESS_RELEASED) else {
+            if waitForEnd(milliseconds: 1_000) { throw exitFailure }
             throw HostFailure("the supervisor did not confirm the release")
         }
+    }
+
+    /// A datastore can crash between its start and its release.
+    private var exitFailure: HostFailure {
+        HostFailure(
+            lastStart.map { "\($0.program) exited: \(exitCause(logFile: $0.logFile))" }
+                ?? "the datastore is not running")
     }
 
     package func extend(to deadline: BootInstant) {
