@@ -180,6 +180,8 @@ private struct OpenRCMachine {
 
     /// Runs the package's uninstall step, with the host directories that it touches hidden.
     func uninstall() async throws {
+        // A real uninstall stops the node first, or it could restart K3s. This one holds the mounts.
+        try await rc("kill -STOP \(try #require(node.daemon).identifier)")
         try await rc(
             "mount -t tmpfs tmpfs /var/lib; [ ! -d /system ] || mount -t tmpfs tmpfs /system; "
                 + "\(try Lab.binary()) uninstall --as-package")
