@@ -9,6 +9,9 @@ import Testing
             cluster in
             let nodes = cluster.nodes
             try nodes[0].start()
+            try await eventually("the node accepts cluster init") {
+                try await nodes[0].ask(["cluster", "init"]).status == 0
+            }
             try await cluster.settle([nodes[0]], servers: 1, agents: 0, within: .seconds(120))
             try nodes[1].start(["--site", "berlin"])
             try nodes[2].start()

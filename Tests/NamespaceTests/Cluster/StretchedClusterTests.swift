@@ -5,6 +5,7 @@
 //     c1 c2 ------ symmetric NAT ---------+        +--- q1, public
 
 import Foundation
+import HTTPAPI
 import Testing
 
 @Suite("A cluster across sites") struct StretchedClusterTests {
@@ -158,9 +159,9 @@ private final class StretchedLab {
 
     func risks(on machine: MeshMachine) async throws -> [Finding] {
         struct Report: Decodable { var findings: [Finding] }
-        let output = try await machine.ask(["doctor", "--json"]).output
-        let json = output.drop { $0 != "{" }.reversed().drop { $0 != "}" }.reversed()
-        return try JSONDecoder().decode(Report.self, from: Data(String(json).utf8)).findings
+        let response = try await APIClient(.unix(path: machine.socket)).send(
+            APIRequest(method: "GET", target: "/v1/doctor"))
+        return try JSONDecoder().decode(Report.self, from: Data(response.body)).findings
             .filter { $0.code.hasPrefix("critical-") }
     }
 
