@@ -5,7 +5,6 @@
 //     c1 c2 ------ symmetric NAT ---------+        +--- q1, public
 
 import Foundation
-import HTTPAPI
 import Testing
 
 @Suite("A cluster across sites") struct StretchedClusterTests {
@@ -158,10 +157,8 @@ private final class StretchedLab {
     }
 
     func risks(on machine: MeshMachine) async throws -> [Finding] {
-        struct Report: Decodable { var findings: [Finding] }
-        let response = try await APIClient(.unix(path: machine.socket)).send(
-            APIRequest(method: "GET", target: "/v1/doctor"))
-        return try JSONDecoder().decode(Report.self, from: Data(response.body)).findings
+        let output = try await machine.ask(["doctor", "--json"]).output
+        return try JSONDecoder().decode([Finding].self, from: Data(output.utf8))
             .filter { $0.code.hasPrefix("critical-") }
     }
 
