@@ -90,3 +90,21 @@ func defaultRoute() {
     #expect(isProbed)
     #expect(network.finders[0].observedAddresses.isEmpty, "others see this machine elsewhere now")
 }
+
+@Test("Failed hole punching leaves no paths to the ports that it guessed")
+func failedPunchingLeavesNoPaths() {
+    var network = TestNetwork(onOneLink: false)
+    network.blockedPairs = [[0, 1]]
+    network.finders[0].keepAlive(
+        network.node(1), candidates: [network.addresses[1], network.secondAddresses[1]],
+        for: .seconds(600), at: network.now)
+    func guesses(_ network: TestNetwork) -> Int? {
+        network.finders[0].report(of: network.node(1), at: network.now)?.paths
+            .count { !$0.hasReceived }
+    }
+    network.run(.seconds(60)) { guesses($0) ?? 0 > 10 }
+    #expect(guesses(network) ?? 0 > 10)
+    network.run(.seconds(30)) { guesses($0) == 0 }
+    #expect(guesses(network) == 0)
+    #expect(network.finders[0].address(of: network.node(1))?.isRelayed == true)
+}

@@ -99,8 +99,10 @@ package struct Member: Sendable {
         var result = PathActivity()
         for session in sessions {
             let activity = session.activity
-            result.sent = [result.sent, activity.lastDataSent].compactMap { $0 }.max()
-            result.received = [result.received, activity.lastReceived].compactMap { $0 }.max()
+            if let time = activity.lastDataSent { result.sent = max(result.sent ?? time, time) }
+            if let time = activity.lastReceived {
+                result.received = max(result.received ?? time, time)
+            }
         }
         if let background, result.sent == background.sentAt { result.sent = background.dataBefore }
         return result

@@ -97,19 +97,21 @@ extension PathFinder {
     private mutating func expireProbes(
         to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
-        guard let peer = peers[node] else { return }
+        let selected = peers[node]?.selected
         let minimumTimeout =
-            firstContact.isCrowded && !peer.isActive(at: now)
+            firstContact.isCrowded && peers[node]?.isActive(at: now) == false
             ? firstContact.helloTimeout * 2 : firstContact.grace / 8
-        for (address, path) in peer.paths
-        where path.hasExpiredProbe(at: now) || path.minimumTimeout != minimumTimeout {
+        let affected = peers[node]?.paths.compactMap { address, path in
+            path.hasExpiredProbe(at: now) || path.minimumTimeout != minimumTimeout ? address : nil
+        }
+        for address in affected?.sorted() ?? [] {
             peers[node]?.paths[address]?.minimumTimeout = minimumTimeout
             guard peers[node]?.paths[address]?.expireProbes(at: now) == true else { continue }
-            if address == peer.selected { actions.append(.pathBroke(node)) }
+            if address == selected { actions.append(.pathBroke(node)) }
             if !address.isRelayed { relayPathBroke(to: node, at: now, into: &actions) }
             guard address.isDirect,
                 // A relay may have been selected already when the path began to lose probes.
-                address == peer.selected || peer.selected?.isDirect == false
+                address == selected || selected?.isDirect == false
             else { continue }
             punching.pathBroke(to: node)
             relayClient.retryNow(for: node)

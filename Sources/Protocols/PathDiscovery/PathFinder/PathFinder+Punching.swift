@@ -79,6 +79,7 @@ extension PathFinder {
                     into: &actions)
             case .giveUp:
                 punching.backOff(from: node, at: now, random: &random)
+                peers[node]?.removeSilentPaths()
                 extraSockets.close(of: node, into: &actions)
             }
         }

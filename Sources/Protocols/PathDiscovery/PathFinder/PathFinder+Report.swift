@@ -34,7 +34,7 @@ package struct PathReport: Hashable, Sendable {
 extension PathFinder {
     package func report(of node: NodeID, at now: BootInstant) -> PathReport? {
         guard let peer = peers[node] else { return nil }
-        var paths = peer.snapshots(at: now)
+        var paths = peer.snapshots(at: now).sorted { $0.address < $1.address }
         for index in paths.indices { paths[index].address = remote(of: paths[index].address) }
         let stream = peer.selected.flatMap { address in
             address.isStream ? streams.kind(of: address) ?? .plain : nil

@@ -105,6 +105,11 @@ struct PeerPaths {
         for address in paths.keys where isGone(address) { paths[address] = nil }
     }
 
+    /// Removes the dozens of paths that failed hole punching leaves, which would slow every check.
+    mutating func removeSilentPaths() {
+        paths = paths.filter { $1.hasReceived || $0.isVirtual || $0 == selected }
+    }
+
     /// Adds an unvalidated path, evicting an unusable one if the table is full.
     mutating func addPath(_ address: SocketAddress, at now: BootInstant) {
         guard paths[address] == nil else { return }
@@ -182,7 +187,7 @@ struct PeerPaths {
                 roundTrip: path.roundTrip, lost: path.lost, probed: path.probed,
                 hasReceived: path.hasReceived, lastSample: path.lastSample,
                 baseRoundTrip: path.baseRoundTrip)
-        }.sorted { $0.address < $1.address }
+        }
     }
 
     /// Whether the peer appears to have moved: this direct path missed a probe, and another direct
