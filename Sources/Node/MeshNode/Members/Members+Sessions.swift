@@ -177,16 +177,17 @@ extension Members {
         guard let found = known[member] else { return }
         let address = path.address
         if found.endpoint != address {
-            let kind =
-                address.isRelayed
-                ? "through a relay"
-                : (address.isStream ? "over TCP at " : "at ") + "\(path.remote)"
+            let kind = address.isRelayed ? "a relay" : address.isStream ? "TCP" : "UDP"
+            // The first packet can arrive before its socket has reported the remote address.
+            let remote = path.remote.isVirtual ? "" : " at \(path.remote)"
             // The fastest address changes often, so only a change of transport is logged as info.
             let former = found.endpoint
             let isNews =
                 address.isRelayed != (former?.isRelayed ?? false)
                 || address.isStream != (former?.isStream ?? false)
-            context.log(isNews ? .info : .debug, "member \(label(of: member)) is reachable \(kind)")
+            context.log(
+                isNews ? .info : .debug,
+                "sending to member \(label(of: member)) through \(kind)\(remote)")
         }
         setEndpoint(of: member, to: address, &context)
         let isWanted =
