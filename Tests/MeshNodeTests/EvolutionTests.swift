@@ -48,7 +48,7 @@ struct EvolutionTests {
         var node = try #require(world.node(of: 0))
         let now = world.clock(of: 0)
         #expect(node.members.count == 2)
-        #expect(node.members.keys.allSatisfy { node.facts(of: $0).release == .current })
+        #expect(node.members.keys.allSatisfy { node.machines.facts(of: $0).release == .current })
         #expect(node.everyMemberSupports(.current, at: now))
         #expect(!node.everyMemberSupports(ProtocolRelease(rawValue: .max), at: now))
 

@@ -82,7 +82,8 @@ struct ReleasedStateTests {
                 node.members.values.map { $0.record?.hostname }.sorted { $0 ?? "" < $1 ?? "" } == [
                     "n2", "n3",
                 ])
-            #expect(node.members.keys.allSatisfy { node.facts(of: $0).release == .unnumbered })
+            #expect(
+                node.members.keys.allSatisfy { node.machines.facts(of: $0).release == .unnumbered })
             #expect(!node.everyMemberSupports(.skipsUnknown, at: Self.now))
             let founding = node.foundingView
             #expect(founding.phase == .ready && founding.alarm == nil && founding.generation == 1)

@@ -50,7 +50,7 @@ struct LiveSettingsTests {
             "\(node.routedSubnets)", "\(node.nameRoutes)", "\(node.configuration.relay)",
         ]
         for (id, name) in node.hostnames.sorted(by: { $0.key < $1.key }) {
-            lines.append("\(name) \(node.facts(of: id).encoded)")
+            lines.append("\(name) \(node.machines.facts(of: id).encoded)")
         }
         lines += node.forwarding.map { "\($0.prefixes) \($0.exitPrefixes) \($0.standbyPrefixes)" }
         for name in Self.names {

@@ -27,7 +27,9 @@ struct MeteredTests {
         guard let node = world.node(of: index), let id = world.status(of: index)?.id else {
             return nil
         }
-        return (0..<index).first { world.status(of: $0)?.id == node.facts(of: id).homeRelay }
+        return (0..<index).first {
+            world.status(of: $0)?.id == node.machines.facts(of: id).homeRelay
+        }
     }
 
     @Test(

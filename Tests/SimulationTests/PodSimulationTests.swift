@@ -43,13 +43,13 @@ struct PodSimulationTests {
         #expect(try pods(world, of: 1) == [])
         #expect(world.status(of: 0)?.pods.map(\.state) == [.own, .unclaimed(isOld: false)])
         let pod = try #require(IPAddress("10.42.1.7"))
-        #expect(world.node(of: 0)?.doubt(about: pod) == .notOffered)
+        #expect(world.node(of: 0)?.warning(about: pod) == .notOffered)
 
         world.setPods(LocalPods(networks: [theirs]), of: 1)
         world.run(until: world.now + .seconds(5))
         #expect(try pods(world, of: 1) == [theirs])
         #expect(world.status(of: 0)?.pods.map(\.state) == [.own, .direct])
-        #expect(world.node(of: 0)?.doubt(about: pod) == nil)
+        #expect(world.node(of: 0)?.warning(about: pod) == nil)
         // Machine 1 has no return route yet.
         #expect(world.status(of: 1)?.pods.map(\.state) == [.missing, .own])
         // A machine outside the cluster ignores pod networks.

@@ -16,7 +16,7 @@ extension NodeRuntime {
     package func doubts(about records: [NameRecord]) -> [AddressWarning?] {
         records.map { record in
             guard case .address(let address) = record.record.data else { return nil }
-            return node.doubt(about: address)
+            return node.warning(about: address)
         }
     }
 

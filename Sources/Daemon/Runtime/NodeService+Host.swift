@@ -95,7 +95,7 @@ extension HostIntent {
 
 extension IngressIntent {
     package init(_ options: DaemonOptions, _ node: Node) {
-        self.init(ranges: node.meshPrefixes)
+        self.init(ranges: node.machines.meshPrefixes)
         trusted = options.trustedNetworks
         dnsClients = options.dnsClients.networks
         guard options.clusterRole != .none else { return }

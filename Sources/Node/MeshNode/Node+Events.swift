@@ -102,7 +102,7 @@ extension Node {
             }
         case .clusterFact(let key, let value):
             records.publish(bucket: LedgerBucket.cluster, key: key, value: value, &context)
-            if key == ClusterFactKey.members { recordServers() }
+            if key == ClusterFactKey.members { cluster.recordServers(records, &context) }
         case .foundingChosen:
             cluster.readDecisions(
                 in: records.ledger.entries(bucket: LedgerBucket.cluster), &context)
@@ -157,7 +157,8 @@ extension Node {
         case .adminLog: trust.receive(body, from: sender, among: members, &context)
         case .lease: cluster.receiveLease(body, from: sender, &context)
         case .join: joins.receiveForwarded(body, reachability.paths, &trust, members, &context)
-        case .call: calls.receive(body, from: sender, access: machineAccess(of: sender), &context)
+        case .call:
+            calls.receive(body, from: sender, access: machines.machineAccess(of: sender), &context)
         case .ping: membership.send(frame.response(.pong, body), to: sender, &context)
         case .pathProbe: membership.send(frame.response(.pathAnswer), to: sender, &context)
         case .pathAnswer: membership.receivePathAnswer(frame.requestID, from: sender, &context)

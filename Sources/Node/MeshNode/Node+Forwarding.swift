@@ -9,22 +9,30 @@ import WireGuard
 extension Node {
     /// The forwarding entries for all members and for the guests served here.
     package var forwarding: [ForwardingPeer] {
-        members.keys.sorted().compactMap(forwarding(to:)) + guestForwarding + restrictedForwarding
+        let machines = machines
+        return members.keys.sorted().compactMap { forwarding(to: $0, machines) } + guestForwarding
+            + restrictedForwarding
     }
 
     /// Returns the ``forwarding`` entry of the member or guest that owns a session.
     package func forwarding(ofSession localIndex: UInt32) -> ForwardingPeer? {
-        if let member = membership.member(ofSession: localIndex) { return forwarding(to: member) }
+        if let member = membership.member(ofSession: localIndex) {
+            return forwarding(to: member, machines)
+        }
         return (guestForwarding + restrictedForwarding).first { peer in
             peer.receiving.contains { $0.localIndex == localIndex }
         }
+    }
+
+    private var guestForwarding: [ForwardingPeer] {
+        guests.tunnels.isEmpty ? [] : guests.forwarding(routedSubnets: routedSubnets, machines)
     }
 
     private var restrictedForwarding: [ForwardingPeer] {
         restricted.forwarding.filter { guests.book.guests[$0.key] == nil }
     }
 
-    private func forwarding(to node: NodeID) -> ForwardingPeer? {
+    private func forwarding(to node: NodeID, _ machines: MachineDirectory) -> ForwardingPeer? {
         guard let member = members[node] else { return nil }
         var prefixes = [IPPrefix(host: member.certificate.ipv6)]
         if let ipv4 = member.ipv4 { prefixes.append(IPPrefix(host: ipv4)) }
@@ -32,13 +40,14 @@ extension Node {
             prefixes.append(IPPrefix(host: address))
         }
         prefixes +=
-            routes.networks(through: node) + podNetworks(of: member)
+            routes.networks(through: node) + routes.podNetworks(of: member, machines)
             + (services.prefixes[node] ?? [])
         prefixes += guests.addresses(through: node).map { IPPrefix(host: $0) }
         let endpoint = member.endpoint.flatMap { reachability.paths.route([], to: $0)?.address }
         return ForwardingPeer(
             key: member.certificate.staticKey, endpoint: endpoint, prefixes: prefixes,
-            exitPrefixes: exitPrefixes(through: node), standbyPrefixes: routes.standbys[node] ?? [],
+            exitPrefixes: routes.exitPrefixes(through: node, machines),
+            standbyPrefixes: routes.standbys[node] ?? [],
             // Without an endpoint, packets are queued and the node is notified.
             sending: endpoint == nil ? nil : member.sending, receiving: member.sessions,
             channel: member.endpoint?.relayChannel ?? 0, address: member.endpoint,

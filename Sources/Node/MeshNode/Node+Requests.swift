@@ -1,11 +1,13 @@
+import AdminLog
 import ClusterPlan
+import Cryptography
 import DNS
 import Ledger
 import Membership
 import MeshBase
 import NetAddress
 
-/// API requests for the ledger, addresses and DNS.
+/// The API's commands, except those for the cluster.
 extension Node {
     /// Writes an entry owned by this node.
     ///
@@ -36,8 +38,6 @@ extension Node {
         step(at: now, into: &actions) { $0.records.adopt(entry, &$0.context) }
     }
 
-    // MARK: - DNS
-
     /// Publishes a DNS record owned by this node.
     ///
     /// - Parameters:
@@ -67,58 +67,81 @@ extension Node {
         }
     }
 
-    /// The DNS records of all members, sorted by name and then by author.
-    package var nameRecords: [NameRecord] { records.nameRecords }
-
-    /// The DNS servers for the subnets that this machine reaches through members.
-    package var nameRoutes: [ResolverRoute] { routes.resolvers }
-
-    /// The latest DNS snapshot for the resolver.
-    package var names: NameTable { records.names }
-
-    /// Each machine's hostname in the zone.
-    package var hostnames: [NodeID: String] { records.hostnames(among: members) }
-
-    /// The DNS name of the control plane. No machine can have it.
-    package static let controlPlaneName = Records.controlPlaneName
-
-    // MARK: - Addresses
-
-    package var ipv4: IPAddress? { records.address.ipv4 }
-    package var ipv6: IPAddress { configuration.certificate.ipv6 }
-    /// The mesh's IPv4 address range and the local networks that conflict with it.
-    package var plans: MeshAddressRanges { records.plans }
-    package var ipv4Range: IPPrefix { records.plans.current }
-
-    // MARK: - Machines
-
-    /// All other nodes with a verified certificate.
-    package var members: [NodeID: Member] { membership.known.all }
-
-    /// The highest version among a machine's ledger entries, which a `forget` entry specifies.
-    package func ledgerVersion(of machine: NodeID) -> UInt64 {
-        records.ledger.version(of: machine)
-    }
-
-    /// The members with which this node keeps permanent sessions.
-    package var wantedSessions: Set<NodeID> { membership.wantedSessions }
-
-    /// Drop counters by reason, for `status` and for tests.
-    package var drops: [String: UInt64] { context.drops }
-
-    /// Returns a member's published facts. Empty until they arrive, and for earlier releases.
-    package func facts(of node: NodeID) -> MachineFacts {
-        node == id ? records.facts : members[node]?.facts ?? MachineFacts()
-    }
-
-    /// Whether every member that may read this node's entries supports `release`.
+    /// Adds a guest. Each member accepts its handshakes as soon as the entry arrives.
     ///
-    /// Absent members do not count, so the result can revert to `false` when one returns. Check
-    /// before each write, and use the older format if it is `false`.
-    package func everyMemberSupports(_ release: ProtocolRelease, at now: Now) -> Bool {
-        members.allSupport(release, at: now.boot)
+    /// - Parameters:
+    ///   - name: one DNS label.
+    ///   - key: the guest's public key. The node never sees the private key.
+    ///   - allowsExit: whether the guest may use an exit node. This member must be one.
+    package mutating func addGuest(
+        _ name: String, key: StaticPublicKey, allowsExit: Bool = false, at now: Now,
+        into actions: inout [NodeAction]
+    ) throws(GuestProblem) -> GuestStatus {
+        try step(at: now, into: &actions) { node throws(GuestProblem) in
+            let address = node.records.freeAddress(
+                forGuest: NodeID(key.bytes), node.mesh, at: now.boot)
+            try node.guests.add(
+                name.lowercased(), key, address: address, allowsExit: allowsExit, node.machines,
+                node.membership, &node.records, &node.context)
+        }
+        guard let status = guestStatus(at: now.boot).first(where: { $0.guest.key == key }) else {
+            throw .full
+        }
+        return status
     }
 
-    /// Whether a holder of the token can find this node's addresses in the DHT or on the LAN.
-    package var publishesUnderToken: Bool { reachability.secrets.publishesUnderToken }
+    /// Removes a guest that any member added. Each member closes its sessions when the entry
+    /// arrives.
+    package mutating func removeGuest(
+        _ name: String, at now: Now, into actions: inout [NodeAction]
+    ) throws(GuestProblem) -> GuestStatus {
+        guard let status = guestStatus(at: now.boot).guest(named: name) else {
+            throw .missing(name)
+        }
+        try step(at: now, into: &actions) { node throws(GuestProblem) in
+            do throws(LedgerWriteError) {
+                try node.guests.recordRemoval(of: status.guest.key, &node.records, &node.context)
+            } catch {
+                throw .ledger(error)
+            }
+        }
+        return status
+    }
+
+    /// Lets traffic leave directly while the exit node is unreachable, for example to sign in to a
+    /// captive portal. Returns `false`, and changes nothing, unless traffic is being blocked.
+    package mutating func bypassExit(
+        for duration: Duration, at now: Now, into actions: inout [NodeAction]
+    ) -> Bool {
+        guard internetPath == .nowhere || routes.exit.bypassEnd != nil else { return false }
+        step(at: now, into: &actions) { $0.routes.exit.bypass(for: duration, &$0.context) }
+        return true
+    }
+
+    /// Publishes this server's Services, and returns how many do not fit.
+    package mutating func publish(
+        services list: [MeshService], at now: Now, into actions: inout [NodeAction]
+    ) -> Int {
+        step(at: now, into: &actions) {
+            Services.publish(list, servers: $0.cluster.servers, $0.records, &$0.context)
+        }
+    }
+
+    /// Applies all entries of a command, or changes nothing if any is rejected.
+    package mutating func submit(
+        _ command: AdminCommand, at now: Now, into actions: inout [NodeAction]
+    ) -> AdminImport {
+        step(at: now, into: &actions) { node in
+            node.trust.update(&node.context) { $0.submit(command, at: $1.boot, into: &$2) }
+        }
+    }
+
+    /// Applies the valid ones of `entries`, such as another node's exported log.
+    package mutating func importEntries(
+        _ entries: [AdminEntry], at now: Now, into actions: inout [NodeAction]
+    ) -> AdminImport {
+        step(at: now, into: &actions) { node in
+            node.trust.update(&node.context) { $0.merge(entries, at: $1.boot, into: &$2) }
+        }
+    }
 }

@@ -42,6 +42,7 @@ extension Node {
     }
 
     private mutating func drain(into actions: inout [NodeAction]) {
+        guard context.hasOutputs || membership.known.hasChanges || trust.hasChanges else { return }
         var stack: [Work] = []
         while true {
             while let output = context.popOutput() { stack.append(.output(output)) }
@@ -75,7 +76,7 @@ extension Node {
         cluster.beginLog(configuration, record: restored.founding, &context)
         cluster.followOwner(trust.rules, rereading: [], &context)
         access.logPolicy(&context)
-        logUnusedInvitation()
+        configuration.logUnusedInvitation(&context)
         updateFounders()
         for alarm in trust.alarms { context.log(.error, "alarm: \(alarm.text)") }
         reachability.addCached(restored.peerCache ?? [], at: context.now.boot)
@@ -96,7 +97,7 @@ extension Node {
     }
 
     private mutating func publishOwnEntries() {
-        updateGuests()
+        reconcile(.guests)
         records.publish(configuration.certificate, &context)
         records.restoreAddressRange(mesh)
         records.chooseAddress(firstStart: trust.firstContacts[id], mesh, &context)
@@ -130,18 +131,32 @@ extension Node {
         { $0.membership.expirePings(&$0.context) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.runRouteTimer() },
-        { $0.runGuestTimer() },
+        { $0.guests.runTimer(&$0.records, &$0.context) },
         { $0.calls.runTimers(&$0.context) },
         { $0.runExitTimer() },
         { $0.runPeriodicWork() },
     ]
 
+    mutating func runMaintenanceTimers() {
+        guard context.isDue(cluster.maintenanceDeadline) else { return }
+        cluster.runMaintenanceTimers(machines, records, &context)
+    }
+
+    mutating func runRouteTimer() {
+        guard context.isDue(routes.deadline) else { return }
+        routes.selectNextHops(
+            names: names, services, cluster, machines, reachability.paths, &context)
+    }
+
+    mutating func runExitTimer() {
+        if context.isDue(routes.exit.deadline) { routes.updateExit(machines, &context) }
+    }
+
     private mutating func runPeriodicWork() {
-        let now = context.now.boot
-        if records.zoneContent.scanDue ?? .distantFuture <= now { stale.insert(.memberScan) }
-        if records.zoneContent.tableDue ?? .distantFuture <= now { stale.insert(.names) }
-        if forgetting.deadline ?? .distantFuture <= now { stale.insert(.forgotten) }
-        guard membership.beginSearch(at: now) else { return }
+        if context.isDue(records.zoneContent.scanDue) { stale.insert(.memberScan) }
+        if context.isDue(records.zoneContent.tableDue) { stale.insert(.names) }
+        if context.isDue(forgetting.deadline) { stale.insert(.forgotten) }
+        guard membership.beginSearch(at: context.now.boot) else { return }
         membership.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)
         saveFirstContacts()

@@ -77,6 +77,13 @@ package struct Node {
     var id: NodeID { configuration.identity.node }
     var settings: NodeSettings { configuration.settings }
 
+    package var machines: MachineDirectory {
+        MachineDirectory(
+            id: id, settings: settings, ipv4: ipv4, ipv6: ipv6, ownFacts: records.facts,
+            members: members, ipv4Range: ipv4Range, meshID: configuration.token.meshID,
+            rules: trust.rules, evaluator: access.evaluator)
+    }
+
     // MARK: - Input
 
     /// Handles one input and appends the resulting actions.
@@ -145,7 +152,7 @@ package struct Node {
             membership.sessionConfirmed(index, &context)
         case .endpointMoved(let key, let address):
             membership.tunnelPacketReceived(key, from: address, &context)
-            guestMoved(key, to: address)
+            guests.endpointMoved(key, to: address, reachability.paths, &membership, &context)
         case .bulkSent(let key):
             membership.bulkSent(to: key, &context)
         case .denied(let denial):
@@ -176,7 +183,7 @@ package struct Node {
                 cluster.stepFounding(.datastoreFenced, &context)
             }
             if case .refused(let joiner, _, .withoutPodRoutes) = report {
-                warnOutdatedJoiner(joiner)
+                routes.warnOutdatedJoiner(joiner, machines, &context)
             }
         case .timeout:
             break

@@ -78,7 +78,6 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// ``relay``, unless the link is metered.
     package var relayBudget: RelayBudget { isMetered ? .off : relay }
-
 }
 
 /// A node's configuration. Only ``choices`` and ``certificate`` change while the node runs.

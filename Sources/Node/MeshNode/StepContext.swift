@@ -35,6 +35,8 @@ struct StepContext: Sendable {
         sentBytes[name, default: 0] += UInt64(bytes)
     }
 
+    func isDue(_ deadline: BootInstant?) -> Bool { deadline ?? .distantFuture <= now.boot }
+
     var hasOutputs: Bool { !outputs.isEmpty }
 
     mutating func popOutput() -> StepOutput? { outputs.popLast() }

@@ -129,7 +129,7 @@ private struct ClusterHistory {
                 let status = node.lease(
                     "a", session: UInt64(step.number % 2), isOver: step.number >= 192, at: now,
                     into: &actions)
-                _ = node.text(of: status, at: now.boot)
+                _ = node.machines.text(of: status, at: now.boot)
             }
         }
     }

@@ -154,7 +154,8 @@ extension NodeRuntime {
             state.lease(name, session: session, isOver: isOver, at: now, into: &actions)
         }
         let end = SystemClock.boot()
-        var report = LeaseReport(status: status, text: read { $0.text(of: status, at: end) })
+        var report = LeaseReport(
+            status: status, text: read { $0.machines.text(of: status, at: end) })
         report.validity = status.deadline.map { $0 - end }
         if case .barred(let until) = status.cause { report.wait = max(until - end, .zero) }
         return report

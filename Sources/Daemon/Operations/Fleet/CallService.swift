@@ -19,7 +19,7 @@ package struct CallService: Service {
             group.addTask {
                 for await _ in runtime.policyChanges.stream
                 where runtime.options.remoteAccess == .write {
-                    await node.settings?.follow(policy: runtime.read { $0.policyOptions })
+                    await node.settings?.follow(policy: runtime.read { $0.machines.policyOptions })
                 }
             }
             for await call in runtime.incomingCalls.stream {

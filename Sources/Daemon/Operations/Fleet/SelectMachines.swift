@@ -97,10 +97,10 @@ struct MachineDirectory: Sendable {
             resolver.add(
                 id, names: [hostnames[id], requested],
                 isOnline: member == nil || member?.state == .alive)
-            for group in node.endpoint(of: id).groups + ["all"] {
+            for group in node.machines.endpoint(of: id).groups + ["all"] {
                 groups[group, default: []].insert(id)
             }
-            if node.facts(of: id).release >= .servesCalls { manageable.insert(id) }
+            if node.machines.facts(of: id).release >= .servesCalls { manageable.insert(id) }
         }
     }
 

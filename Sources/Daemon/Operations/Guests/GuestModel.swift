@@ -81,7 +81,7 @@ extension RunningNode {
         let hasNames = await dnsCounters() != nil
         let zone = zone
         let model = await runtime.read { node -> GuestAccessModel? in
-            let member = name.flatMap { node.member(named: $0) }
+            let member = name.flatMap { node.machines.member(named: $0) }
             guard name == nil || member != nil, let access = node.guestAccess(via: member) else {
                 return nil
             }

@@ -97,6 +97,7 @@ struct SignKubectlRequest: NodeOperation, Codable {
 extension KubernetesUser {
     fileprivate init(_ id: NodeID, in node: Node) {
         self = .machine(
-            id, hostname: node.hostnames[id] ?? id.short, groups: node.endpoint(of: id).groups)
+            id, hostname: node.hostnames[id] ?? id.short,
+            groups: node.machines.endpoint(of: id).groups)
     }
 }

@@ -63,7 +63,7 @@ extension TrustModel {
         let budget = AdminBudget(log)
         logPercent = budget.logPercent
         quotaPercent = Dictionary(log.admins.map { ("\($0)", budget.quotaPercent(of: $0)) }) { $1 }
-        unusedInvitation = node.unusedInvitation?.description
+        unusedInvitation = node.configuration.unusedInvitation?.description
     }
 
     private static func members(

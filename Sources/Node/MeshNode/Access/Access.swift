@@ -8,7 +8,8 @@ import MeshBase
 ///          |
 ///     AccessEvaluator      decoded once per entry
 ///          |
-///     Node+Access          the packet filter, DNS, cluster roles, routers and exit nodes
+///     Node+Access          the packet filter and DNS
+///     MachineDirectory     cluster roles, routers and exit nodes
 ///          |
 ///     DenialLog            samples of the packets that the filter denied
 struct Access: Sendable {
@@ -31,7 +32,6 @@ struct Access: Sendable {
 
     /// Adopts the log's policy.
     mutating func follow(_ latest: SignedPolicy?, _ context: inout StepContext) {
-
         guard latest?.hash != entry?.hash else { return }
         let former = self
         self = Access(latest)

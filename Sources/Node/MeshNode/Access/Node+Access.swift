@@ -69,12 +69,13 @@ extension Node {
 
     /// The owner of every prefix in ``forwarding``, and of this machine's own.
     private var accessDirectory: AccessDirectory {
+        let machines = machines
         func apiAddress(of node: NodeID) -> [IPPrefix] {
             guard node == cluster.serviceServer, let serviceAddress else { return [] }
             return [IPPrefix(host: serviceAddress)]
         }
         let local = AccessDirectory.Machine(
-            id: id, invitedGroups: invitedGroups(of: id),
+            id: id, invitedGroups: machines.invitedGroups(of: id),
             addresses: [ipv4, ipv6].compactMap { $0 },
             workloads: routes.pods.local.networks + apiAddress(of: id),
             subnets: records.facts.offeredNetworks,
@@ -84,11 +85,11 @@ extension Node {
             let routed = routes.networks(through: node)
             let pods = routed.filter { routes.clusterNetworks.contains($0) && $0 != clusterIPs }
             return AccessDirectory.Machine(
-                id: node, invitedGroups: invitedGroups(of: node),
+                id: node, invitedGroups: machines.invitedGroups(of: node),
                 addresses: [member.ipv4, member.certificate.ipv6].compactMap { $0 },
-                workloads: podNetworks(of: member) + pods + apiAddress(of: node),
+                workloads: routes.podNetworks(of: member, machines) + pods + apiAddress(of: node),
                 subnets: routed.filter { !routes.clusterNetworks.contains($0) },
-                exitPrefixes: exitPrefixes(through: node))
+                exitPrefixes: routes.exitPrefixes(through: node, machines))
         }
         // A guest that has never connected has no route, so its server matters only to `explain`.
         let devices = guests.book.guests.sorted { $0.key < $1.key }.map { key, guest in
@@ -100,7 +101,7 @@ extension Node {
         let attached = routes.outside.map(\.block).filter { $0.length >= 8 }
         var directory = AccessDirectory(
             local: local, peers: peers, guests: devices,
-            reserved: meshPrefixes + routes.pods.routed + attached)
+            reserved: machines.meshPrefixes + routes.pods.routed + attached)
         // An operator may route the ClusterIPs as an ordinary subnet.
         let subnets = Set(directory.local.subnets + peers.flatMap(\.subnets))
         directory.services = services.directory(of: id).filter {
@@ -109,77 +110,11 @@ extension Node {
         return directory
     }
 
-    private func invitedGroups(of node: NodeID) -> Set<String> {
-        let certificate = node == id ? configuration.certificate : members[node]?.certificate
-        let credential = certificate.flatMap { trust.rules.credential(of: $0.delegation) }
-        return trust.rules.state.groups(of: node, credential: credential)
-    }
-
     mutating func recordDenial(_ denial: AccessDenial) {
         guard access.evaluator != nil, access.denials.record(denial, at: context.now.boot) else {
             return
         }
         context.log(.notice, "the access policy denied \(accessRoster.describe(denial))")
-    }
-}
-
-/// Applies the access policy to roles. Without a policy, every machine may have every role.
-extension Node {
-    private func isListed(_ node: NodeID, in role: (ResolvedPolicy) -> [AccessSelector]) -> Bool {
-        guard let evaluator = access.evaluator else { return true }
-        return evaluator.machine(node, invitedGroups: invitedGroups(of: node))
-            .matches(role(evaluator.policy))
-    }
-
-    /// What a member may do on this node.
-    package func machineAccess(of caller: NodeID) -> MachineAccess {
-        let granted = MachineAccess(rawValue: trust.rules.state.grants[caller]?.access ?? 0)
-        guard let policy = access.evaluator?.policy else { return granted }
-        return granted.union(policy.access(of: endpoint(of: caller), to: endpoint(of: id)))
-    }
-
-    /// The option values that the policy sets for this machine.
-    package var policyOptions: [String: [String]] {
-        access.evaluator?.policy.options(for: endpoint(of: id)) ?? [:]
-    }
-
-    package func endpoint(of node: NodeID) -> AccessEndpoint {
-        (access.evaluator ?? Access.emptyPolicy).machine(
-            node, invitedGroups: invitedGroups(of: node))
-    }
-
-    func mayBeExit(_ node: NodeID) -> Bool { isListed(node, in: \.exits) }
-
-    func mayAdvertise(_ subnet: IPPrefix, _ node: NodeID) -> Bool {
-        guard let evaluator = access.evaluator else { return true }
-        return evaluator.mayAdvertise(
-            subnet, evaluator.machine(node, invitedGroups: invitedGroups(of: node)))
-    }
-
-    /// All machines, with the cluster roles that they may have.
-    var clusterPeers: [ClusterPeer] {
-        var peers = records.clusterPeers(among: members, own: trust.rules.own)
-        guard access.evaluator != nil else { return peers }
-        for (index, peer) in peers.enumerated() {
-            var denied: Set<DatastoreRole> = []
-            if !isListed(peer.id, in: \.servers) { denied.insert(.server) }
-            if !isListed(peer.id, in: \.agents) { denied.insert(.agent) }
-            peers[index].deny(denied)
-        }
-        return peers
-    }
-
-    private var allowedFounders: Set<NodeID>? {
-        access.evaluator.map { _ in
-            Set(([id] + members.keys).filter { isListed($0, in: \.servers) })
-        }
-    }
-
-    mutating func updateFounders() {
-        let founders = allowedFounders
-        guard founders != access.founders else { return }
-        access.founders = founders
-        cluster.stepFounding(.founders(founders), &context)
     }
 }
 

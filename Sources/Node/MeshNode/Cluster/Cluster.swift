@@ -23,7 +23,7 @@ struct Cluster: Sendable {
     var founding: Founding
     var coordinator: ClusterCoordinator
     var leases: LeaseManager
-    /// Restores and upgrades; see Node+Maintenance.
+    /// Restores and upgrades; see Cluster+Maintenance.
     var maintenance = Maintenance()
     /// Records the steps of `founding` and `coordinator`, if the bootstrap log is enabled.
     let log: NodeLog?
@@ -63,6 +63,8 @@ struct Cluster: Sendable {
             earlier(holdsFounding ? nil : founding.deadline, leases.deadline),
             earlier(coordinator.deadline, maintenanceDeadline))
     }
+
+    var servers: [NodeID] { coordinator.view.members.compactMap(\.node).sorted() }
 
     /// Whether this machine may run a datastore, as a server or an agent.
     var runsDatastore: Bool { kind != .none && role != .none }

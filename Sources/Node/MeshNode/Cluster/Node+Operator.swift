@@ -84,10 +84,42 @@ extension Node {
         }
     }
 
-    /// Returns a human-readable description of a lease's status.
-    package func text(of status: LeaseStatus, at now: BootInstant) -> String {
-        status.text(at: now) { node in
-            (node == id ? configuration.hostname : members[node]?.record?.hostname) ?? node.short
+    /// Call once, with the operations whose tasks the interpreter can run.
+    package mutating func enableMaintenance(restores: Bool, upgrades: Bool) {
+        if restores { cluster.maintenance.restore = RestoreCoordinator() }
+        guard upgrades else { return }
+        cluster.maintenance.upgrade = UpgradeCoordinator()
+        cluster.maintenance.participant = UpgradeParticipant()
+    }
+
+    /// Starts to validate a command. Exactly one ``MaintenanceOutput/reply(id:_:)`` follows.
+    package mutating func submit(
+        _ command: MaintenanceCommand, id: UInt64, at now: Now, into actions: inout [NodeAction]
+    ) {
+        step(at: now, into: &actions) {
+            $0.cluster.maintenance.submit(command, id: id, &$0.context)
+            $0.runMaintenanceTimers()
+        }
+    }
+
+    /// Handles the result of a ``MaintenanceOutput/run(_:for:)``.
+    package mutating func finishMaintenanceTask(
+        of part: MaintenancePart, with result: MaintenanceResult, at now: Now,
+        into actions: inout [NodeAction]
+    ) {
+        guard supersededBy == nil else { return }
+        step(at: now, into: &actions) {
+            $0.cluster.finishMaintenanceTask(
+                of: part, with: result, $0.machines, $0.records, &$0.context)
+        }
+    }
+
+    /// Starts to move the server role between machines.
+    package mutating func moveServers(
+        _ names: [(from: String, to: String)], at now: Now, into actions: inout [NodeAction]
+    ) throws(ServerMoveError) {
+        try step(at: now, into: &actions) { node throws(ServerMoveError) in
+            try node.cluster.moveServers(names, node.machines, &node.context)
         }
     }
 }

@@ -9,12 +9,12 @@ import WireGuard
 ///          |
 ///     a guest completes a handshake with this node              Guests
 ///          |
-///     the move is published, and members route via this node    Node+Guests
+///     the move is published, and members route via this node    Guests+Tunnels
 ///
 /// A guest is configured with one member's key. It moves only when its user selects another member
 /// in the app.
 struct Guests: Sendable {
-    private let node: NodeID
+    let node: NodeID
     private(set) var book = GuestTable()
     /// The tunnels of guests that connected here and have not moved since.
     private(set) var tunnels: [StaticPublicKey: GuestTunnel] = [:]
@@ -73,12 +73,14 @@ struct Guests: Sendable {
         }
     }
 
-    /// Assigns each guest its configured addresses, if they are inside the mesh and unused.
-    ///
-    /// - Parameter reserved: the addresses that no guest may have.
-    mutating func updateAddresses(besides reserved: Set<IPAddress>, in blocks: [IPPrefix]) {
-        var taken = reserved
+    /// Assigns each guest its configured addresses, if they are inside the mesh and unused. Any member
+    /// can write any address into a guest's entry, so a guest never wins a conflict.
+    mutating func updateAddresses(_ machines: MachineDirectory) {
         addresses = [:]
+        guard !book.guests.isEmpty else { return }
+        let blocks = machines.meshPrefixes
+        var taken = machines.reservedIPv4s.union(
+            [machines.ipv6] + machines.members.values.map(\.certificate.ipv6))
         for (key, guest) in book.guests.sorted(by: { $0.key < $1.key }) {
             addresses[key] = [guest.ipv6, guest.ipv4].compactMap { $0 }.filter { address in
                 blocks.contains { $0.contains(address) } && taken.insert(address).inserted
@@ -129,7 +131,6 @@ struct Guests: Sendable {
         let now = context.now.boot
         deadline = deadline ?? max(now, announcedAt.map { $0 + Self.announcementInterval } ?? now)
     }
-
 }
 
 /// The tunnel to a guest that this member serves.

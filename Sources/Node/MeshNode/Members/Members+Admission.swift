@@ -165,5 +165,4 @@ extension Members {
         defer { keyClaimants.removeAll { !rules.accepts($0) } }
         return keyClaimants.filter { !rules.accepts($0) }.map(\.nodeID)
     }
-
 }

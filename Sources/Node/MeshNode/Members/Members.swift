@@ -80,14 +80,11 @@ struct Members: Sendable {
     }
 
     /// Returns a member's name for log messages.
-    func label(of member: NodeID) -> String {
-        known[member]?.record.map { "\($0.hostname) (\(member.short))" } ?? member.short
-    }
+    func label(of member: NodeID) -> String { known.all.label(of: member) }
 
     func member(ofSession localIndex: UInt32) -> NodeID? {
         tunnels.peer(ofIndex: localIndex).flatMap { nodesByKey[$0] }
     }
-
 }
 
 /// The bootstrap state that determines which sessions to keep.

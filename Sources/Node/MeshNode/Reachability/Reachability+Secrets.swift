@@ -42,7 +42,6 @@ struct DiscoverySecrets: Sendable {
             rotated == nil || needs.isCredentialOpen || isOverdue
             || publishesUnderToken && needs.hasUnconfirmedMember
     }
-
 }
 
 extension Reachability {

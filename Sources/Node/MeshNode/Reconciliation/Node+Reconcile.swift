@@ -87,7 +87,8 @@ extension Node {
     mutating func reconcile(_ state: DerivedState) {
         let now = context.now.boot
         switch state {
-        case .guests: updateGuests()
+        case .guests:
+            if guests.reload(&records, &membership, &context) { guests.updateAddresses(machines) }
         case .addressRange:
             if let isAddressable = records.updateAddressRange(mesh, &context) {
                 cluster.stepFounding(.addressable(isAddressable), &context)
@@ -98,11 +99,14 @@ extension Node {
             }
         case .addresses:
             records.resolveClaims(mesh, in: &membership.known, &context)
-            updateGuestAddresses()
+            guests.updateAddresses(machines)
             stale.insert(.serviceRoutes, .names, .clusterPeers)
         case .services:
-            if context.revisions.services > 0 { services.read(records.ledger, servers: servers) }
-        case .serviceRoutes: routeServices()
+            if context.revisions.services > 0 {
+                services.read(records.ledger, servers: cluster.servers)
+            }
+        case .serviceRoutes:
+            services.route(besides: guests.book, machines, reachability.paths, at: now)
         case .names: records.updateNames(mesh, &context)
         case .ownFacts: publishFacts()
         case .routes: routes.reconsider(settings, at: now)
@@ -123,7 +127,7 @@ extension Node {
         case .clusterPeers:
             cluster.followRevocations(trust.rules.state.revoked, &context)
             updateFounders()
-            cluster.stepCoordinator(.peers(clusterPeers), &context)
+            cluster.stepCoordinator(.peers(machines.clusterPeers(records)), &context)
         case .reachableVoters:
             cluster.stepFounding(.reachable(membership.connected.sorted()), &context)
         case .bootstrapResult:
@@ -138,7 +142,7 @@ extension Node {
             cluster.chooseServiceServer(in: records.plans.current)
             cluster.updateElectorate(among: members, &context)
             records.updateControlPlane(mesh, &context)
-        case .site: publishSite()
+        case .site: cluster.publishSite(settings, reachability, membership, &context)
         case .forgotten:
             let log = trust.rules.state
             for member in forgetting.update(
@@ -150,6 +154,22 @@ extension Node {
             }
         case .forwarding: context.act(.forwardingChanged)
         }
+    }
+
+    mutating func updateFounders() {
+        let founders = machines.allowedFounders
+        guard founders != access.founders else { return }
+        access.founders = founders
+        cluster.stepFounding(.founders(founders), &context)
+    }
+
+    private mutating func followOwner() {
+        let entries = records.ledger.entries(bucket: LedgerBucket.cluster)
+        cluster.followOwner(trust.rules, rereading: entries, &context)
+    }
+
+    mutating func saveFirstContacts(isForced: Bool = false) {
+        trust.firstContacts.save(of: id, and: members, isForced: isForced, &context)
     }
 
     private mutating func publishFacts() {
@@ -175,7 +195,7 @@ extension Node {
             for state: DerivedState in [.guests, .services, .names, .bootstrapResult] {
                 node.reconcile(state)
             }
-            node.updateGuestAddresses()
+            node.guests.updateAddresses(node.machines)
             node.updateFounders()
             node.cluster.chooseServiceServer(in: node.records.plans.current)
         }

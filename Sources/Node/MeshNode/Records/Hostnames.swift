@@ -7,10 +7,16 @@ extension Records {
     /// The DNS name of the control plane. No machine can have it.
     static let controlPlaneName = "api"
 
+    func hostnames(among members: [NodeID: Member]) -> [NodeID: String] {
+        Self.hostnames(among: members, and: node, named: hostname)
+    }
+
     /// Resolves duplicate hostnames. A present machine wins over one not yet seen, which wins over
     /// an absent one; ties go to the smaller ID. The losers get a prefix of their ID appended.
     /// Every node applies the same rule.
-    func hostnames(among members: [NodeID: Member]) -> [NodeID: String] {
+    static func hostnames(among members: [NodeID: Member], and node: NodeID, named hostname: String)
+        -> [NodeID: String]
+    {
         var all = [(absence: 0, node: node, name: hostname)]
         for (id, member) in members {
             if let record = member.record { all.append((member.absence, id, record.hostname)) }

@@ -67,7 +67,6 @@ struct ZoneContent: Sendable {
 
 /// Builds the mesh's DNS zone from machines, the control plane and published records.
 extension Records {
-
     /// Whether no member scan or DNS rebuild is pending.
     var isSettled: Bool { zoneContent.scanDue == nil && !zoneContent.isStale }
 

@@ -89,6 +89,14 @@ struct Records: Sendable {
         earlier(ledger.deadline, earlier(zoneContent.scanDue, zoneContent.tableDue))
     }
 
+    /// The live entries of one bucket or of all, sorted. Omits those of forgotten machines.
+    func entries(bucket: String?) -> [LedgerEntry] {
+        let entries =
+            bucket.map(ledger.entries)
+            ?? ledger.allEntries.filter { !$0.isTombstone }.sorted { $0.id < $1.id }
+        return entries.filter { hidden[$0.owner] == nil }
+    }
+
     /// This machine's endpoints on its local networks.
     var localEndpoints: [SocketAddress] {
         let overlay = MeshAddressing.prefix(meshID: token.meshID)

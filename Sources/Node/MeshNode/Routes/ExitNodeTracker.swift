@@ -119,5 +119,4 @@ struct ExitNodeTracker: Sendable {
             ? "the kill switch is blocking Internet traffic"
             : "Internet traffic bypasses the exit node for now"
     }
-
 }

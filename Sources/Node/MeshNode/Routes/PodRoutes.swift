@@ -67,5 +67,4 @@ struct PodRoutes: Sendable {
                 && RouteRules.unconditionalRejection(of: network) == nil
         }
     }
-
 }

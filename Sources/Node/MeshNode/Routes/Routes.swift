@@ -10,10 +10,10 @@ import NetAddress
 ///          |
 ///     select one of several routers                             RouteNextHop
 ///          |
-///     forwarding table prefixes and kernel routes               Node+Routes
+///     forwarding table prefixes and kernel routes               Routes+Subnets
 ///
-/// Pod traffic follows the routes that Kubernetes installs (`PodRoutes`, Node+Pods). All other
-/// traffic goes through the exit node, if one is configured (`ExitNodeTracker`, Node+Exit).
+/// Pod traffic follows the routes that Kubernetes installs (`PodRoutes`, Routes+Pods). All other
+/// traffic goes through the exit node, if one is configured (`ExitNodeTracker`, Routes+Exit).
 struct Routes: Sendable {
     /// Pod routes, which need no next-hop selection.
     var pods: PodRoutes
@@ -163,7 +163,6 @@ struct Routes: Sendable {
         resolvers = found
         context.act(.namesChanged)
     }
-
 }
 
 extension NodeSettings {

@@ -3,6 +3,7 @@ import DNS
 import Ledger
 import MeshBase
 import NetAddress
+import PathDiscovery
 
 /// The node component that resolves and routes Kubernetes Services.
 ///
@@ -38,13 +39,14 @@ struct Services: Sendable {
     }
 
     /// Selects a machine for each address, as for a subnet with several routers.
-    ///
-    /// - Parameter candidates: the present members, by the start of their ID.
     mutating func route(
-        in range: IPPrefix, besides reserved: Set<IPAddress>, from node: NodeID,
-        via candidates: [UInt64: RouteCandidate], at now: BootInstant
+        besides guests: GuestTable, _ machines: MachineDirectory, _ paths: PathFinder,
+        at now: BootInstant
     ) {
-        var taken = reserved
+        guard !published.isEmpty || !usable.isEmpty else { return }
+        let (node, range) = (machines.id, machines.ipv4Range)
+        let candidates = nextHopCandidates(machines, paths, at: now)
+        var taken = machines.reservedIPv4s.union(guests.ipv4s)
         usable = published.filter { service in
             service.kind != .balanced
                 || service.addresses.allSatisfy { range.contains($0) && taken.insert($0).inserted }

@@ -9,8 +9,8 @@ extension Node {
         func warn(_ kind: NodeWarning.Kind, _ text: String?) {
             if let text { result.append(NodeWarning(kind, text)) }
         }
-        warn(.revoked, exclusionWarning)
-        if trust.rules.isJoining, exclusionWarning == nil {
+        warn(.revoked, trust.exclusionWarning)
+        if trust.rules.isJoining, trust.exclusionWarning == nil {
             warn(.notJoined, joins.explanation(at: context.now.boot))
         }
         warn(.unreadablePolicy, access.warning)

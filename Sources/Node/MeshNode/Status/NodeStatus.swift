@@ -104,7 +104,7 @@ extension Node {
                 offeredExit: member.facts.offeredExit,
                 path: reachability.paths.report(of: node, at: now))
         }
-        let paths = reachability.paths
+        let (paths, machines) = (reachability.paths, machines)
         return NodeStatus(
             id: id, hostname: names[id] ?? configuration.hostname, ipv4: ipv4, ipv6: ipv6,
             port: configuration.listenPort, peers: peers, founding: cluster.founding.view,
@@ -118,52 +118,12 @@ extension Node {
             mappedBy: reachability.portMapper?.mappedBy, problems: problems,
             dht: DHTSummary(
                 mode: configuration.dht.mode,
-                status: reachability.dht?.agent.node.status ?? .off), routes: routeStatus,
-            guests: guestStatus(at: now), pods: podStatus, exit: exitStatus,
-            offeredExit: records.facts.offeredExit, services: serviceStatus, takenAt: now)
+                status: reachability.dht?.agent.node.status ?? .off),
+            routes: routes.routeStatus(machines),
+            guests: guestStatus(at: now), pods: routes.podStatus(machines),
+            exit: routes.exitStatus(machines),
+            offeredExit: records.facts.offeredExit,
+            services: services.status(zone: configuration.zone, records, machines, paths, at: now),
+            takenAt: now)
     }
-
-    /// Finds a member by node ID, unique ID prefix, hostname or overlay address.
-    package func member(named text: String) -> NodeID? {
-        let lowered = text.lowercased()
-        let names = hostnames
-        if let exact = names.first(where: { $0.value.lowercased() == lowered })?.key {
-            return exact
-        }
-        if let address = IPAddress(text) {
-            if address == ipv4 || address == ipv6 { return id }
-            return members.first {
-                $0.value.certificate.ipv6 == address || $0.value.ipv4 == address
-            }?
-            .key
-        }
-        guard lowered.count >= 4 else { return nil }
-        let matches = members.keys.filter { $0.description.hasPrefix(lowered) }
-        return matches.count == 1 ? matches.first : nil
-    }
-
-    /// The live entries of one bucket or of all, sorted. Omits those of forgotten machines.
-    package func ledgerEntries(bucket: String?) -> [LedgerEntry] {
-        let entries =
-            bucket.map(records.ledger.entries)
-            ?? records.ledger.allEntries.filter { !$0.isTombstone }.sorted { $0.id < $1.id }
-        return entries.filter { records.hidden[$0.owner] == nil }
-    }
-
-    /// Whether an entry is still valid, given its bucket's lifetime and its owner's liveness.
-    package func counts(_ entry: LedgerEntry, at now: BootInstant) -> Bool {
-        guard let lifetime = BucketPolicy.of(entry.bucket).lifetime,
-            let member = members[entry.owner], member.state != .alive, member.state != .suspect
-        else { return true }
-        return now - member.lastPresent <= lifetime
-    }
-
-    /// All entries to persist, including tombstones.
-    package var durableLedgerEntries: some Sequence<[UInt8]> { records.ledger.encodedEntries }
-
-    /// Equal on two nodes whose ledgers are equal.
-    package var ledgerDigest: Bytes32 { records.ledger.digest }
-
-    /// The bootstrap status.
-    package var foundingView: FoundingView { cluster.founding.view }
 }

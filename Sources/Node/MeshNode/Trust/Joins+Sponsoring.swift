@@ -136,5 +136,4 @@ extension Joins {
         guard peers.isEmpty else { return peers.allSatisfy(log.isSynchronized) }
         return members.isEmpty || now - startedAt >= Self.synchronizationTimeout
     }
-
 }

@@ -94,5 +94,4 @@ struct Joins: Sendable {
         case .usedUp?: "this machine's invitation has no uses left: \(replace)"
         }
     }
-
 }

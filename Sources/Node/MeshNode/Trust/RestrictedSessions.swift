@@ -38,7 +38,6 @@ struct RestrictedSessions: Sendable {
     func key(of node: NodeID) -> StaticPublicKey? {
         tunnels.first { $0.value.certificate.nodeID == node }?.key
     }
-
 }
 
 // A restricted session starts with a welcome that this node cannot accept, because it has not

@@ -209,7 +209,6 @@ struct Trust: Sendable {
         confirmed = (fact, log.state.revocationDigest)
         return fact
     }
-
 }
 
 extension NodeParameters {

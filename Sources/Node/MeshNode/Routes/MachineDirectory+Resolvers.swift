@@ -3,23 +3,22 @@ import MeshBase
 import NetAddress
 
 /// DNS servers on advertised subnets.
-extension Node {
+extension MachineDirectory {
     /// The maximum number of suffixes. Every query is compared with all of them.
     private static let suffixLimit = 256
 
     /// The DNS servers for the subnets that this machine reaches through members: for the suffixes
     /// that their routers advertise, and for each subnet's reverse zones. If two subnets have the
     /// same suffix, the first one wins.
-    var offeredResolvers: [ResolverRoute] {
+    func resolverRoutes(for subnets: [IPPrefix], outside names: NameTable) -> [ResolverRoute] {
         let routers = members.filter { $1.isPresent && $1.facts[.networkResolvers] != nil }
             .sorted { $0.key < $1.key }
             .map { node, member in SubnetResolvers(member.facts) { mayAdvertise($0, node) } }
         guard !routers.isEmpty else { return [] }
-        let carried = routedSubnets
         var found: [DNSName: ResolverRoute] = [:]
         // A /25 has 128 reverse zones, so bound the number of candidates.
-        for network in carried where found.count < 16 * Self.suffixLimit {
-            for route in SubnetResolvers.routes(for: network, routers: routers, reachable: carried)
+        for network in subnets where found.count < 16 * Self.suffixLimit {
+            for route in SubnetResolvers.routes(for: network, routers: routers, reachable: subnets)
             where found[route.suffix] == nil {
                 found[route.suffix] = route
             }
@@ -47,8 +46,8 @@ extension Node {
     private func routers(of network: IPPrefix) -> [MachineFacts] {
         var own = MachineFacts()
         own.offeredNetworks = settings.subnets
-        own.mappedNetworks = configuration.mappedNetworks
-        own.networkResolvers = configuration.networkResolvers
+        own.mappedNetworks = settings.mappedNetworks
+        own.networkResolvers = settings.networkResolvers
         return ([own] + presentFacts).filter { $0.offeredNetworks.contains(network) }
     }
 

@@ -3,36 +3,37 @@ import MeshBase
 import NetAddress
 
 /// Routes the pod traffic of a Kubernetes cluster on the mesh.
-extension Node {
-
+extension Routes {
     /// Logs once that a machine must be upgraded to join the cluster. Its own release cannot report
     /// that.
-    mutating func warnOutdatedJoiner(_ joiner: NodeID) {
-        guard routes.pods.outdated.insert(joiner).inserted else { return }
+    mutating func warnOutdatedJoiner(
+        _ joiner: NodeID, _ machines: MachineDirectory, _ context: inout StepContext
+    ) {
+        guard pods.outdated.insert(joiner).inserted else { return }
         context.log(
             .warning,
-            "\(membership.label(of: joiner)) cannot join the cluster: its release of "
+            "\(machines.label(of: joiner)) cannot join the cluster: its release of "
                 + "edgevpn-swift does not support pod routes; upgrade that node")
     }
 
     /// Returns the member's pod CIDRs that are routed through its tunnel without encapsulation.
-    func podNetworks(of member: Member) -> [IPPrefix] {
-        guard !routes.pods.local.routes.isEmpty, let claimed = member.facts.podNetworks,
+    func podNetworks(of member: Member, _ machines: MachineDirectory) -> [IPPrefix] {
+        guard !pods.local.routes.isEmpty, let claimed = member.facts.podNetworks,
             !claimed.isEmpty
         else { return [] }
-        return routes.pods.networks(
+        return pods.networks(
             claimed: claimed, at: [member.ipv4, member.certificate.ipv6].compactMap { $0 },
-            mesh: meshPrefixes)
+            mesh: machines.meshPrefixes)
     }
 
     /// The status of every pod CIDR that this machine must reach, sorted. Empty if it has no pods.
-    var podStatus: [PodStatus] {
-        let local = routes.pods.local
+    func podStatus(_ machines: MachineDirectory) -> [PodStatus] {
+        let local = pods.local
         guard !local.networks.isEmpty else { return [] }
-        var found = local.networks.map { PodStatus(network: $0, machine: id, state: .own) }
-        for node in members.keys.sorted() {
-            guard let member = members[node], member.isPresent else { continue }
-            let carried = podNetworks(of: member)
+        var found = local.networks.map { PodStatus(network: $0, machine: machines.id, state: .own) }
+        for node in machines.members.keys.sorted() {
+            guard let member = machines.members[node], member.isPresent else { continue }
+            let carried = podNetworks(of: member, machines)
             let addresses = [member.ipv4, member.certificate.ipv6]
             for network in member.facts.podNetworks ?? [] {
                 let state: PodStatus.State =
@@ -56,11 +57,11 @@ extension Node {
     private func podState(
         of network: IPPrefix, at addresses: [IPAddress?]
     ) -> PodStatus.State {
-        if let route = routes.pods.local.routes.first(where: { $0.network == network }) {
+        if let route = pods.local.routes.first(where: { $0.network == network }) {
             return addresses.contains(route.gateway) ? .reserved : .elsewhere(route.gateway)
         }
         // Flannel's WireGuard backend uses one route for all machines' pods.
-        let wrapping = routes.outside.first {
+        let wrapping = outside.first {
             $0.block == network
                 || $0.interface.hasPrefix("flannel") && $0.block.contains(network.address)
         }

@@ -9,15 +9,17 @@ package enum AddressWarning: Hashable, Sendable {
     case notOffered
 }
 
-extension Node {
+extension Routes {
     /// Returns why members may be unable to reach `address`, or `nil` if no problem is known.
-    package func doubt(about address: IPAddress) -> AddressWarning? {
+    func warning(about address: IPAddress, _ machines: MachineDirectory) -> AddressWarning? {
         if address.isLoopback || address.isLinkLocal || address.isUnspecified { return .local }
-        let others = members.values.filter(\.isPresent).map(\.facts)
-        let offered = settings.subnets + others.flatMap(\.offeredNetworks)
+        let others = machines.members.values.filter(\.isPresent).map(\.facts)
+        let offered = machines.settings.subnets + others.flatMap(\.offeredNetworks)
         // Pod CIDRs are reachable from the cluster's own machines.
-        let pods = routes.pods.local.networks + others.flatMap { $0.podNetworks ?? [] }
-        let isReached = (meshPrefixes + offered + pods).contains { $0.contains(address) }
+        let podNetworks = pods.local.networks + others.flatMap { $0.podNetworks ?? [] }
+        let isReached = (machines.meshPrefixes + offered + podNetworks).contains {
+            $0.contains(address)
+        }
         return isReached || !isPrivateAddress(address) ? nil : .notOffered
     }
 }

@@ -40,56 +40,55 @@ package enum ClusterPortMode: String, Hashable, Sendable {
 }
 
 /// Which machines were given the datastore's secrets, and what keeps them out once they are revoked.
-extension Node {
+extension Cluster {
     /// The name of the datastore's kind, also on a machine outside the cluster.
-    package var datastoreName: String? {
-        guard configuration.clusterKind == .none else { return configuration.clusterKind.name }
-        return serverHistories.first?.datastore
+    func datastoreName(_ records: Records) -> String? {
+        guard kind == .none else { return kind.name }
+        return serverHistories(records).first?.datastore
     }
 
     /// The highest role that each machine has ever had in the datastore.
-    package var grantedRoles: [NodeID: DatastoreRole] {
-        let view = cluster.coordinator.view
+    func grantedRoles(_ records: Records) -> [NodeID: DatastoreRole] {
+        let view = coordinator.view
         var roles: [NodeID: DatastoreRole] = [:]
         for agent in view.agents { roles[agent.node] = .agent }
-        for entry in ledgerEntries(bucket: LedgerBucket.cluster)
+        for entry in records.entries(bucket: LedgerBucket.cluster)
         where entry.key == ClusterFactKey.role {
             // An agent empties its fact when it leaves.
             roles[entry.owner] = (try? RoleFact(decoding: entry.value))?.role ?? .agent
         }
-        for node in serverHistories.flatMap(\.nodes) + view.members.compactMap(\.node) {
+        for node in serverHistories(records).flatMap(\.nodes) + view.members.compactMap(\.node) {
             roles[node] = .server
         }
         return roles
     }
 
     /// - Parameter servesLAN: whether the operator configured the datastore for clients on the LAN.
-    package func closesClusterPorts(_ mode: ClusterPortMode, servesLAN: Bool) -> Bool {
-        let log = trust.rules.state
-        return switch mode {
+    func closesPorts(_ mode: ClusterPortMode, servesLAN: Bool, log: AdminState) -> Bool {
+        switch mode {
         case .closed: true
         case .open: !log.openExposures.isEmpty
-        case .auto: !log.exposures.isEmpty || cluster.coordinator.closesPortsByDefault && !servesLAN
+        case .auto: !log.exposures.isEmpty || coordinator.closesPortsByDefault && !servesLAN
         }
     }
 
     /// Adds the current servers, and those that they know of, to this server's history.
-    mutating func recordServers() {
-        let servers = cluster.coordinator.view.members.compactMap(\.node)
-        let entries = ledgerEntries(bucket: LedgerBucket.cluster)
-        let former = entries.filter { $0.owner == id }.compactMap(ServerHistory.init).first
+    func recordServers(_ records: Records, _ context: inout StepContext) {
+        let servers = coordinator.view.members.compactMap(\.node)
+        let entries = records.entries(bucket: LedgerBucket.cluster)
+        let former = entries.filter { $0.owner == node }.compactMap(ServerHistory.init).first
         let reported = entries.filter { servers.contains($0.owner) }.compactMap(ServerHistory.init)
         var seen: Set<NodeID> = []
         // Another server's list must not displace what this one has recorded.
         let own = ((former?.nodes ?? []) + servers).filter { seen.insert($0).inserted }
         let history = ServerHistory(
-            datastore: configuration.clusterKind.name,
+            datastore: kind.name,
             nodes: reported.flatMap(\.nodes).filter { seen.insert($0).inserted } + own)
         guard history != former else { return }
         context.emit(.clusterFact(key: ServerHistory.key, value: history.encoded))
     }
 
-    private var serverHistories: [ServerHistory] {
-        ledgerEntries(bucket: LedgerBucket.cluster).compactMap(ServerHistory.init)
+    private func serverHistories(_ records: Records) -> [ServerHistory] {
+        records.entries(bucket: LedgerBucket.cluster).compactMap(ServerHistory.init)
     }
 }

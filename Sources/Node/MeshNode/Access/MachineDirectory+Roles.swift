@@ -1,0 +1,64 @@
+import AccessPolicy
+import AdminLog
+import ClusterPlan
+import MeshBase
+import NetAddress
+
+/// Applies the access policy to roles. Without a policy, every machine may have every role.
+extension MachineDirectory {
+    func invitedGroups(of node: NodeID) -> Set<String> {
+        let certificate = node == id ? rules.own : members[node]?.certificate
+        let credential = certificate.flatMap { rules.credential(of: $0.delegation) }
+        return rules.state.groups(of: node, credential: credential)
+    }
+
+    private func isListed(_ node: NodeID, in role: (ResolvedPolicy) -> [AccessSelector]) -> Bool {
+        guard let evaluator else { return true }
+        return evaluator.machine(node, invitedGroups: invitedGroups(of: node))
+            .matches(role(evaluator.policy))
+    }
+
+    /// What a member may do on this node.
+    func machineAccess(of caller: NodeID) -> MachineAccess {
+        let granted = MachineAccess(rawValue: rules.state.grants[caller]?.access ?? 0)
+        guard let policy = evaluator?.policy else { return granted }
+        return granted.union(policy.access(of: endpoint(of: caller), to: endpoint(of: id)))
+    }
+
+    /// The option values that the policy sets for this machine.
+    package var policyOptions: [String: [String]] {
+        evaluator?.policy.options(for: endpoint(of: id)) ?? [:]
+    }
+
+    package func endpoint(of node: NodeID) -> AccessEndpoint {
+        (evaluator ?? Access.emptyPolicy).machine(
+            node, invitedGroups: invitedGroups(of: node))
+    }
+
+    func mayBeExit(_ node: NodeID) -> Bool { isListed(node, in: \.exits) }
+
+    func mayAdvertise(_ subnet: IPPrefix, _ node: NodeID) -> Bool {
+        guard let evaluator else { return true }
+        return evaluator.mayAdvertise(
+            subnet, evaluator.machine(node, invitedGroups: invitedGroups(of: node)))
+    }
+
+    /// All machines, with the cluster roles that they may have.
+    func clusterPeers(_ records: Records) -> [ClusterPeer] {
+        var peers = records.clusterPeers(among: members, own: rules.own)
+        guard evaluator != nil else { return peers }
+        for (index, peer) in peers.enumerated() {
+            var denied: Set<DatastoreRole> = []
+            if !isListed(peer.id, in: \.servers) { denied.insert(.server) }
+            if !isListed(peer.id, in: \.agents) { denied.insert(.agent) }
+            peers[index].deny(denied)
+        }
+        return peers
+    }
+
+    var allowedFounders: Set<NodeID>? {
+        evaluator.map { _ in
+            Set(([id] + members.keys).filter { isListed($0, in: \.servers) })
+        }
+    }
+}

@@ -1,0 +1,48 @@
+import AdminLog
+import ClusterPlan
+import Membership
+import MeshBase
+import PathDiscovery
+
+extension Cluster {
+    /// Returns the inputs from which the findings and the quorum follow.
+    func health(at now: BootInstant, _ machines: MachineDirectory, _ paths: PathFinder)
+        -> ClusterHealthState
+    {
+        var revoked = machines.rules.revokedNodes
+        if machines.rules.ownStatus == .revoked {
+            revoked.insert(node)
+        } else {
+            revoked.remove(node)
+        }
+        let isIsolated = paths.isIsolated(at: now)
+        var evidence = coordinator.evidence(
+            presence: machines.members.mapValues {
+                presence(of: $0, isIsolated: isIsolated, at: now)
+            },
+            revoked: revoked, at: now)
+        if let alarm = founding.view.alarm {
+            evidence.detail = alarm
+            evidence.machines[node]?.standing = ClusterJoinStatus(
+                preference: machines.settings.clusterRole, obstacle: .alarm)
+        }
+        return evidence
+    }
+
+    /// Operators often check the status before a suspicion has expired.
+    private static let silenceLimit = Duration.seconds(5)
+    /// Running members are discovered within this time after startup.
+    private static let discoveryTimeout = Duration.seconds(10)
+
+    private func presence(of member: Member, isIsolated: Bool, at now: BootInstant)
+        -> MachinePresence
+    {
+        switch member.state {
+        case .alive: isIsolated ? .silent : .here
+        case .suspect: isIsolated || now - member.lastPresent > Self.silenceLimit ? .silent : .here
+        case .dead: .silent
+        case .left: .stopped
+        case .unknown: now - member.lastPresent > Self.discoveryTimeout ? .unheard : .here
+        }
+    }
+}

@@ -1,0 +1,89 @@
+import AccessPolicy
+import Consensus
+import Membership
+import MeshBase
+import NetAddress
+import PathDiscovery
+
+/// The machines of the mesh, including this one: their names, addresses and roles.
+///
+/// Components receive it as an argument. Storing it would make the next change copy the member table.
+package struct MachineDirectory: Sendable {
+    /// This machine.
+    let id: NodeID
+    let settings: NodeSettings
+    let ipv4: IPAddress?
+    let ipv6: IPAddress
+    let ownFacts: MachineFacts
+    let members: [NodeID: Member]
+    let ipv4Range: IPPrefix
+    let meshID: [UInt8]
+    let rules: MembershipRules
+    /// `nil` without an access policy.
+    let evaluator: AccessEvaluator?
+
+    /// The mesh's own IPv4 and IPv6 prefixes.
+    package var meshPrefixes: [IPPrefix] { [ipv4Range, MeshAddressing.prefix(meshID: meshID)] }
+
+    var hostnames: [NodeID: String] {
+        Records.hostnames(among: members, and: id, named: settings.hostname)
+    }
+
+    /// The IPv4 addresses of the machines and of the Kubernetes API.
+    var reservedIPv4s: Set<IPAddress> {
+        let others = members.values.map(\.ipv4)
+        return Set((others + [ipv4, Node.serviceAddress(in: ipv4Range)]).compactMap { $0 })
+    }
+
+    func label(of member: NodeID) -> String { members.label(of: member) }
+
+    /// Returns a member's published facts. Empty until they arrive, and for earlier releases.
+    package func facts(of node: NodeID) -> MachineFacts {
+        node == id ? ownFacts : members[node]?.facts ?? MachineFacts()
+    }
+
+    /// Finds a member by node ID, unique ID prefix, hostname or overlay address.
+    package func member(named text: String) -> NodeID? {
+        let lowered = text.lowercased()
+        let names = hostnames
+        if let exact = names.first(where: { $0.value.lowercased() == lowered })?.key {
+            return exact
+        }
+        if let address = IPAddress(text) {
+            if address == ipv4 || address == ipv6 { return id }
+            return members.first {
+                $0.value.certificate.ipv6 == address || $0.value.ipv4 == address
+            }?
+            .key
+        }
+        guard lowered.count >= 4 else { return nil }
+        let matches = members.keys.filter { $0.description.hasPrefix(lowered) }
+        return matches.count == 1 ? matches.first : nil
+    }
+
+    /// Returns a human-readable description of a lease's status.
+    package func text(of status: LeaseStatus, at now: BootInstant) -> String {
+        status.text(at: now) { node in
+            (node == id ? settings.hostname : members[node]?.record?.hostname) ?? node.short
+        }
+    }
+
+    /// Returns the member as a next-hop candidate, or nothing if it is absent.
+    func routeCandidate(_ node: NodeID, _ paths: PathFinder, at now: BootInstant)
+        -> [RouteCandidate]
+    {
+        guard let member = members[node], member.isPresent else { return [] }
+        let path = paths.selectedSnapshot(of: node, at: now)
+        return [
+            RouteCandidate(
+                node, isResponsive: member.state == .alive && path?.state != .broken,
+                isDirect: path?.address.isDirect ?? false, roundTrip: path?.roundTrip)
+        ]
+    }
+}
+
+extension [NodeID: Member] {
+    func label(of member: NodeID) -> String {
+        self[member]?.record.map { "\($0.hostname) (\(member.short))" } ?? member.short
+    }
+}
