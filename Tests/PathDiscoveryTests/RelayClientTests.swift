@@ -89,6 +89,19 @@ func overloadPostponesRelay() {
     #expect(overloaded < .seconds(200))
 }
 
+@Test("An overloaded node requests no relay for a member on its LAN until the grace period ends")
+func overloadWaitsForLANPath() {
+    var network = TestNetwork()
+    network.keepAlive(2, for: .seconds(9_000))
+    network.run(.seconds(3_600))
+    network.resetCounters()
+    network.finders[0].setGrace(.seconds(80))
+    network.keepAlive(1, for: .seconds(9_000))
+    network.blockedPairs = [[0, 1]]
+    let needed = network.run(.seconds(200)) { $0.hasSelectedRelay }
+    #expect(needed >= .seconds(80) && needed < .seconds(100))
+}
+
 @Test("A standby relay that measures faster later does not take over", arguments: [2, 3])
 func lateSampleKeepsRelay(faster: Int) throws {
     var network = TestNetwork(4, onOneLink: false)

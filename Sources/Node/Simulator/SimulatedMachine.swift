@@ -27,6 +27,7 @@ final class SimulatedMachine {
     var isExcluded = false
     /// The time to process one datagram, during which others queue.
     var serviceTime = Duration.zero
+    var timerLateness: Duration = .zero
     var dataPlane = SimulatedDataPlane()
     var extraSockets = SimulatedExtraSockets()
     var streams = SimulatedStreams()

@@ -97,6 +97,7 @@ package final class Simulation {
             if options.startsWithStoredKeys { machines[index].identityOrigin = .stored }
             machines[index].keepsLog = options.keepsLogs
             machines[index].serviceTime = options.serviceTime
+            machines[index].timerLateness = options.timerLateness
             machines[index].settings.fixedIPv4 = options.fixedAddresses[index]
             machines[index].outsideNetworks = options.outsideNetworks[index] ?? []
             machines[index].settings.offeredNetworks = options.offeredNetworks[index] ?? []
@@ -256,7 +257,8 @@ package final class Simulation {
     func noteStep(of machine: SimulatedMachine) {
         let next = machine.withNode { $0.deadline }
         guard let deadline = next, deadline != .distantFuture else { return }
-        let time = max(machine.clock.global(deadline), now + .microseconds(1))
+        let time =
+            max(machine.clock.global(deadline), now + .microseconds(1)) + machine.timerLateness
         if machine.wakeAt.map({ time < $0 || $0 < now }) ?? true {
             machine.wakeAt = time
             queue.add(.wake(machine: machine.index, life: machine.life, time), at: time)

@@ -42,14 +42,17 @@ extension Members {
         }
     }
 
-    /// Searches ahead of the regular interval, once the member table has stopped changing.
-    mutating func scheduleSearch(at now: BootInstant) { earlySearch = now + Self.settlingTime }
+    /// Searches ahead of the regular interval, once the member table has stopped changing. On an
+    /// overloaded node, it changes slowly, and each search would open sessions with other neighbors.
+    mutating func scheduleSearch(at now: BootInstant) {
+        earlySearch = now + Self.settlingTime + swim.lag.grace / 4
+    }
 
     /// Returns `true` every ``searchInterval``, and when a search was scheduled.
     mutating func beginSearch(at now: BootInstant) -> Bool {
         guard min(nextSearch, earlySearch ?? nextSearch) <= now else { return false }
         earlySearch = nil
-        nextSearch = now + Members.searchInterval
+        nextSearch = now + Members.searchInterval + swim.lag.grace / 8
         return true
     }
 

@@ -94,7 +94,9 @@ extension Node {
                 cluster.stepFounding(.addressable(isAddressable), &context)
             }
         case .memberScan:
-            if records.zoneContent.requestScan(members: membership.known.count, at: now) {
+            if records.zoneContent.requestScan(
+                members: membership.known.count, grace: membership.swim.lag.grace, at: now)
+            {
                 stale.insert(.addresses)
             }
         case .addresses:

@@ -26,13 +26,15 @@ struct ZoneContent: Sendable {
     /// Returns whether to scan all members now: once per input, and at a limited rate in a large
     /// mesh.
     ///
-    /// - Parameter count: the number of members.
-    mutating func requestScan(members count: Int, at now: BootInstant) -> Bool {
+    /// - Parameter grace: lowers the rate while this node is overloaded.
+    mutating func requestScan(members count: Int, grace: Duration, at now: BootInstant) -> Bool {
         isScanPending = true
         guard let due = scanDue, due <= now else { return false }
         scanInterval =
             count <= Self.smallMeshSize
-            ? .zero : min(Self.scanIntervalPerMember * count, Self.longestScanInterval)
+            ? .zero
+            : min(Self.scanIntervalPerMember * count, Self.longestScanInterval) + grace
+                / 8
         scanRate.charge(at: now, interval: scanInterval)
         isScanPending = false
         return true

@@ -18,6 +18,7 @@ extension DeploymentRun {
 
         (model.victims, model.cuts, simulation.cuts) = ([], [], [])
         simulation.machines[event.machine].serviceTime = .zero
+        simulation.machines[event.machine].timerLateness = .zero
         simulation.heal()
         try run(seconds: Self.observationSeconds)
         try converge()
@@ -40,6 +41,7 @@ extension DeploymentRun {
         case .slowCPU:
             model.victims = [index]
             machine.serviceTime = .milliseconds(40)
+            machine.timerLateness = .milliseconds(300)
         case .newAddress:
             simulation.endStreams(of: machine)
             simulation.move(index)

@@ -61,13 +61,21 @@ extension PathFinder {
         return now < onLinkWaitEnd(of: node)
     }
 
-    /// Until when the first hello to a member's on-link address may still get a response.
+    /// Until when a member's on-link address may still respond.
     private func onLinkWaitEnd(of node: NodeID) -> BootInstant {
-        guard let peer = peers[node], peer.paths.values.allSatisfy({ $0.lastResponse == nil }),
-            peer.candidates.contains(where: localEndpoints.isOnLink)
+        guard let peer = peers[node] else { return .zero }
+        if peer.paths.values.allSatisfy({ $0.lastResponse == nil }),
+            peer.candidates.contains(where: isOnLink)
+        {
+            return peer.neededSince + .milliseconds(300) + firstContact.helloTimeout * 3
+                + firstContact.grace
+        }
+        // An overloaded node drops responses itself, and would drop relayed ones too.
+        guard firstContact.grace > .zero,
+            let since = peer.paths.compactMap({ isOnLink($0) ? $1.lastResponse ?? .zero : nil })
+                .max()
         else { return .zero }
-        return peer.neededSince + .milliseconds(300) + firstContact.helloTimeout * 3
-            + firstContact.grace
+        return max(since, peer.neededSince) + firstContact.grace
     }
 
     /// Stops path maintenance for a member that is no longer needed.
