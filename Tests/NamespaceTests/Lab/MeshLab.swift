@@ -130,7 +130,9 @@ struct MeshMachine: Sendable {
     }
 
     func status() async throws -> MeshStatus {
-        if let status: MeshStatus = try await nodeStatus(at: socket) { return status }
+        if let status: MeshStatus = try await nodeStatus(at: socket, within: waitLimit) {
+            return status
+        }
         throw LabFailure("no status of \(name): \(try await ask(["status"]).output)")
     }
 
