@@ -44,13 +44,16 @@ func tests(
 ) -> Target {
     .testTarget(
         name: name, dependencies: dependencies, exclude: exclude,
-        swiftSettings: settings + (isOptimized ? [] : [.unsafeFlags(["-Onone"])]))
+        swiftSettings: settings + [
+            // A separate job for the module would expand every macro again.
+            .unsafeFlags(["-no-emit-module-separately-wmo"] + (isOptimized ? [] : ["-Onone"]))
+        ])
 }
 
 /// Entry points for `.scripts/fuzz`, in a folder of Tests/FuzzTests.
 func fuzzing(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(
-        name: "\(folder)Fuzzing", dependencies: dependencies + ["FuzzInput"],
+        name: "\(folder)Fuzzing", dependencies: dependencies + ["FuzzInput", "StateComparison"],
         path: "Tests/FuzzTests/\(folder)", swiftSettings: optimization(for: "\(folder)Fuzzing"))
 }
 
@@ -316,14 +319,18 @@ let package = Package(
             name: "mesh-client", dependencies: ["EdgeVPN"], path: "docs/examples/mesh-client",
             swiftSettings: optimization(for: "mesh-client")),
 
-        tests("MeshBaseTests", ["MeshBase"]),
+        .target(
+            name: "StateComparison", path: "Tests/MeshBaseTests/StateComparison",
+            swiftSettings: settings),
+        tests("MeshBaseTests", ["MeshBase", "StateComparison"], exclude: ["StateComparison"]),
         tests("NetAddressTests", ["NetAddress", "MeshBase"]),
-        tests("MeshNodeTests", values + cores + ["MeshNode", "Simulator"]),
-        tests("KademliaTests", values + ["Kademlia"]),
-        tests("PathDiscoveryTests", values + ["PathDiscovery"]),
-        tests("WireGuardTests", values + ["WireGuard"]),
+        tests("MeshNodeTests", values + cores + ["MeshNode", "Simulator", "StateComparison"]),
+        tests("KademliaTests", values + ["Kademlia", "StateComparison"]),
+        tests("PathDiscoveryTests", values + ["PathDiscovery", "StateComparison"]),
+        tests("WireGuardTests", values + ["WireGuard", "StateComparison"]),
         tests("VectorTests", values + ["WireGuard"]),
-        tests("DNSTests", ["DNS", "MeshBase", "NetAddress", "CAllocationCounter"]),
+        tests(
+            "DNSTests", ["DNS", "MeshBase", "NetAddress", "CAllocationCounter", "StateComparison"]),
         tests("TransportTests", ["Transport", "NetAddress"]),
         .target(
             name: "FuzzInput", dependencies: ["MeshBase"], path: "Tests/FuzzTests/Input",
@@ -355,17 +362,17 @@ let package = Package(
                 "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
                 "Replay", "Corpus", "Found", "isolated", "AdminLog", "Access",
             ]),
-        tests("MembershipTests", values + ["Membership"]),
-        tests("AdminLogTests", ["AdminLog", "Cryptography", "MeshBase"]),
+        tests("MembershipTests", values + ["Membership", "StateComparison"]),
+        tests("AdminLogTests", ["AdminLog", "Cryptography", "MeshBase", "StateComparison"]),
         .target(
             name: "AccessFixtures", dependencies: ["AccessPolicy", "MeshBase", "NetAddress"],
             path: "Tests/AccessPolicyTests/Fixtures", swiftSettings: settings),
         tests(
             "AccessPolicyTests", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"],
             exclude: ["Fixtures"]),
-        tests("PairingTests", values + ["Pairing"]),
+        tests("PairingTests", values + ["Pairing", "StateComparison"]),
         tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
-        tests("LedgerTests", values + ["Ledger"]),
+        tests("LedgerTests", values + ["Ledger", "StateComparison"]),
         tests("ScaleTests", values + ["Ledger", "Membership"], isOptimized: true),
         tests(
             "ConsensusTests", ["Consensus", "MeshBase", "Cryptography", "Simulator"],

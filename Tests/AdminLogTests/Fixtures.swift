@@ -1,6 +1,7 @@
 import AdminLog
 import Cryptography
 import MeshBase
+import StateComparison
 import Testing
 
 let meshID = [UInt8](repeating: 7, count: 16)
@@ -37,11 +38,7 @@ struct Site {
 
     var state: AdminState { log.state }
 
-    var fingerprint: UInt64 {
-        var fingerprint = Fingerprint()
-        log.fingerprint(into: &fingerprint)
-        return fingerprint.value
-    }
+    var snapshot: StateSnapshot { StateSnapshot(log) }
 
     func restarted(owner: NodeID? = nil) throws -> Site {
         var site = Site(owner: owner)
@@ -104,9 +101,9 @@ struct Site {
     mutating func expectRejection(
         of entry: AdminEntry, _ reason: AdminRejection, at place: SourceLocation = #_sourceLocation
     ) {
-        let before = (fingerprint, file)
+        let before = (snapshot, file)
         #expect(merge([entry]).rejected == [entry.hash: reason], sourceLocation: place)
-        #expect(before == (fingerprint, file), sourceLocation: place)
+        #expect(before == (snapshot, file), sourceLocation: place)
     }
 }
 

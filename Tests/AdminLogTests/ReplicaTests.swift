@@ -51,7 +51,7 @@ struct ReplicaTests {
         let result = site.step { $0.submit(command, at: $1, into: &$2) }
         #expect(result.added == [] && result.rejected.count == 1)
         #expect(
-            site.fingerprint == Site().fingerprint && site.file == [] && site.savedSecret == nil)
+            site.snapshot == Site().snapshot && site.file == [] && site.savedSecret == nil)
     }
 
     @Test(

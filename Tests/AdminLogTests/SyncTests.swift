@@ -195,7 +195,7 @@ struct SyncTests {
         site.step { $0.receive(announcement, from: peer, isMember: true, at: $1, into: &$2) }
         #expect(site.log.isPulling)
         site.outbox = []
-        let before = site.fingerprint
+        let before = site.snapshot
         let other = gamma.bytes.bytes
         let frames: [[UInt8]] =
             [[], [9], announcement + [0], [2] + announcement.dropFirst(1).map { _ in 0 }]
@@ -206,7 +206,7 @@ struct SyncTests {
             site.step { $0.receive(frame, from: peer, isMember: true, at: $1, into: &$2) }
         }
         site.step { $0.receive(announcement, from: gamma, isMember: true, at: $1, into: &$2) }
-        #expect(site.fingerprint == before && site.outbox.isEmpty)
+        #expect(site.snapshot.changes(since: before) == [] && site.outbox.isEmpty)
         site.log.disconnect(peer)
         #expect(site.log.deadline == nil)
     }

@@ -1,6 +1,7 @@
 import DNS
 import MeshBase
 import NetAddress
+import StateComparison
 import Testing
 
 /// Nodes on one or more links, with a virtual clock. A datagram takes a millisecond.
@@ -144,11 +145,7 @@ struct DiscoveryLink {
         perform(actions, by: node)
     }
 
-    func fingerprint(_ node: Int) -> UInt64 {
-        var result = Fingerprint()
-        nodes[node].fingerprint(into: &result)
-        return result.value
-    }
+    func snapshot(_ node: Int) -> StateSnapshot { StateSnapshot(nodes[node]) }
 
     var outsider: SocketAddress { SocketAddress(ip: .v4(0xC0A8_01C8), port: 5353) }
 

@@ -11,7 +11,7 @@ struct HostileDiscoveryTests {
         link.start()
         link.start()
         link.run(.seconds(10))
-        let before = link.fingerprint(0)
+        let before = link.snapshot(0)
         let query = link.question(DiscoveryLink.serviceType, .ptr).encoded()
         var response = DNSMessage(flags: [.response, .authoritative])
         response.answers = [
@@ -26,7 +26,7 @@ struct HostileDiscoveryTests {
         let port = SocketAddress(ip: .v4(0xC0A8_01C8), port: 40_000)
         link.receive(response.encoded(), from: port, at: 0)
         #expect(link.drops == [.malformed, .malformed, .offLink, .wrongSource])
-        #expect(link.fingerprint(0) == before)
+        #expect(link.snapshot(0).changes(since: before) == [])
     }
 
     /// Services that replay a member's TXT record are not rejected.

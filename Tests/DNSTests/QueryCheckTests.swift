@@ -77,14 +77,14 @@ struct QueryCheckTests {
     @Test("Responses and short messages are dropped without changing the state")
     func dropsResponsesAndShortMessages() throws {
         var bench = try ResolverHarness()
-        let before = bench.fingerprint
+        let before = bench.snapshot
         var response = DNSMessage(id: 1, flags: .response)
         response.questions = [DNSQuestion(.root, .a)]
         bench.send(response.encoded())
         bench.send([1, 2, 3])
         bench.send([])
         #expect(bench.drops == [.unexpectedResponse, .tooShort, .tooShort])
-        #expect(bench.fingerprint == before)
+        #expect(bench.snapshot.changes(since: before) == [])
         #expect(try bench.takeReplies().isEmpty)
     }
 

@@ -1,6 +1,7 @@
 import DNS
 import MeshBase
 import NetAddress
+import StateComparison
 import Testing
 
 /// A resolver, a virtual clock and the other ends of its sockets.
@@ -92,11 +93,7 @@ struct ResolverHarness {
         actions.compactMap { if case .dropped(let reason) = $0 { reason } else { nil } }
     }
 
-    var fingerprint: UInt64 {
-        var result = Fingerprint()
-        resolver.fingerprint(into: &result)
-        return result.value
-    }
+    var snapshot: StateSnapshot { StateSnapshot(resolver) }
 }
 
 struct UpstreamQuery {

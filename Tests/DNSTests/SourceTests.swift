@@ -90,9 +90,9 @@ struct SourceTests {
         #expect(replies.count == 250)
         #expect(bench.drops == Array(repeating: .rateLimited, count: 50))
         #expect(bench.resolver.counters.rateLimited == 100)
-        let before = bench.fingerprint
+        let before = bench.snapshot
         try bench.query("node-1.mesh.internal")
-        #expect(bench.fingerprint == before)
+        #expect(bench.snapshot.changes(since: before) == [])
         bench.actions = []
         var other = ResolverHarness.client(1)
         other.address.ip = .v4(0x0A01_0002)

@@ -107,7 +107,7 @@ struct UpstreamFailureTests {
         var bench = try ResolverHarness()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
-        let before = bench.fingerprint
+        let before = bench.snapshot
         var wrongID = try query.positive(address: 0x0666_0666)
         wrongID.id ^= 1
         bench.answer(query, wrongID)
@@ -123,7 +123,7 @@ struct UpstreamFailureTests {
             bench.drops == [
                 .wrongQuestion, .wrongQuestion, .wrongSource, .notAResponse, .tooShort,
             ])
-        #expect(bench.fingerprint == before)
+        #expect(bench.snapshot.changes(since: before) == [])
         #expect(try bench.takeReplies().isEmpty)
         bench.answer(query, try query.positive())
         #expect(try bench.takeReply().answers.map(\.data) == [.address(.v4(0x0808_0808))])

@@ -2,6 +2,7 @@ import Cryptography
 import Kademlia
 import MeshBase
 import NetAddress
+import StateComparison
 import Testing
 
 @Suite("DHT node with hostile input")
@@ -63,17 +64,15 @@ struct HostileInputTests {
             inputs.append(random.bytes(64))
         }
         var rejected = 0
-        var before = Fingerprint()
-        node.fingerprint(into: &before)
+        var before = StateSnapshot(node)
         for input in inputs {
             var actions: [DHTAction] = []
             node.receive(input, from: place(3), at: start, random: &random, into: &actions)
-            var after = Fingerprint()
-            node.fingerprint(into: &after)
+            let after = StateSnapshot(node)
             // A mutation may produce a valid query, which can trigger a verification ping.
             if case .dropped? = actions.first {
                 rejected += 1
-                #expect(after.value == before.value, "\(input.hex)")
+                #expect(after.changes(since: before) == [], "\(input.hex)")
             }
             before = after
         }

@@ -23,7 +23,7 @@ struct HostileInputTests {
         let peer = ledgerKey(9).publicKey
         var (victim, rumor) = try Self.victim(peer: peer)
         #expect(victim.state.entries(bucket: "dns").count == 2)
-        let before = victim.fingerprint
+        let before = victim.snapshot
         var random = SeededGenerator(seed: 77)
         for round in 0..<4_000 {
             var bytes = rumor
@@ -39,7 +39,7 @@ struct HostileInputTests {
             }
             victim.receive(bytes, from: peer)
         }
-        #expect(victim.fingerprint == before)
+        #expect(victim.snapshot.changes(since: before) == [])
     }
 
     @Test("Random messages with any tag neither trap nor change the entries")
@@ -65,11 +65,11 @@ struct HostileInputTests {
         var (victim, _) = try Self.victim(peer: peer)
         var stranger = TestLedger(3)
         let entry = try stranger.put("dns", "x", [1])
-        let before = victim.fingerprint
+        let before = victim.snapshot
         victim.actions = []
         victim.receive([6] + framed(entry), from: peer)
         #expect(victim.actions == [.dropped(.noCertificate)])
-        #expect(victim.fingerprint == before)
+        #expect(victim.snapshot.changes(since: before) == [])
     }
 
     @Test("A certificate that belongs to another node is rejected")
@@ -79,11 +79,11 @@ struct HostileInputTests {
         var thief = TestLedger(3) { _ in ledgerKey(3).publicKey }
         let entry = try thief.put(
             "members", "certificate", ledgerCertificate(ledgerKey(2).publicKey))
-        let before = victim.fingerprint
+        let before = victim.snapshot
         victim.actions = []
         victim.receive([6] + framed(entry), from: peer)
         #expect(victim.actions == [.dropped(.certificate)])
-        #expect(victim.fingerprint == before)
+        #expect(victim.snapshot.changes(since: before) == [])
     }
 
     @Test("An entry signed for another mesh is rejected")
@@ -93,21 +93,21 @@ struct HostileInputTests {
         var foreigner = TestLedger(4, meshID: [UInt8](repeating: 8, count: 16))
         let certificate = try foreigner.put(
             "members", "certificate", ledgerCertificate(ledgerKey(4).publicKey))
-        let before = victim.fingerprint
+        let before = victim.snapshot
         victim.actions = []
         victim.receive([6] + framed(certificate), from: peer)
         #expect(victim.actions == [.dropped(.signature)])
-        #expect(victim.fingerprint == before)
+        #expect(victim.snapshot.changes(since: before) == [])
     }
 
     @Test("A message from a node that is not connected is dropped")
     func dropsUnconnectedSender() throws {
         let (victim, rumor) = try Self.victim(peer: ledgerKey(9).publicKey)
         var copy = victim
-        let before = copy.fingerprint
+        let before = copy.snapshot
         copy.receive(rumor, from: ledgerKey(10).publicKey)
         #expect(copy.actions.last == .dropped(.stranger))
-        #expect(copy.fingerprint == before)
+        #expect(copy.snapshot.changes(since: before) == [])
     }
 
     @Test("Another owner's versions do not affect the local counter or entries")

@@ -40,7 +40,7 @@ struct PolicyTests {
         let peer = ledgerKey(9).publicKey
         var victim = Self.author(1)
         victim.connect(peer)
-        let before = victim.fingerprint
+        let before = victim.snapshot
         for forged in [Self.word([1], by: ledgerKey(9)), Self.word([2])] {
             victim.actions = []
             victim.receive([6] + framed(forged), from: peer)
@@ -52,7 +52,7 @@ struct PolicyTests {
         writer.write(long: unsigned)
         victim.receive([6] + writer.bytes, from: peer)
         #expect(victim.actions == [.dropped(.signature)])
-        #expect(victim.fingerprint == before)
+        #expect(victim.snapshot.changes(since: before) == [])
 
         victim.connect(ledgerKey(8).publicKey)
         victim.actions = []

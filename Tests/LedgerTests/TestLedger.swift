@@ -1,6 +1,7 @@
 import Cryptography
 import Ledger
 import MeshBase
+import StateComparison
 
 /// One ledger by itself, with its actions collected.
 struct TestLedger {
@@ -34,11 +35,7 @@ struct TestLedger {
         }
     }
 
-    var fingerprint: UInt64 {
-        var fingerprint = Fingerprint()
-        state.fingerprint(into: &fingerprint)
-        return fingerprint.value
-    }
+    var snapshot: StateSnapshot { StateSnapshot(state) }
 
     @discardableResult
     mutating func put(_ bucket: String, _ key: String, _ value: [UInt8]) throws -> LedgerEntry {

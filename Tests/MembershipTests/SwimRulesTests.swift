@@ -1,5 +1,6 @@
-import MeshBase
 import Membership
+import MeshBase
+import StateComparison
 import Testing
 
 @Suite("SWIM rules")
@@ -19,12 +20,6 @@ struct SwimRulesTests {
 
     func node(_ number: UInt64) -> NodeID {
         NodeID(Bytes32(word0: number &* 0x9E37_79B9_7F4A_7C15, word1: number, word2: 1, word3: 2))
-    }
-
-    func fingerprint(_ swim: SwimInstance) -> UInt64 {
-        var fingerprint = Fingerprint()
-        swim.fingerprint(into: &fingerprint)
-        return fingerprint.value
     }
 
     /// Encodes a gossip message. Only a suspect rumor has an accuser.
@@ -48,7 +43,7 @@ struct SwimRulesTests {
     @Test("Malformed random messages do not change the state")
     func hostileBytes() {
         var swim = instance(count: 5)
-        let before = fingerprint(swim)
+        let before = StateSnapshot(swim)
         var random = SeededGenerator(seed: 1)
         var actions: [SwimAction] = []
         var malformed = 0
@@ -60,7 +55,7 @@ struct SwimRulesTests {
             swim.receive(bytes, from: node(1), at: start, into: &actions)
             if case .dropped(.malformed) = actions.first {
                 malformed += 1
-                #expect(fingerprint(swim) == before)
+                #expect(StateSnapshot(swim).changes(since: before) == [])
             } else {
                 swim = unchanged
             }
@@ -73,21 +68,21 @@ struct SwimRulesTests {
         let whole = gossip([(2, node(2), 7, node(3)), (1, node(4), 9, nil)])
         for count in 0..<whole.count {
             var swim = instance(count: 5)
-            let before = fingerprint(swim)
+            let before = StateSnapshot(swim)
             var actions: [SwimAction] = []
             swim.receive(Array(whole[..<count]), from: node(1), at: start, into: &actions)
             guard case .dropped(.malformed) = actions.first else {
                 Issue.record("\(count) bytes were taken for a message")
                 continue
             }
-            #expect(fingerprint(swim) == before)
+            #expect(StateSnapshot(swim).changes(since: before) == [])
         }
     }
 
     @Test("Messages from and rumors about unadmitted nodes are ignored")
     func ignoresUnadmittedNodes() {
         var swim = instance(count: 3)
-        let before = fingerprint(swim)
+        let before = StateSnapshot(swim)
         var actions: [SwimAction] = []
         swim.receive(gossip([]), from: node(99), at: start, into: &actions)
         swim.heard(from: node(99), at: start, into: &actions)
@@ -95,7 +90,7 @@ struct SwimRulesTests {
         actions = []
         swim.receive(gossip([(3, node(98), 1, nil)]), from: node(1), at: start, into: &actions)
         #expect(actions.isEmpty)
-        #expect(fingerprint(swim) == before)
+        #expect(StateSnapshot(swim).changes(since: before) == [])
         #expect(swim.state(of: node(98)) == nil)
     }
 

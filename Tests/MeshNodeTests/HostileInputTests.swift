@@ -5,6 +5,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import Simulator
+import StateComparison
 import Testing
 import WireGuard
 
@@ -12,7 +13,7 @@ import WireGuard
 /// applied to the same state.
 private struct Stage {
     let victim: Node
-    private let before: UInt64
+    private let before: StateSnapshot
     let now: Now
     let member: StaticPublicKey
     let memberAddress: SocketAddress
@@ -35,7 +36,7 @@ private struct Stage {
         let pong = ControlFrame(kind: .pong, requestID: 1, body: [])
         settled.receive(.controlFrame(pong.encode(), from: member), at: now, into: &actions)
         victim = settled
-        before = Self.fingerprint(settled)
+        before = StateSnapshot(settled)
     }
 
     /// Whether an input leaves a copy of the victim unchanged and causes no side effects.
@@ -43,13 +44,7 @@ private struct Stage {
         var node = victim
         var actions: [NodeAction] = []
         node.receive(input, at: now, into: &actions)
-        return Self.fingerprint(node) == before && actions.allSatisfy(\.isHarmless)
-    }
-
-    private static func fingerprint(_ node: Node) -> UInt64 {
-        var fingerprint = Fingerprint()
-        node.fingerprint(into: &fingerprint)
-        return fingerprint.value
+        return StateSnapshot(node) == before && actions.allSatisfy(\.isHarmless)
     }
 }
 

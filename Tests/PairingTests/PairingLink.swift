@@ -2,6 +2,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 import Pairing
+import StateComparison
 import Testing
 
 /// A simulated LAN with new machines and members. Tests control packet delivery.
@@ -147,10 +148,5 @@ struct PairingLink {
         }
     }
 
-    var fingerprint: UInt64 {
-        var hash = Fingerprint()
-        for address in machines.keys.sorted() { machines[address]?.fingerprint(into: &hash) }
-        for address in members.keys.sorted() { members[address]?.fingerprint(into: &hash) }
-        return hash.value
-    }
+    var snapshot: StateSnapshot { StateSnapshot((machines, members)) }
 }

@@ -269,7 +269,7 @@ struct PairingTests {
         }
         try link.accept(code, at: 2)
         link.run(.seconds(5))
-        let before = link.fingerprint
+        let before = link.snapshot
         let count = link.packetCount
         var random = SeededGenerator(seed: 11)
         for packet in seen {
@@ -289,7 +289,7 @@ struct PairingTests {
             // A `find` with another session ID or padding is still valid.
             for stranger in changed where !isFindMessage(stranger.bytes) { link.deliver(stranger) }
         }
-        #expect(link.fingerprint == before && link.packetCount == count)
+        #expect(link.snapshot.changes(since: before) == [] && link.packetCount == count)
     }
 
     private func isFindMessage(_ bytes: [UInt8]) -> Bool {

@@ -2,6 +2,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 import PathDiscovery
+import StateComparison
 import Testing
 
 /// Two or three members and a simulated network between them.
@@ -45,12 +46,6 @@ private struct Site {
 
 private func introductions(_ actions: [PathAction]) -> [PeerIntroduction] {
     actions.compactMap { if case .introduced(let introduction) = $0 { introduction } else { nil } }
-}
-
-private func state(_ finder: PathFinder) -> UInt64 {
-    var fingerprint = Fingerprint()
-    finder.fingerprint(into: &fingerprint)
-    return fingerprint.value
 }
 
 /// Only a running clone can respond to a fresh hello; a replay proves nothing.
@@ -114,9 +109,9 @@ func ignoresHelloWithOtherToken() {
     for index in [1, 2] {
         site.finders[index].addCandidate(site.addresses[0], source: .lan, at: site.now)
     }
-    let before = state(site.finders[0])
+    let before = StateSnapshot(site.finders[0])
     site.settle()
-    #expect(state(site.finders[0]) == before)
+    #expect(StateSnapshot(site.finders[0]).changes(since: before) == [])
     #expect(site.log[0].count == 2)
     for action in site.log[0] {
         guard case .dropped(.unauthenticated) = action else {
@@ -131,7 +126,7 @@ func garbage() {
     var site = Site([testConfiguration(1), testConfiguration(2)])
     site.finders[0].addCandidate(site.addresses[1], source: .lan, at: site.now)
     site.settle()
-    let before = state(site.finders[1])
+    let before = StateSnapshot(site.finders[1])
     for length in 0..<1_500 {
         var datagram = site.random.bytes(length)
         for (index, byte) in [0xEB, 0x56, 1, UInt8(length % 5)].enumerated() where index < length {
@@ -146,7 +141,7 @@ func garbage() {
             return
         }
     }
-    #expect(state(site.finders[1]) == before)
+    #expect(StateSnapshot(site.finders[1]).changes(since: before) == [])
 }
 
 @Test("A path moves after a response from a new address, but not after a replay")

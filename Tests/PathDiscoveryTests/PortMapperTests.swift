@@ -1,6 +1,7 @@
 import MeshBase
 import NetAddress
 import PathDiscovery
+import StateComparison
 import Testing
 
 private let gateway = IPAddress.v4(0xC0A8_0101)
@@ -53,11 +54,7 @@ private struct Bench {
             into: &actions)
     }
 
-    var state: UInt64 {
-        var fingerprint = Fingerprint()
-        mapper.fingerprint(into: &fingerprint)
-        return fingerprint.value
-    }
+    var state: StateSnapshot { StateSnapshot(mapper) }
 }
 
 private func bytes(_ hex: String) -> [UInt8] { [UInt8](hex: hex.filter { $0 != " " }) ?? [] }
@@ -329,11 +326,11 @@ func hostileDatagrams() throws {
     let before = bench.state
     let stranger = SocketAddress(ip: .v4(0xC0A8_0109), port: 5_351)
     bench.receive(pcpResponse(to: request), from: stranger)
-    #expect(bench.state == before)
+    #expect(bench.state.changes(since: before) == [])
     var otherNonce = pcpResponse(to: request)
     otherNonce[24] ^= 1
     bench.receive(otherNonce)
-    #expect(bench.state == before)
+    #expect(bench.state.changes(since: before) == [])
     for count in 0..<200 {
         var garbage = bench.random.bytes(count)
         // Clear the response bit, so that this is never a valid error response.
@@ -342,7 +339,7 @@ func hostileDatagrams() throws {
         bench.receive(garbage, from: SocketAddress(ip: gateway, port: 1_900))
     }
     bench.answer(77, "HTTP/1.1 200 OK\r\n\r\n")
-    #expect(bench.state == before && bench.actions.isEmpty)
+    #expect(bench.state.changes(since: before) == [] && bench.actions.isEmpty)
 }
 
 @Test("A gateway without port mapping is retried after ten minutes")

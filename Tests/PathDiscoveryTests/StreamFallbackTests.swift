@@ -2,6 +2,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 import PathDiscovery
+import StateComparison
 import Testing
 
 private let world = SocketAddress(ip: .v4(0x2D12_0102), port: 7_001)
@@ -102,8 +103,7 @@ func virtualCandidates() {
 func strayEvents() {
     var bench = Bench()
     _ = bench.pass(.milliseconds(100)) { _, _ in nil }
-    var before = Fingerprint()
-    bench.finder.fingerprint(into: &before)
+    let before = StateSnapshot(bench.finder)
     for event: SocketEvent in [
         .ended(stream), .failed(world, .plain), .connected(world, to: world, .plain),
         .accepted(world, from: world), .flowOpened(stream, socket: 7, remote: world),
@@ -111,7 +111,6 @@ func strayEvents() {
         bench.finder.handle(
             event, at: bench.now, random: &bench.random, into: &bench.actions)
     }
-    var after = Fingerprint()
-    bench.finder.fingerprint(into: &after)
-    #expect(before.value == after.value && bench.actions.isEmpty)
+    let after = StateSnapshot(bench.finder)
+    #expect(after.changes(since: before) == [] && bench.actions.isEmpty)
 }

@@ -97,9 +97,9 @@ struct HandshakeTests {
     func idempotent() {
         let pair = Pair()
         pair.alice.connect(pair.bob)
-        let before = pair.alice.fingerprint()
+        let before = pair.alice.snapshot()
         pair.alice.connect(pair.bob)
-        #expect(pair.alice.fingerprint() == before)
+        #expect(pair.alice.snapshot().changes(since: before) == [])
         pair.world.run(for: .seconds(1))
         pair.alice.connect(pair.bob)
         #expect(pair.world.count(ofType: 1) == 1)

@@ -12,12 +12,12 @@ struct HostileInputTests {
     func feed(_ bytes: [UInt8], to host: TunnelHost, from source: SocketAddress)
         -> (reasons: [HandshakeDropReason], changed: Bool, sent: Int)
     {
-        let before = host.fingerprint()
+        let before = host.snapshot()
         let drops = host.drops.count
         let sent = host.world.sent.count
         host.perform { $0.receive(bytes, from: source, at: $1, random: &$2, into: &$3) }
         return (
-            Array(host.drops.dropFirst(drops)), host.fingerprint() != before,
+            Array(host.drops.dropFirst(drops)), host.snapshot() != before,
             host.world.sent.count - sent
         )
     }
@@ -121,10 +121,10 @@ struct HostileInputTests {
         let mallory = TunnelHost(pair.world, seed: 5, address: "203.0.113.5:5")
         mallory.add(pair.bob, endpoint: pair.bob.address)
         mallory.connect(pair.bob)
-        let before = pair.bob.fingerprint()
+        let before = pair.bob.snapshot()
         pair.world.run(for: .milliseconds(500))
         #expect(pair.bob.drops == [.unknownPeer])
-        #expect(pair.bob.fingerprint() == before)
+        #expect(pair.bob.snapshot().changes(since: before) == [])
         #expect(pair.world.sent.allSatisfy { $0.source != pair.bob.address })
     }
 

@@ -1,4 +1,5 @@
 import MeshBase
+import StateComparison
 import Testing
 import WireGuard
 
@@ -120,13 +121,11 @@ struct PathMTUTests {
         world.begin()
         world.run(for: .milliseconds(10))
         for number: UInt32 in [0, 2, 77, .max] {
-            var before = Fingerprint()
-            world.search.fingerprint(into: &before)
+            let before = StateSnapshot(world.search)
             var actions: [PathMTUAction] = []
             world.search.receive(answerTo: number, at: world.now, into: &actions)
-            var after = Fingerprint()
-            world.search.fingerprint(into: &after)
-            #expect(before.value == after.value && actions.isEmpty)
+            let after = StateSnapshot(world.search)
+            #expect(after.changes(since: before) == [] && actions.isEmpty)
         }
     }
 }

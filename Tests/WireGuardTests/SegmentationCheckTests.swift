@@ -1,4 +1,5 @@
 import MeshBase
+import StateComparison
 import Testing
 import WireGuard
 
@@ -186,14 +187,12 @@ struct SegmentationCheckTests {
         check.receive(answerTo: 1 << 31, at: now, into: &actions)
         check.bulkSent(at: now, into: &actions)
         #expect(actions.count == 2)
-        var before = Fingerprint()
-        check.fingerprint(into: &before)
+        let before = StateSnapshot(check)
         let last: UInt32 = 1 << 31
         for number in [0, 1, 7, last - 1, last + 20, UInt32.max] {
             check.receive(answerTo: number, at: now, into: &actions)
         }
-        var after = Fingerprint()
-        check.fingerprint(into: &after)
-        #expect(before.value == after.value && actions.count == 2)
+        let after = StateSnapshot(check)
+        #expect(after.changes(since: before) == [] && actions.count == 2)
     }
 }

@@ -1,6 +1,7 @@
 import Cryptography
 import MeshBase
 import NetAddress
+import StateComparison
 import WireGuard
 
 /// A simulated network of hosts that share a clock. Each host has a ``TunnelDevice`` and a minimal
@@ -168,11 +169,7 @@ final class TunnelHost {
         perform { $0.timeout(at: $1, random: &$2, into: &$3) }
     }
 
-    func fingerprint() -> UInt64 {
-        var hash = Fingerprint()
-        device.fingerprint(into: &hash)
-        return hash.value
-    }
+    func snapshot() -> StateSnapshot { StateSnapshot(device) }
 
     func perform(
         _ body: (inout TunnelDevice, Now, inout SeededGenerator, inout [TunnelAction]) -> Void

@@ -1,7 +1,6 @@
 /// A running 64-bit hash of a state, the same in every process (unlike `Hasher`).
 ///
-/// Every core folds its whole state into one with `fingerprint(into:)`. The simulator chains them
-/// into its trace hash, and the "rejected input changes nothing" tests compare them.
+/// The bootstrap log records one after each step, so that a replay detects where it diverges.
 package struct Fingerprint: Sendable {
     package private(set) var value: UInt64 = 0xcbf2_9ce4_8422_2325
 

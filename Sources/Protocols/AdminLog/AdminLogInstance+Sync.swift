@@ -21,18 +21,6 @@ extension AdminLogInstance {
         var settled: DigestPair?
         var isSynchronized = false
         var served = RateLimit()
-
-        func fingerprint(into fingerprint: inout Fingerprint) {
-            fingerprint.mix(
-                summary.map { AdminLogMessage.announce(round: 0, $0).encode() } ?? [])
-            fingerprint.mix(UInt64(round))
-            fingerprint.mix(announcement?.deadline)
-            pull?.fingerprint(into: &fingerprint)
-            fingerprint.mix(triedRecent?.bytes ?? [])
-            settled?.fingerprint(into: &fingerprint)
-            fingerprint.mix(isSynchronized)
-            served.fingerprint(into: &fingerprint)
-        }
     }
 
     /// Twice the number of members, which leaves room for sessions that only pull the log.

@@ -144,15 +144,4 @@ package struct AdminLogInstance: Sendable {
             digest: state.digest, secretHash: state.rotation?.secretHash ?? .zero,
             holdsSecret: discoverySecret != nil, recent: Array(recentChanges.joined()))
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(AdminLogMessage.announce(round: lastRound, summary).encode())
-        fingerprint.mix(replica.stored.count)
-        fingerprint.mix(alarms.count)
-        for pin in replica.pins { fingerprint.mix(pin) }
-        for (node, peer) in peers.sorted(by: { $0.key < $1.key }) {
-            fingerprint.mix(node)
-            peer.fingerprint(into: &fingerprint)
-        }
-    }
 }

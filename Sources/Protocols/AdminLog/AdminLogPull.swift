@@ -124,21 +124,9 @@ struct AdminLogPull: Sendable {
         defer { (entries, entryBytes) = ([], 0) }
         return entries
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        digests.fingerprint(into: &fingerprint)
-        fingerprint.mix(isFull)
-        fingerprint.mix(retransmission.deadline)
-        fingerprint.mix(AdminLogMessage.request(requested).encode())
-        fingerprint.mix(size)
-    }
 }
 
 struct DigestPair: Hashable, Sendable {
     let local: Bytes32
     let remote: Bytes32
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(local.bytes + remote.bytes)
-    }
 }

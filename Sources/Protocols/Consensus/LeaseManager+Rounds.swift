@@ -32,18 +32,6 @@ struct Round: Hashable, Sendable {
         hasher.combine(ballot)
         hasher.combine(key)
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        var writer = ByteWriter()
-        key.encode(into: &writer)
-        ballot.encode(into: &writer)
-        value?.encode(into: &writer)
-        fingerprint.mix(writer.bytes)
-        for node in promises.sorted() { fingerprint.mix(node) }
-        for node in votes.keys.sorted() { fingerprint.mix(node) }
-        fingerprint.mix(resendAt)
-        fingerprint.mix(endsAt)
-    }
 }
 
 extension LeaseManager {

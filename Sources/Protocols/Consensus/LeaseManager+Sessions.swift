@@ -37,18 +37,6 @@ struct Session: Hashable, Sendable {
     var answering: Int?
     /// The latest expiry of the holds that blocked this session.
     var blockedUntil: BootInstant?
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(id)
-        fingerprint.mix(phase.rawValue)
-        fingerprint.mix(number)
-        fingerprint.mix(wantedUntil)
-        fingerprint.mix(deadline)
-        fingerprint.mix(nonce)
-        fingerprint.mix(nextStep)
-        for node in grants.sorted() { fingerprint.mix(node) }
-        for node in free.sorted() { fingerprint.mix(node) }
-    }
 }
 
 extension LeaseManager {

@@ -11,16 +11,6 @@ struct VoterPreferences: Hashable, Sendable {
     var nextTry = BootInstant.zero
     /// When to next query a server for voter changes.
     var nextVoterQuery = BootInstant.zero
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        for node in candidates + demoted { fingerprint.mix(node) }
-        for node in absent.keys.sorted() {
-            fingerprint.mix(node)
-            fingerprint.mix(absent[node])
-        }
-        fingerprint.mix(nextTry)
-        fingerprint.mix(nextVoterQuery)
-    }
 }
 
 extension LeaseManager {

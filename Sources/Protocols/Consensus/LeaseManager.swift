@@ -204,27 +204,4 @@ package struct LeaseManager: Sendable {
     func sendVoters(_ body: LeaseMessage.Body, into actions: inout [LeaseAction]) {
         for voter in voters where voter != node { send(body, to: voter, into: &actions) }
     }
-
-    /// Hashes all state that affects future behavior.
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(record?.encoded ?? [])
-        fingerprint.mix(chain?.encoded ?? [])
-        fingerprint.mix(votersSince)
-        requestLimits.fingerprint(into: &fingerprint)
-        for name in holds.keys.sorted() {
-            fingerprint.mix(name)
-            fingerprint.mix(holds[name]?.number ?? 0)
-            fingerprint.mix(holds[name]?.until)
-        }
-        for name in sessions.keys.sorted() {
-            fingerprint.mix(name)
-            for session in sessions[name] ?? [] { session.fingerprint(into: &fingerprint) }
-        }
-        for round in rounds.values.sorted(by: { $0.ballot < $1.ballot }) {
-            round.fingerprint(into: &fingerprint)
-        }
-        fingerprint.mix(UInt64(highestRound))
-        for name in unsettled.sorted() { fingerprint.mix(name) }
-        voterPreferences.fingerprint(into: &fingerprint)
-    }
 }

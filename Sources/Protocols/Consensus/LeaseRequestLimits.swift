@@ -33,16 +33,6 @@ struct LeaseRequestLimits: Sendable {
             at: now, interval: Self.memberInterval * blocks)
         shared.charge(at: now, interval: Self.sharedInterval * blocks)
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        shared.fingerprint(into: &fingerprint)
-        for (member, writes) in members.sorted(by: { $0.key < $1.key }) {
-            fingerprint.mix(member)
-            writes.fingerprint(into: &fingerprint)
-        }
-        fingerprint.mix(rounds.end)
-        fingerprint.mix(numbers.end)
-    }
 }
 
 /// The allowed values of a 31-bit counter: any in the lower half, which normal use never exceeds,

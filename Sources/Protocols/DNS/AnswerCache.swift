@@ -128,14 +128,4 @@ package struct AnswerCache {
         index[last.key] = hand
         hand += 1
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(slots.count)
-        for slot in slots {
-            fingerprint.mix(slot.key.question.name.wire)
-            fingerprint.mix(slot.storedAt)
-            fingerprint.mix(slot.failedAt)
-            slot.reply.fingerprint(into: &fingerprint)
-        }
-    }
 }

@@ -95,18 +95,4 @@ struct BrowsedService {
         addresses.append(
             Address(ip: ip, interface: interface, expiry: now + .seconds(Int64(ttl))))
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(expiry)
-        fingerprint.mix(nextResolveAt)
-        fingerprint.mix(isRejected)
-        fingerprint.mix(reported != nil)
-        fingerprint.mix(location?.expiry)
-        fingerprint.mix(texts?.expiry)
-        for address in addresses {
-            fingerprint.mix(address.ip.mappedBytes)
-            fingerprint.mix(UInt64(address.interface))
-            fingerprint.mix(address.expiry)
-        }
-    }
 }

@@ -117,11 +117,6 @@ package struct LocalDiscovery {
         responder.shutDown(into: &actions)
     }
 
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        responder.fingerprint(into: &fingerprint)
-        browser.fingerprint(into: &fingerprint)
-    }
-
     private mutating func drop(
         _ reason: DNSDropReason, into actions: inout [LocalDiscoveryAction]
     ) {

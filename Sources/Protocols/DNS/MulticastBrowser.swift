@@ -361,14 +361,4 @@ package struct MulticastBrowser {
             }
         }
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(queriesSent)
-        fingerprint.mix(nextQuery)
-        for instance in services.keys.sorted() {
-            guard let entry = services[instance] else { continue }
-            fingerprint.mix(instance.wire)
-            entry.fingerprint(into: &fingerprint)
-        }
-    }
 }

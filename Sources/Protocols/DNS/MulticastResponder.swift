@@ -336,15 +336,4 @@ package struct MulticastResponder {
             }
         }
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(instance.wire)
-        fingerprint.mix(deadline)
-        fingerprint.mix(conflicts)
-        for response in responses {
-            fingerprint.mix(UInt64(response.link.interface))
-            fingerprint.mix(UInt64(response.records.rawValue))
-            fingerprint.mix(response.due)
-        }
-    }
 }

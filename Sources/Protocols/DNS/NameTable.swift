@@ -216,14 +216,6 @@ package struct NameTable: Sendable {
         }
         return result
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(zone.wire)
-        fingerprint.mix(UInt64(startOfAuthority.serial))
-        fingerprint.mix(owners.count)
-        fingerprint.mix(reverseHosts.count)
-        fingerprint.mix(patterns.count)
-    }
 }
 
 /// A machine's name and addresses.

@@ -30,14 +30,6 @@ struct PendingUpstreamQuery {
         let first = live.reduce(giveUpAt) { min($0, $1.deadline) }
         return min(first, min(hedgeAt ?? first, staleAt ?? first))
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(serial)
-        fingerprint.mix(waiting.count)
-        fingerprint.mix(hedgeAt)
-        fingerprint.mix(staleAt)
-        for attempt in live { attempt.fingerprint(into: &fingerprint) }
-    }
 }
 
 /// One query sent to one upstream.
@@ -117,15 +109,6 @@ struct Attempt {
                 response, question: key.question, isForbidden: isForbidden)
         else { return .broken }
         return .reply(reply)
-    }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(exchange)
-        fingerprint.mix(UInt64(queryID))
-        fingerprint.mix(randomizedName)
-        fingerprint.mix(upstream.ip.mappedBytes)
-        fingerprint.mix(UInt64(upstream.port))
-        fingerprint.mix(deadline)
     }
 }
 

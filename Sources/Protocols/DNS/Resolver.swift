@@ -246,22 +246,6 @@ package struct Resolver {
     func responseLimit(_ query: ClientQuery, _ client: DNSClient) -> Int {
         client.transport == .tcp ? Resolver.maximumStreamMessage : query.payloadLimit
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        table.fingerprint(into: &fingerprint)
-        cache.fingerprint(into: &fingerprint)
-        limiter.fingerprint(into: &fingerprint)
-        fingerprint.mix(cookieSecrets != nil)
-        fingerprint.mix(nextExchange)
-        for question in pending.values.sorted(by: { $0.serial < $1.serial }) {
-            question.fingerprint(into: &fingerprint)
-        }
-        for (_, attempt) in probes.sorted(by: { $0.key < $1.key }) {
-            attempt.fingerprint(into: &fingerprint)
-        }
-        let upstreams = health.sorted { ($0.key.ip, $0.key.port) < ($1.key.ip, $1.key.port) }
-        for (_, state) in upstreams { state.fingerprint(into: &fingerprint) }
-    }
 }
 
 extension ClientQuery {

@@ -65,14 +65,4 @@ struct SourceRateLimiter {
         slots[hand] = slot
         hand = (hand + 1) % slots.count
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(slots.count)
-        fingerprint.mix(hand)
-        for slot in slots {
-            fingerprint.mix(slot.source.network.mappedBytes)
-            fingerprint.mix(slot.at)
-            fingerprint.mix(slot.tokens.bitPattern)
-        }
-    }
 }

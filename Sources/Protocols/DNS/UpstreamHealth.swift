@@ -64,13 +64,4 @@ struct UpstreamHealth {
         guard let median, let faster = other.median else { return false }
         return faster * 2 + .milliseconds(20) < median
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(failures)
-        fingerprint.mix(backoffUntil)
-        fingerprint.mix(ednsDisabledUntil)
-        fingerprint.mix(samples.count)
-        fingerprint.mix(nextSample)
-        for sample in samples { fingerprint.mix(UInt64(sample)) }
-    }
 }

@@ -158,11 +158,6 @@ struct UpstreamReply {
         let capped = ttl > 0x7FFF_FFFF ? 0 : min(ttl, ttlLimit)
         return capped > age ? capped - age : 0
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(bytes)
-        fingerprint.mix(UInt64(lifetime))
-    }
 }
 
 extension DNSMessage {

@@ -38,11 +38,4 @@ struct AddressVotes: Sendable {
         let observers = votes.filter { $0.address.ip == ip }.map(\.observer.sourceSubnet)
         return Set(observers).count >= count
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        for vote in votes {
-            fingerprint.mix(vote.observer.bytes)
-            fingerprint.mix(vote.address.compact)
-        }
-    }
 }

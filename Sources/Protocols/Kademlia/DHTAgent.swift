@@ -140,14 +140,6 @@ package struct DHTAgent: Sendable {
         }
     }
 
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        node.fingerprint(into: &fingerprint)
-        for secret in Secret.allCases {
-            rendezvous[secret]?.fingerprint(into: &fingerprint)
-            announcers[secret]?.fingerprint(into: &fingerprint)
-        }
-    }
-
     // MARK: - Action dispatch
 
     private mutating func announce(

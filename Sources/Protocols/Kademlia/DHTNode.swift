@@ -271,25 +271,6 @@ package struct DHTNode: Sendable {
         else { return }
         ask(.ping, address, for: .upkeep, at: now, random: &random, into: &actions)
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        for family in AddressFamily.allCases { tables[family]?.fingerprint(into: &fingerprint) }
-        for (transaction, query) in pending.sorted(by: { $0.key < $1.key }) {
-            fingerprint.mix(UInt64(transaction))
-            fingerprint.mix(query.address.compact)
-            fingerprint.mix(query.next)
-        }
-        for (operation, running) in operations.sorted(by: { $0.key < $1.key }) {
-            fingerprint.mix(operation.number)
-            running.lookup.fingerprint(into: &fingerprint)
-        }
-        storage.fingerprint(into: &fingerprint)
-        votes.fingerprint(into: &fingerprint)
-        storageSupport.fingerprint(into: &fingerprint)
-        fingerprint.mix(bootstrap.flatMap(\.compact))
-        fingerprint.mix(upkeep.deadline)
-        fingerprint.mix(reachability.serves)
-    }
 }
 
 /// A query that awaits its response.

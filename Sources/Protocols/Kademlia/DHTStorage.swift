@@ -102,16 +102,4 @@ struct DHTStorage: Sendable {
             return live.isEmpty ? nil : live
         }
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        for target in items.keys.sorted() {
-            fingerprint.mix(target.bytes)
-            fingerprint.mix(items[target]?.value.value ?? [])
-            fingerprint.mix(items[target]?.storedAt)
-        }
-        for infoHash in torrents.keys.sorted() {
-            fingerprint.mix(infoHash.bytes)
-            fingerprint.mix(torrents[infoHash]?.count ?? 0)
-        }
-    }
 }

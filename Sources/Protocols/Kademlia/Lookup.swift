@@ -265,16 +265,4 @@ struct Lookup: Sendable {
     }
 
     var answeredCount: Int { candidates.count { $0.state == .answered } }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(target.bytes)
-        for candidate in candidates {
-            fingerprint.mix(candidate.address.compact)
-            fingerprint.mix("\(candidate.state)")
-            fingerprint.mix(candidate.token ?? [])
-        }
-        fingerprint.mix(best?.signature ?? [])
-        fingerprint.mix(peers.count)
-        fingerprint.mix(queryCount)
-    }
 }

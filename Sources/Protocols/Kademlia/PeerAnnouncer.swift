@@ -76,9 +76,4 @@ package struct PeerAnnouncer: Sendable {
             PeerAnnouncer.name(of: $0, secret: secret)
         }
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(nextRound)
-        fingerprint.mix(rounds)
-    }
 }

@@ -253,20 +253,6 @@ package struct Rendezvous: Sendable {
         }
         slots[slot] = slotState
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        for (slot, slotState) in slots.sorted(by: { $0.key < $1.key }) {
-            fingerprint.mix(slot.context)
-            fingerprint.mix(slotState.readAt)
-            fingerprint.mix(slotState.busyUntil)
-            fingerprint.mix(slotState.conflicts)
-            fingerprint.mix(UInt64(bitPattern: slotState.lastSequence))
-        }
-        fingerprint.mix(nextRound)
-        fingerprint.mix(isIsolated)
-        fingerprint.mix(publishes)
-        for endpoint in endpoints { fingerprint.mix(endpoint.compact) }
-    }
 }
 
 /// An action that the caller of a ``Rendezvous`` must perform, in order.

@@ -211,22 +211,6 @@ package struct RoutingTable: Sendable {
         let index = ownID.sharedBits(with: target)
         if buckets[index] != nil { buckets[index]?.refreshedAt = now }
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(ownID.bytes)
-        for index in buckets.keys.sorted() {
-            guard let bucket = buckets[index] else { continue }
-            fingerprint.mix(index)
-            fingerprint.mix(bucket.refreshedAt)
-            for entry in bucket.entries {
-                fingerprint.mix(entry.contact.compact)
-                fingerprint.mix(entry.lastRespondedAt)
-                fingerprint.mix(entry.askedAt)
-                fingerprint.mix(entry.failures)
-            }
-            for spare in bucket.replacements { fingerprint.mix(spare.compact) }
-        }
-    }
 }
 
 extension RoutingTable.Bucket {

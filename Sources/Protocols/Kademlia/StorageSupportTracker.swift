@@ -59,11 +59,4 @@ struct StorageSupportTracker: Sendable {
         }
         return nodes.count < Self.limit
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        for address in nodes.keys.sorted(by: { $0.compact.hex < $1.compact.hex }) {
-            fingerprint.mix(address.compact)
-            fingerprint.mix("\(nodes[address] ?? .answers(at: .distantFuture))")
-        }
-    }
 }

@@ -15,15 +15,6 @@ struct LedgerPeer: Sendable {
     var listedAt: BootInstant?
     var listedRoot: UInt64 = 0
     var answers = RateLimit()
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(syncAt)
-        fingerprint.mix(UInt64(bitPattern: pause.clampedNanoseconds))
-        fingerprint.mix(unanswered)
-        fingerprint.mix(listedAt)
-        fingerprint.mix(listedRoot)
-        answers.fingerprint(into: &fingerprint)
-    }
 }
 
 // MARK: - Input

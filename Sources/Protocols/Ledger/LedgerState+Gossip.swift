@@ -14,13 +14,6 @@ struct PendingOffer: Sendable {
     var offersLeft = LedgerTiming.offers
     /// Peers known to have the entry.
     var knownBy: Set<NodeID>
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(hash.bytes)
-        fingerprint.mix(offerAt)
-        fingerprint.mix(offersLeft)
-        for node in knownBy.sorted() { fingerprint.mix(node) }
-    }
 }
 
 extension LedgerState {

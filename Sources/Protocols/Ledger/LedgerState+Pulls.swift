@@ -16,13 +16,6 @@ struct Pull: Sendable {
     var missing: UInt8 {
         chunks.enumerated().reduce(0) { $1.element == nil ? $0 | 1 << UInt8($1.offset) : $0 }
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(source)
-        fingerprint.mix(UInt64(missing))
-        fingerprint.mix(askedAt)
-        fingerprint.mix(attempts)
-    }
 }
 
 extension LedgerState {

@@ -135,36 +135,6 @@ extension LedgerState {
     func held(_ id: LedgerKey) -> StoredEntry? {
         owners[id.owner]?[id]
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(digest.bytes)
-        fingerprint.mix(entryCount)
-        fingerprint.mix(counter)
-        fingerprint.mix(prunedVersion)
-        fingerprint.mix(byteCount)
-        fingerprint.mix(userByteCount)
-        fingerprint.mix(seenAlive.count)
-        for node in reportedAlive { fingerprint.mix(node) }
-        for node in forgotten.keys.sorted() { fingerprint.mix(node) }
-        for owner in order { owners[owner]?.writes.fingerprint(into: &fingerprint) }
-        for id in writtenThisRun.sorted() {
-            fingerprint.mix(id.bucket)
-            fingerprint.mix(id.key)
-        }
-        for node in peers.keys.sorted() {
-            fingerprint.mix(node)
-            peers[node]?.fingerprint(into: &fingerprint)
-        }
-        for hash in pulls.keys.sorted() {
-            fingerprint.mix(hash.bytes)
-            pulls[hash]?.fingerprint(into: &fingerprint)
-        }
-        for item in pendingOffers { item.fingerprint(into: &fingerprint) }
-        for handle in ownerRequests.keys.sorted() { fingerprint.mix(ownerRequests[handle]?.sentAt) }
-        pacing.fingerprint(into: &fingerprint)
-        fingerprint.mix(nextAntiEntropy)
-        fingerprint.mix(lastChange)
-    }
 }
 
 // MARK: - Writing

@@ -51,10 +51,4 @@ struct SyncPacing: Sendable {
         return max(
             min(Self.digestIntervalPerOwner * owners, Self.longestDigestInterval), latency * 2)
     }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        digests.fingerprint(into: &fingerprint)
-        rumors.fingerprint(into: &fingerprint)
-        fingerprint.mix(UInt64(bitPattern: latency.clampedNanoseconds))
-    }
 }

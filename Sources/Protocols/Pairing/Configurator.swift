@@ -246,16 +246,3 @@ package struct Configurator: Sendable {
         actions.append(.end(how))
     }
 }
-
-extension Configurator {
-    package func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(session)
-        hash.mix(machine?.nonce ?? [])
-        hash.mix(Int(machine?.number ?? 0))
-        hash.mix(pending?.bytes ?? [])
-        hash.mix(pending?.hasResponse ?? false)
-        hash.mix(deadline)
-        hash.mix(others.count)
-        hash.mix(Int(rivals))
-    }
-}

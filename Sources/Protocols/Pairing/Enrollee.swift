@@ -157,21 +157,3 @@ package struct Enrollee: Sendable {
         return .offer(nonce: nonce, commitment: exchange.commitment)
     }
 }
-
-extension Enrollee {
-    package func fingerprint(into hash: inout Fingerprint) {
-        for name in sessions.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-            guard let session = sessions[name] else { continue }
-            hash.mix(name)
-            hash.mix(session.heardAt)
-            hash.mix(session.peerShare?.bytes ?? [])
-            hash.mix(Int(session.number))
-            hash.mix(session.answer ?? [])
-            hash.mix(session.parts.count)
-        }
-        hash.mix(acceptedSession ?? [])
-        hash.mix(Int(rivals))
-        hash.mix(guessesLeft)
-        hash.mix(deadline)
-    }
-}

@@ -83,10 +83,6 @@ struct CookieChecker: Sendable {
         return CookieReplyMessage(receiver: sender, nonce: nonce, sealedCookie: sealed).encode()
     }
 
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(secret == nil ? nil : secretMadeAt)
-    }
-
     private func isFresh(at now: BootInstant) -> Bool {
         now - secretMadeAt < WireGuardSpecification.cookieRefreshTime
     }
@@ -128,10 +124,5 @@ struct CookieJar: Sendable {
         receivedAt = now
         lastMAC1 = nil
         return true
-    }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(lastMAC1 ?? [])
-        hash.mix(cookie == nil ? nil : receivedAt)
     }
 }

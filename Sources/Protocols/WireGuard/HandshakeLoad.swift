@@ -3,7 +3,7 @@ import NetAddress
 
 /// Measures the handshake rate and, under load, rate-limits each source.
 ///
-/// Rejected messages also change it, so it is excluded from fingerprints.
+/// Rejected messages also change it, unlike all other state.
 struct HandshakeLoad: Sendable {
     private let threshold: Int
     private var windowStart: BootInstant = .zero

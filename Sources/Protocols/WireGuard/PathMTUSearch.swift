@@ -132,17 +132,6 @@ package struct PathMTUSearch: Sendable {
         }
     }
 
-    package func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(limit)
-        hash.mix(UInt64(nextNumber))
-        hash.mix(deadline)
-        hash.mix(raiseAt)
-        hash.mix(sentBefore)
-        if case .probing(let size, let low, let high, let first, let sent, _) = phase {
-            for number in [size, low, high, Int(first), sent] { hash.mix(number) }
-        }
-    }
-
     /// Probes midway between the confirmed `low` and the upper bound `high`, or ends the search.
     private mutating func narrow(
         low: Int, high: Int, at now: BootInstant, into actions: inout [PathMTUAction]

@@ -75,13 +75,6 @@ struct PeerTimers: Sendable {
 
     static let newHandshakeTimeout =
         WireGuardSpecification.keepaliveTimeout + WireGuardSpecification.rekeyTimeout
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(keepaliveOwedSince)
-        hash.mix(replyAwaitedSince)
-        hash.mix(replyHandledUpTo)
-        hash.mix(persistentDue)
-    }
 }
 
 extension EstablishedSession {

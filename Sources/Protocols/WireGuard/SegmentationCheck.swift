@@ -103,16 +103,6 @@ package struct SegmentationCheck: Sendable {
 
     package var deadline: BootInstant? { round?.until }
 
-    package func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(isUsable)
-        hash.mix(UInt64(nextNumber))
-        hash.mix(UInt64(round?.answers ?? 0))
-        hash.mix(deadline)
-        hash.mix(idleUntil)
-        hash.mix(roundCount)
-        hash.mix(contraryRounds)
-    }
-
     /// Returns whether GSO probes arrived as reliably as single ones in a round, or `nil` if too
     /// few arrived to decide.
     ///

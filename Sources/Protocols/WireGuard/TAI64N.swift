@@ -74,9 +74,4 @@ struct TimestampSource: Sendable {
         reserved = reservation
         return (stamp, reservation)
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(last?.bytes ?? [])
-        hash.mix(reserved?.bytes ?? [])
-    }
 }

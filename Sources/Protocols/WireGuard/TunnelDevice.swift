@@ -185,15 +185,4 @@ package struct TunnelDevice: Sendable {
             lastHandshake: peer.lastHandshake, endpoint: peer.endpoint, suite: peer.suite,
             hasSession: peer.current != nil, isConnecting: peer.attempt != nil)
     }
-
-    /// Hashes all state except the load meter, which rejected input also changes.
-    package func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(publicKey.bytes.bytes)
-        timestamps.fingerprint(into: &hash)
-        cookieChecker.fingerprint(into: &hash)
-        hash.mix(indices.count)
-        hash.mix(order.count)
-        for key in order { peers[key]?.fingerprint(into: &hash) }
-        hash.mix(deadline)
-    }
 }

@@ -82,34 +82,4 @@ struct TunnelPeer: Sendable {
     }
 
     var suite: PacketSuite { configuration.suite }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(configuration.publicKey.bytes.bytes)
-        hash.mix(configuration.presharedKey != nil)
-        hash.mix(configuration.endpoint?.description ?? "")
-        hash.mix(Int(clamping: configuration.persistentKeepalive?.clampedNanoseconds ?? -1))
-        hash.mix(UInt64(suite.rawValue))
-        hash.mix(endpoint?.description ?? "")
-        hash.mix(nextEndpoint?.description ?? "")
-        cookies.fingerprint(into: &hash)
-        hash.mix(greatestTimestamp?.bytes ?? [])
-        hash.mix(lastInitiationReceived)
-        hash.mix(pending.map { UInt64($0.localIndex) } ?? .max)
-        hash.mix(pending?.handshake.ephemeral.publicKey.bytes.bytes ?? [])
-        hash.mix(attempt?.startedAt)
-        hash.mix(attempt?.nextSend)
-        hash.mix(attempt?.sent ?? 0)
-        hash.mix(attempt?.usesFastRetransmit == true)
-        hash.mix(lastInitiationSent)
-        hash.mix(lastHandshake)
-        for slot in [current, next] + retired {
-            hash.mix(slot.map { UInt64($0.localIndex) } ?? .max)
-            hash.mix(slot?.createdAt)
-            hash.mix(slot?.isInitiator ?? false)
-            hash.mix(slot?.rekeyAt)
-        }
-        timers.fingerprint(into: &hash)
-        hash.mix(pollAt)
-        hash.mix(nextDue)
-    }
 }

@@ -4,6 +4,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import PathDiscovery
+import StateComparison
 
 /// Fuzzes the DHT parsers on the node's UDP port with input from a non-member or a malicious
 /// member. The first byte selects the target. A violated invariant traps.
@@ -35,12 +36,6 @@ private func secret(_ tag: UInt8) -> SecretBytes {
     SecretBytes(copying: [UInt8](repeating: tag, count: 32))
 }
 
-private func state(_ mix: (inout Fingerprint) -> Void) -> UInt64 {
-    var fingerprint = Fingerprint()
-    mix(&fingerprint)
-    return fingerprint.value
-}
-
 /// Checks that decoding and re-encoding is lossless, which signatures depend on.
 private func fuzzBencode(_ bytes: [UInt8]) {
     guard let value = try? Bencode(decoding: bytes) else { return }
@@ -52,7 +47,7 @@ private func fuzzKRPCQuery(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 1)
     var node = DHTNode(configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
     if let message = try? KRPCMessage(decoding: bytes) { checkStability(of: message) }
-    let before = state { node.fingerprint(into: &$0) }
+    let before = StateSnapshot(node)
     var actions: [DHTAction] = []
     node.receive(bytes, from: stranger, at: start, random: &random, into: &actions)
     var answers = 0
@@ -66,7 +61,7 @@ private func fuzzKRPCQuery(_ bytes: [UInt8]) {
             if case .query = message.body { continue }
             answers += 1
         case .dropped:
-            precondition(state { node.fingerprint(into: &$0) } == before)
+            precondition(StateSnapshot(node) == before)
         default: break
         }
     }
@@ -177,7 +172,7 @@ private func fuzzContact(_ bytes: [UInt8]) {
     }
     for datagram in datagrams {
         var finder = PathFinder(configuration: configuration)
-        let before = state { finder.fingerprint(into: &$0) }
+        let before = StateSnapshot(finder)
         var actions: [PathAction] = []
         finder.receive(datagram, from: stranger, at: start, random: &random, into: &actions)
         for action in actions {
@@ -185,7 +180,7 @@ private func fuzzContact(_ bytes: [UInt8]) {
             case .send(let answer, let target):
                 precondition(target == stranger && answer.count <= datagram.count)
             case .dropped:
-                precondition(state { finder.fingerprint(into: &$0) } == before)
+                precondition(StateSnapshot(finder) == before)
             default: break
             }
         }

@@ -7,6 +7,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import Simulator
+import StateComparison
 import WireGuard
 
 /// Fuzzes input from a malicious member, inside and outside its tunnel, and WireGuard-like
@@ -36,7 +37,7 @@ private struct Stage {
     let node: Node
     let now: Now
     let member: StaticPublicKey
-    let fingerprint: UInt64
+    let snapshot: StateSnapshot
 
     /// Created once and only ever copied.
     nonisolated(unsafe) static let shared = Stage()
@@ -55,7 +56,7 @@ private struct Stage {
         node.receive(.timeout, at: now, into: &actions)
         self.node = node
         self.member = member
-        fingerprint = state { node.fingerprint(into: &$0) }
+        snapshot = StateSnapshot(node)
     }
 
     /// Returns the actions and resulting state of a copy of the node that receives `input`.
@@ -65,12 +66,6 @@ private struct Stage {
         copy.receive(input, at: now, into: &actions)
         return (actions, copy)
     }
-}
-
-private func state(_ mix: (inout Fingerprint) -> Void) -> UInt64 {
-    var fingerprint = Fingerprint()
-    mix(&fingerprint)
-    return fingerprint.value
 }
 
 /// Checks that any control frame from a member causes a bounded number of bounded datagrams.
@@ -107,8 +102,8 @@ private func fuzzNonMember(_ bytes: [UInt8]) {
     }
     for datagram in datagrams where !datagram.isEmpty {
         let (actions, after) = Stage.shared.actions(for: .datagram(datagram, from: source))
-        let fingerprint = state { after.fingerprint(into: &$0) }
-        precondition(fingerprint == Stage.shared.fingerprint, "a stranger changed the node")
+        let snapshot = StateSnapshot(after)
+        precondition(snapshot == Stage.shared.snapshot, "a stranger changed the node")
         for action in actions {
             guard case .log(.debug, _) = action else {
                 preconditionFailure("a stranger caused \(action)")
@@ -127,11 +122,11 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
     let greeting = SwimMessage(kind: .gossip, incarnation: 0).encode()
     for node in nodes[2..<10] { swim.receive(greeting, from: node, at: now, into: &actions) }
     actions = []
-    let before = state { swim.fingerprint(into: &$0) }
+    let before = StateSnapshot(swim)
     swim.receive(bytes, from: nodes[1], at: now, into: &actions)
     // Only malformed messages change nothing: an unexpected one still proves its sender alive.
     for case .dropped(.malformed) in actions {
-        precondition(state { swim.fingerprint(into: &$0) } == before)
+        precondition(StateSnapshot(swim) == before)
     }
     precondition(actions.count <= 64)
     // Use real node IDs, since the fuzzer cannot guess 32 bytes.

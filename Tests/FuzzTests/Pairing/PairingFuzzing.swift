@@ -2,6 +2,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 import Pairing
+import StateComparison
 
 /// Fuzzes pairing with input that any host on the LAN could send. The first byte selects the
 /// target. A violated invariant traps.
@@ -32,12 +33,13 @@ private func fuzzMachine(_ bytes: [UInt8]) {
     var machine = FuzzFixture.machine
     var random = SeededGenerator(seed: 8)
     for datagram in datagrams(of: bytes, session: FuzzFixture.strangersSession) {
-        let before = fingerprint(machine)
+        let before = StateSnapshot(machine)
         var actions: [EnrolleeAction] = []
         machine.receive(
             datagram, from: FuzzFixture.stranger, at: FuzzFixture.now, random: &random,
             into: &actions)
-        precondition(!actions.isEmpty || fingerprint(machine) == before, "it was changed silently")
+        precondition(
+            !actions.isEmpty || StateSnapshot(machine) == before, "it was changed silently")
         for action in actions {
             switch action {
             case .send(let answer, let address):
@@ -188,12 +190,6 @@ private func fuzzWire(_ bytes: [UInt8]) {
         }
     }
     preconditionFailure("the member does not come to an end")
-}
-
-private func fingerprint(_ machine: Enrollee) -> UInt64 {
-    var fingerprint = Fingerprint()
-    machine.fingerprint(into: &fingerprint)
-    return fingerprint.value
 }
 
 /// One new machine and one member, the same for every input.

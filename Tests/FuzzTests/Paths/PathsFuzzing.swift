@@ -2,6 +2,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 import PathDiscovery
+import StateComparison
 
 /// Fuzzes path discovery and port mapping with input from a member, a non-member or a gateway. The
 /// first byte selects the target. A violated invariant traps.
@@ -45,7 +46,7 @@ private func fuzzEnvelope(_ bytes: [UInt8]) {
             datagram, from: source, at: FuzzedNode.now, random: &random, into: &actions)
         precondition(finder.decapsulate(datagram, from: source) == nil)
     }
-    precondition(fingerprint(finder) == fingerprint(FuzzedNode.finder))
+    precondition(StateSnapshot(finder) == StateSnapshot(FuzzedNode.finder))
     for action in actions {
         guard case .dropped = action else { preconditionFailure("a stranger caused \(action)") }
     }
@@ -131,12 +132,6 @@ private func fuzzUPnPResponses(_ bytes: [UInt8]) {
         guard let exchange else { return }
         mapper.exchanged(exchange, answer: bytes, at: now, random: &random, into: &actions)
     }
-}
-
-private func fingerprint(_ finder: PathFinder) -> UInt64 {
-    var fingerprint = Fingerprint()
-    finder.fingerprint(into: &fingerprint)
-    return fingerprint.value
 }
 
 /// One member, the same for every input.

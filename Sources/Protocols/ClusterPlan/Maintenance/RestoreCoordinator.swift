@@ -318,12 +318,4 @@ package struct RestoreCoordinator: Sendable {
             hasUnreadRequests = true
         }
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(deadline)
-        fingerprint.mix(steps.count)
-        fingerprint.mix(command != nil)
-        fingerprint.mix(local.checkpoint?.text ?? "")
-        fingerprint.mix(run?.lines.count ?? 0)
-    }
 }

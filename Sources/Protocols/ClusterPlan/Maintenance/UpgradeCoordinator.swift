@@ -195,11 +195,4 @@ package struct UpgradeCoordinator: Sendable {
             .publish(key: ClusterUpgradeRequest.key, value: request.encoded),
         ]
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(deadline)
-        fingerprint.mix(stage == .idle)
-        fingerprint.mix(leaseSession ?? 0)
-        fingerprint.mix(run?.lines.count ?? 0)
-    }
 }

@@ -161,10 +161,4 @@ package struct UpgradeParticipant: Sendable {
             number: request.number, phase: request.phase, state: state, text: text)
         actions.append(.publish(key: ClusterUpgradeResponse.key, value: response.encoded))
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(deadline)
-        fingerprint.mix(job?.request.number ?? 0)
-        fingerprint.mix(job?.limit)
-    }
 }

@@ -132,13 +132,4 @@ struct CloneTable {
     func addresses(of node: NodeID) -> [SocketAddress] {
         sightings.filter { $0.node == node }.map(\.address)
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(deadline)
-        hash.mix(retry?.after)
-        for nonce in rivals.keys.sorted() + conceded { hash.mix(nonce) }
-        for address in probes.keys.sorted() + sightings.map(\.address) {
-            hash.mix(address.description)
-        }
-    }
 }

@@ -167,14 +167,4 @@ struct HelloScheduler {
         }
         return target.hellos == 1 ? now - began : nil
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        for (address, target) in targets.sorted(by: { $0.key < $1.key }) {
-            hash.mix(address.description)
-            hash.mix(target.hellos)
-            hash.mix(target.nextHello)
-            hash.mix(target.transaction)
-        }
-        hash.mix(UInt64(bitPattern: welcomeLatency.clampedNanoseconds))
-    }
 }

@@ -165,15 +165,6 @@ struct MemberMessages {
     func isChallenge(_ id: UInt64, of node: NodeID) -> Bool { peers[node]?.challenge?.id == id }
 
     mutating func endChallenge(of node: NodeID) { peers[node]?.challenge = nil }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(counter)
-        for (node, peer) in peers.sorted(by: { $0.key < $1.key }) {
-            hash.mix(node)
-            hash.mix(peer.replay.highest)
-            hash.mix(peer.replay.bootNonce)
-        }
-    }
 }
 
 /// A 64-message sliding replay window for one boot of the sender.

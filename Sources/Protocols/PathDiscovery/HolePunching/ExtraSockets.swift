@@ -197,9 +197,4 @@ struct ExtraSockets {
         guard address.isExtraSocket else { return true }
         return flows[address].map { owners[$0.socket] == node } ?? false
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        for address in flows.keys.sorted() { hash.mix(address.description) }
-        for id in owners.keys.sorted() { hash.mix(UInt64(id)) }
-    }
 }

@@ -301,14 +301,4 @@ struct HolePunching {
     }
 
     mutating func remove(_ node: NodeID) { peers[node] = nil }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        for (node, peer) in peers.sorted(by: { $0.key < $1.key }) {
-            hash.mix(node)
-            hash.mix(peer.attempt?.nextSend)
-            hash.mix(peer.attempt?.hasRequest == true)
-            hash.mix(peer.attempt?.isPeerOpen == true)
-            hash.mix(peer.failures)
-        }
-    }
 }

@@ -245,16 +245,4 @@ struct PortGuessing {
         guard attempt?.peer == node else { return false }
         return attempt?.probes.remove(id) != nil
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        guard let attempt else { return }
-        hash.mix(attempt.peer)
-        hash.mix(attempt.nextStep)
-        hash.mix("\(attempt.step)")
-        hash.mix(attempt.target?.description ?? "-")
-        hash.mix(attempt.sockets.count)
-        hash.mix(attempt.openSockets)
-        hash.mix(attempt.triedPorts.count)
-        hash.mix(attempt.probes.count)
-    }
 }

@@ -61,21 +61,4 @@ extension PathFinder {
         guard let peer = peers[node], let selected = peer.selected else { return nil }
         return peer.snapshots(at: now).first { $0.address == selected }
     }
-
-    package func fingerprint(into fingerprint: inout Fingerprint) {
-        firstContact.fingerprint(into: &fingerprint)
-        for (node, peer) in peers.sorted(by: { $0.key < $1.key }) {
-            fingerprint.mix(node)
-            peer.fingerprint(into: &fingerprint)
-        }
-        messages.fingerprint(into: &fingerprint)
-        clones.fingerprint(into: &fingerprint)
-        localEndpoints.fingerprint(into: &fingerprint)
-        punching.fingerprint(into: &fingerprint)
-        extraSockets.fingerprint(into: &fingerprint)
-        guessing.fingerprint(into: &fingerprint)
-        relayClient.fingerprint(into: &fingerprint)
-        relayServer.fingerprint(into: &fingerprint)
-        streams.fingerprint(into: &fingerprint)
-    }
 }

@@ -217,15 +217,4 @@ struct Path {
         guard let oldestProbe else { return false }
         return now - oldestProbe >= max(estimate * 3 / 2 + .milliseconds(50), minimumTimeout)
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(lastResponse)
-        hash.mix(lastProbe)
-        hash.mix(consecutiveLosses)
-        hash.mix(UInt64(history))
-        hash.mix(probed)
-        hash.mix(hasReceived)
-        for probe in outstanding { hash.mix(probe.id) }
-        for probe in late { hash.mix(probe.id) }
-    }
 }

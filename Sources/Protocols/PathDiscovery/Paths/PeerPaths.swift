@@ -211,21 +211,6 @@ struct PeerPaths {
                 ($0.value.lastResponse ?? .zero, $0.key) < ($1.value.lastResponse ?? .zero, $1.key)
             }?.key
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(selected?.description ?? "-")
-        hash.mix(relaySource?.description ?? "-")
-        hash.mix(isIntroduced)
-        hash.mix(restartedAt)
-        hash.mix(keepAliveUntil)
-        hash.mix(probedUntil)
-        hash.mix(nextCheck)
-        for candidate in candidates { hash.mix(candidate.description) }
-        for (address, path) in paths.sorted(by: { $0.key < $1.key }) {
-            hash.mix(address.description)
-            path.fingerprint(into: &hash)
-        }
-    }
 }
 
 extension PeerPaths: HasDeadline {

@@ -301,19 +301,4 @@ package struct PortMapper {
         mapping = nil
         actions.append(.changed)
     }
-
-    package func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(gateway?.description ?? "-")
-        hash.mix(mapping?.external.description ?? "-")
-        hash.mix(mapping?.expiresAt)
-        hash.mix(method.rawValue)
-        hash.mix(attempts)
-        hash.mix(nextStep)
-        hash.mix(UInt64(epoch?.value ?? 0))
-        hash.mix(externalAddress?.description ?? "-")
-        hash.mix(nextCheck)
-        hash.mix(hasMapped)
-        hash.mix(UInt64(nextExchange))
-        upnp.fingerprint(into: &hash)
-    }
 }

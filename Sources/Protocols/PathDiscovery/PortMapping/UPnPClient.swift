@@ -47,14 +47,6 @@ struct UPnPClient {
         case failed
     }
 
-    func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(UInt64(exchange ?? 0))
-        hash.mix(isVerifying)
-        hash.mix(externalAddress?.description ?? "-")
-        hash.mix(control?.url.path ?? "-")
-        hash.mix(UInt64(port))
-    }
-
     /// Handles the response to the last request and returns the next step.
     mutating func advance(
         _ reply: (status: Int, body: String), client: IPAddress, internalPort: UInt16,

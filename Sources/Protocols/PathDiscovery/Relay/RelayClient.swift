@@ -215,10 +215,6 @@ struct RelayClient {
         requests[node] = nil
         return remove { $0.peer == node || $0.relay == node }
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        for address in channels.keys.sorted() { hash.mix(address.description) }
-    }
 }
 
 extension PeerPaths {

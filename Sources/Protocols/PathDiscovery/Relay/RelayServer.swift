@@ -75,15 +75,6 @@ package struct RelayServer {
     func serves(_ node: NodeID) -> Bool {
         channels.values.contains { $0.first == node || $0.second == node }
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        for (number, channel) in channels.sorted(by: { $0.key < $1.key }) {
-            hash.mix(UInt64(number))
-            hash.mix(channel.first)
-            hash.mix(channel.second)
-            hash.mix(channel.renewedAt)
-        }
-    }
 }
 
 /// A channel that this node forwards, with both addresses, for the data plane.

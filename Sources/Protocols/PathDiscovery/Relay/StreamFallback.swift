@@ -214,12 +214,4 @@ struct StreamFallback {
         }
         return result
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        for address in streams.keys.sorted() { hash.mix(address.description) }
-        hash.mix(deadline)
-        hash.mix(rounds)
-        hash.mix(lostAt)
-        hash.mix(attempts.count)
-    }
 }

@@ -87,10 +87,6 @@ struct LocalEndpoints {
             }
         }
     }
-
-    func fingerprint(into hash: inout Fingerprint) {
-        for seen in observations { hash.mix(seen.address.description) }
-    }
 }
 
 /// The mapping behavior of a NAT (RFC 4787).
