@@ -27,6 +27,7 @@ final class SimulatedMachine {
     var isExcluded = false
     /// The time to process one datagram, during which others queue.
     var serviceTime = Duration.zero
+    /// How long after its deadline the node wakes up.
     var timerLateness: Duration = .zero
     var dataPlane = SimulatedDataPlane()
     var extraSockets = SimulatedExtraSockets()

@@ -97,7 +97,6 @@ package final class Simulation {
             if options.startsWithStoredKeys { machines[index].identityOrigin = .stored }
             machines[index].keepsLog = options.keepsLogs
             machines[index].serviceTime = options.serviceTime
-            machines[index].timerLateness = options.timerLateness
             machines[index].settings.fixedIPv4 = options.fixedAddresses[index]
             machines[index].outsideNetworks = options.outsideNetworks[index] ?? []
             machines[index].settings.offeredNetworks = options.offeredNetworks[index] ?? []

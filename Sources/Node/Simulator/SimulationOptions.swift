@@ -56,8 +56,6 @@ package struct SimulationOptions: Sendable {
     package var exitFallback = ExitFallback.block
     /// The time to process one datagram, during which others queue.
     package var serviceTime: Duration = .zero
-    /// How long after its deadline a node wakes up.
-    package var timerLateness: Duration = .zero
     package var faults = FaultPlan()
     /// Whether the trace hash covers the contents of all datagrams.
     package var hashesDatagrams = false

@@ -33,8 +33,7 @@ struct ZoneContent: Sendable {
         scanInterval =
             count <= Self.smallMeshSize
             ? .zero
-            : min(Self.scanIntervalPerMember * count, Self.longestScanInterval) + grace
-                / 8
+            : min(Self.scanIntervalPerMember * count, Self.longestScanInterval) + grace / 8
         scanRate.charge(at: now, interval: scanInterval)
         isScanPending = false
         return true
