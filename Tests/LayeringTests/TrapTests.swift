@@ -174,8 +174,7 @@ struct TrapTests {
             Place("NetAddress/IPPrefix.swift", "a length is compared with its family's", times: 2),
             Place("Operations/ClusterModel.swift", widened),
             Place("Operations/ShowCluster.swift", widened),
-            Place("Pairing/Configurator.swift", "bytes are joined, and 32 bits widened", times: 2),
-            Place("Pairing/Enrollee.swift", widened),
+            Place("Pairing/Configurator.swift", "bytes are joined"),
             Place(
                 "PathDiscovery/MemberMessages.swift", "compared before, or counted here; " + key,
                 times: 7),
