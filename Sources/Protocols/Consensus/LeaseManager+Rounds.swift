@@ -21,6 +21,8 @@ struct Round: Hashable, Sendable {
     /// The value to accept. Set once a majority has promised.
     var value: LeaseMessage.Value?
     var votes: [NodeID: [UInt8]] = [:]
+    /// The voters that a hold keeps from accepting the value.
+    var blocked: Set<NodeID> = []
     var resendAt: BootInstant
     var endsAt: BootInstant
 
@@ -101,31 +103,34 @@ extension LeaseManager {
             accepted(key, by: peer, vote, at: now, into: &actions)
         case .refusal(let key, let ballot, let refusal):
             guard rounds[key]?.ballot == ballot else { return }
-            refused(key, refusal, at: now, random: &random)
+            refused(key, refusal, by: peer, at: now, random: &random)
         case .holdGrant(let name, let nonce):
             granted(name, nonce: nonce, by: peer, at: now)
         case .holdRefusal(let name, let nonce):
-            holdRefused(name, nonce: nonce, at: now)
+            holdRefused(name, nonce: nonce, by: peer, at: now)
         case .query, .prepare, .accept, .settled, .hold, .want, .voters: break
         }
     }
 
     private mutating func refused(
-        _ key: LeaseMessage.Key, _ refusal: LeaseMessage.Refusal, at now: BootInstant,
-        random: inout SeededGenerator
+        _ key: LeaseMessage.Key, _ refusal: LeaseMessage.Refusal, by voter: NodeID,
+        at now: BootInstant, random: inout SeededGenerator
     ) {
         switch refusal {
         case .promisedHigher(let higher): highestRound = max(highestRound, higher.round)
         case .held:
             // The hold has already begun and lasts 2L.
-            if case .lease(let name) = key {
-                markBlocked(name, until: now + timing.hold * 2, at: now)
-            }
+            guard case .lease(let name) = key else { break }
+            markBlocked(name, until: now + timing.hold * 2, at: now)
+            // A retry would meet the same hold, so the other voters have to decide this round.
+            rounds[key]?.blocked.insert(voter)
+            guard let round = rounds[key], round.intent != .settle,
+                !hasQuorum(without: round.blocked)
+            else { return }
         case .full: break
         case .unsettled(let name): unsettled.insert(name)
         }
         // A majority might still accept, but retrying later is cheap.
-        guard refusal != .held || rounds[key]?.intent != .settle else { return }
         rounds[key] = nil
         pause(key, at: now, random: &random)
     }

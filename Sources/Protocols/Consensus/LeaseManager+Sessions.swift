@@ -25,8 +25,11 @@ struct Session: Hashable, Sendable {
     /// The latest deadline that was returned to the client.
     var reportedDeadline: BootInstant?
     var nonce: UInt64 = 0
-    var askedAt = BootInstant.zero
+    /// When the nonce was first sent.
+    var askedAt: BootInstant?
+    /// The voters that granted or rejected the request with this nonce.
     var grants: Set<NodeID> = []
+    var rejections: Set<NodeID> = []
     var free: Set<NodeID> = []
     var holder: NodeID?
     var nextStep: BootInstant
@@ -37,6 +40,13 @@ struct Session: Hashable, Sendable {
     var answering: Int?
     /// The latest expiry of the holds that blocked this session.
     var blockedUntil: BootInstant?
+
+    /// Gives up a number under which no work has begun, to wait for another one.
+    mutating func abandonNumber(retryAt: BootInstant) {
+        (phase, number, nextStep) = (.waiting, 0, retryAt)
+        askedAt = nil
+        rejections = []
+    }
 }
 
 extension LeaseManager {
@@ -280,10 +290,18 @@ extension LeaseManager {
     ) {
         let timing = self.timing
         guard let session = sessions[name]?[index] else { return }
-        let nonce = random.next()
-        sessions[name]?[index].nonce = nonce
-        sessions[name]?[index].askedAt = now
-        sessions[name]?[index].grants = []
+        var nonce = session.nonce
+        // The first request is retransmitted, so that its grants add up despite loss and delay.
+        if session.phase == .held || session.askedAt.map({ now - $0 >= timing.renewal }) ?? true {
+            guard session.rejections.isEmpty || session.phase == .held else {
+                sessions[name]?[index].abandonNumber(retryAt: now + timing.resend)
+                return
+            }
+            nonce = random.next()
+            sessions[name]?[index].nonce = nonce
+            sessions[name]?[index].askedAt = now
+            sessions[name]?[index].grants = []
+        }
         let interval = session.phase == .held ? timing.renewal : timing.resend
         sessions[name]?[index].nextStep = min(now + interval, session.deadline ?? .distantFuture)
         let milliseconds = UInt32(clamping: timing.hold.clampedNanoseconds / 1_000_000)
@@ -298,30 +316,32 @@ extension LeaseManager {
     mutating func granted(_ name: String, nonce: UInt64, by voter: NodeID, at now: BootInstant) {
         let timing = self.timing
         guard let index = sessions[name]?.firstIndex(where: { $0.nonce == nonce }),
-            let session = sessions[name]?[index],
+            let session = sessions[name]?[index], let askedAt = session.askedAt,
             session.phase == .gathering || session.phase == .held
         else { return }
         sessions[name]?[index].grants.insert(voter)
         guard let grants = sessions[name]?[index].grants.count, grants >= chain?.quorum ?? .max
         else { return }
-        let deadline = session.askedAt + timing.hold
+        let deadline = askedAt + timing.hold
         guard now < deadline else { return }
         sessions[name]?[index].deadline = max(deadline, session.deadline ?? .zero)
         if session.phase == .gathering {
             sessions[name]?[index].phase = .held
-            sessions[name]?[index].nextStep = session.askedAt + timing.renewal
+            sessions[name]?[index].nextStep = askedAt + timing.renewal
         }
     }
 
-    /// Handles a rejected hold, which means that a voter knows a later fencing number.
-    mutating func holdRefused(_ name: String, nonce: UInt64, at now: BootInstant) {
-        let timing = self.timing
+    /// Handles a rejected hold, which means that a voter knows a later fencing number. The other
+    /// voters may still grant it, and their holds would block every node if the session gave up.
+    mutating func holdRefused(
+        _ name: String, nonce: UInt64, by voter: NodeID, at now: BootInstant
+    ) {
+        let retry = now + timing.resend
         guard let index = sessions[name]?.firstIndex(where: { $0.nonce == nonce }),
             sessions[name]?[index].phase == .gathering
         else { return }
-        // No work has begun under this number, so the session may get another one.
-        sessions[name]?[index].phase = .waiting
-        sessions[name]?[index].number = 0
-        sessions[name]?[index].nextStep = now + timing.resend
+        sessions[name]?[index].rejections.insert(voter)
+        guard !hasQuorum(without: sessions[name]?[index].rejections ?? []) else { return }
+        sessions[name]?[index].abandonNumber(retryAt: retry)
     }
 }

@@ -83,6 +83,10 @@ package struct LeaseManager: Sendable {
     package var voters: [NodeID] { chain?.members ?? [] }
     package var voterEpoch: UInt32 { epoch }
 
+    func hasQuorum(without excluded: Set<NodeID>) -> Bool {
+        voters.count { !excluded.contains($0) } >= chain?.quorum ?? .max
+    }
+
     /// Starts a generation once its cluster is ready, with the founder as the first voter.
     package mutating func founded(
         generation: UInt32, founder: NodeID, at now: BootInstant, random: inout SeededGenerator,
