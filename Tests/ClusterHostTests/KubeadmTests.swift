@@ -77,7 +77,7 @@ struct KubeadmConfigurationTests {
         for part in [
             #""podSubnet": "10.200.0.0/16", "serviceSubnet": "10.43.0.0/16""#,
             #""certSANs": ["*.mesh.internal", "k8s.example.org"]"#,
-            #""value": "200"}, {"name": "election-timeout", "value": "5000"}]"#,
+            #""value": "150"}, {"name": "election-timeout", "value": "5000"}]"#,
             #""maxPods": 50,"#, #""failSwapOn": false,"#, #""providerID": "a\"b\u000a""#,
             #""name": "alpha-1a2b3c""#,
         ] {

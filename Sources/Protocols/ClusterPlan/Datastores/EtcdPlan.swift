@@ -19,10 +19,10 @@ package enum EtcdPlan {
     package static let clientPort = 2379
     package static let peerPort = 2380
     /// In milliseconds. A follower waits one to two election timeouts before it campaigns, so two
-    /// rounds take at most 8 s. The timeout is five times a satellite link's round-trip time. All
+    /// rounds take at most 6 s. The timeout is ten times a round trip between continents. All
     /// members should use the same values, so these are constants.
-    package static let heartbeatInterval = 200
-    package static let electionTimeout = 2000
+    package static let heartbeatInterval = 150
+    package static let electionTimeout = 1500
     /// A 63-byte hostname, a dash and six digits.
     package static let nameLimit = 70
     /// The prefix under which agents register themselves in the datastore.
