@@ -114,3 +114,22 @@ func lateSampleKeepsRelay(faster: Int) throws {
     network.run(.seconds(120))
     #expect(!network.hasSelectedRelay)
 }
+
+@Test(
+    "A node follows a member to another relay at once, but only if its own has failed",
+    arguments: [false, true])
+func followsMemberToOtherRelay(hasFailed: Bool) throws {
+    var network = TestNetwork(4, onOneLink: false)
+    network.blockedPairs = [[0, 1]]
+    for far in 1...3 { network.keepAlive(far, for: .seconds(9_000)) }
+    network.run(.seconds(120))
+    let report = try #require(network.finders[0].report(of: network.node(1), at: network.now))
+    let selected = try #require(report.address)
+    let other = try #require(report.paths.first { $0.isUsable && $0.address != selected }).address
+    let relay = try #require((2...3).first { network.node($0) == report.relay })
+    network.receiveData(from: selected)
+    if hasFailed { network.blockedPairs.insert([0, relay]) }
+    network.receiveData(from: other)
+    network.run(.milliseconds(500))
+    #expect(network.finders[0].address(of: network.node(1)) == (hasFailed ? other : selected))
+}

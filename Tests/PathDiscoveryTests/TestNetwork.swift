@@ -68,6 +68,13 @@ struct TestNetwork {
         finders[near].keepAlive(node(far), candidates: [], for: span, at: now)
     }
 
+    /// Reports a tunnel packet of the second member to the first one.
+    mutating func receiveData(from source: SocketAddress) {
+        var actions: [PathAction] = []
+        finders[0].recordPacket(of: node(1), from: source, at: now, random: &random, into: &actions)
+        execute(actions, of: 0)
+    }
+
     mutating func resetCounters() {
         sent = addresses.map { _ in 0 }
         sentTo = [:]

@@ -20,8 +20,15 @@ extension PeerPaths {
     ) -> PacketAction? {
         addPath(address, at: now)
         paths[address]?.recordPacket()
+        let formerSource = lastSource
+        lastSource = address
         guard let selected else { return .select(.unvalidated) }
         guard address != selected else { return hasReturned(at: now) ? .probe : nil }
+        // A node that only responds would otherwise begin to detect the relay's failure now.
+        if selected.isRelayed, address.isRelayed, formerSource ?? selected == selected {
+            relayLeftAt = now
+            return .revalidate(isLive(address, at: now) ? [selected] : [address, selected])
+        }
         if isFollower, isAsGood(address, at: now) { return .select(.kept) }
         // If both paths are live, asymmetry is harmless.
         let interval: Duration = isActive(at: now) ? .milliseconds(300) : .seconds(10)

@@ -19,6 +19,10 @@ struct PeerPaths {
     var restartedAt: BootInstant?
     /// The path from which the peer sends relay frames, if that is not the selected one.
     var relaySource: SocketAddress?
+    /// The path of the peer's last reported packet.
+    var lastSource: SocketAddress?
+    /// When the peer last moved from the selected relay to another one.
+    var relayLeftAt: BootInstant = .zero
     /// This node keeps the paths alive until this time.
     private(set) var keepAliveUntil = BootInstant.zero
     /// The peer is expected to keep its path to this node alive until this time.
@@ -191,8 +195,15 @@ struct PeerPaths {
     }
 
     /// Whether the peer appears to have moved: this direct path missed a probe, and another direct
-    /// path has responded since.
+    /// path has responded since. A relay must also have been left by the peer, because its probes
+    /// are often lost by chance.
     private func isSuperseded(_ path: Path, at address: SocketAddress, _ now: BootInstant) -> Bool {
+        if address.isRelayed {
+            guard path.consecutiveLosses > 0, path.lastResponse ?? .zero < relayLeftAt,
+                let lastSource
+            else { return false }
+            return isLive(lastSource, at: now)
+        }
         guard address.isDirect, path.consecutiveLosses > 0 || path.isResponseOverdue(at: now),
             let since = path.consecutiveLosses > 0 ? path.lastResponse : path.oldestProbe
         else { return false }
