@@ -12,13 +12,25 @@ import Testing
 /// Set `FOUNDING_SEEDS=1000000` and `CROWD_SEEDS=1000000` for the full runs.
 @Suite("Bootstrap simulation")
 struct FoundingSimulationTests {
-    static let seeds = setting("FOUNDING_SEEDS", default: 14_000)
-    static let crowdSeeds = setting("CROWD_SEEDS", default: 6_000)
-
     @Test("Bootstrap is safe and live under random faults")
     func bootstrapIsSafeAndLive() async {
+        await checkBootstraps(seeds: setting("FOUNDING_SEEDS", default: 2_000))
+    }
+
+    @Test("Bootstrap is safe with more machines than the policy expects")
+    func bootstrapIsSafeWithExcessMachines() async {
+        await checkExcessMachines(seeds: setting("CROWD_SEEDS", default: 1_000))
+    }
+
+    @Test("Bootstrap is safe in 20,000 scenarios")
+    func bootstrapIsSafeInManyScenarios() async {
+        await checkBootstraps(seeds: 14_000)
+        await checkExcessMachines(seeds: 6_000)
+    }
+
+    private func checkBootstraps(seeds: Int) async {
         let results = await SeedRunner.run(
-            0..<UInt64(Self.seeds), lanes: ProcessInfo.processInfo.activeProcessorCount
+            0..<UInt64(seeds), lanes: ProcessInfo.processInfo.activeProcessorCount
         ) { SeedRunner.outcome(of: .founding, seed: $0) }
         for result in results where result.violation != nil {
             Issue.record("seed \(result.seed): \(result.violation ?? "")")
@@ -36,10 +48,9 @@ struct FoundingSimulationTests {
 
     /// Up to four times as many machines start as the token was made for. Two groups may bootstrap
     /// separately only if neither knew a quorum of the other.
-    @Test("Bootstrap is safe with more machines than the policy expects")
-    func bootstrapIsSafeWithExcessMachines() async {
+    private func checkExcessMachines(seeds: Int) async {
         let results = await SeedRunner.run(
-            0..<UInt64(Self.crowdSeeds), lanes: ProcessInfo.processInfo.activeProcessorCount
+            0..<UInt64(seeds), lanes: ProcessInfo.processInfo.activeProcessorCount
         ) { SeedRunner.outcome(of: .crowds, seed: $0) }
         for result in results where result.violation != nil {
             Issue.record("seed \(result.seed): \(result.violation ?? "")")
