@@ -103,7 +103,6 @@ struct TrapTests {
                 Place("MeshBase/Time.swift", own),
                 Place("MeshNode/ControlFrame.swift", encoded),
                 Place("PathDiscovery/PathFinder.swift", encoded),
-                Place("PathDiscovery/PeerTable.swift", own),
                 Place("Runtime/ControlThread.swift", own),
                 Place("Storage/FileLayout.swift", own),
                 Place("Storage/RegisterFile.swift", own),

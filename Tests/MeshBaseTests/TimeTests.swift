@@ -83,3 +83,14 @@ func wallTimesCompareBySecondsFirst() {
     #expect(WallTime(seconds: -5, nanoseconds: 9) < WallTime(seconds: -4))
     #expect(WallTime(seconds: 7, nanoseconds: 1) < WallTime(seconds: 7, nanoseconds: 2))
 }
+
+@Test("Multiplying and dividing a duration agree with the standard library")
+func durationOperatorsMatchStandardLibrary() {
+    var random = SeededGenerator(seed: 4)
+    for _ in 0..<1_000 {
+        let duration = Duration.nanoseconds(Int64(bitPattern: random.next())) / Int32(7)
+        let factor = Int.random(in: 1...1_000, using: &random) * (random.next() % 2 == 0 ? 1 : -1)
+        #expect(duration * factor == duration * Int32(factor))
+        #expect(duration / factor == duration / Int32(factor))
+    }
+}

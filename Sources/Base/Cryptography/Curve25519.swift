@@ -45,7 +45,8 @@ package struct Signature: Hashable, Sendable {
     package let first: Bytes32
     package let second: Bytes32
 
-    package init?(_ bytes: some Collection<UInt8>) {
+    @_specialize(where Bytes == [UInt8])
+    package init?<Bytes: Collection<UInt8>>(_ bytes: Bytes) {
         guard bytes.count == 64, let first = Bytes32(bytes.prefix(32)),
             let second = Bytes32(bytes.dropFirst(32))
         else { return nil }

@@ -154,19 +154,22 @@ package struct ByteWriter {
         write(value.bytes)
     }
 
-    package mutating func write(raw value: some Sequence<UInt8>) {
+    @_specialize(where Bytes == [UInt8])
+    package mutating func write<Bytes: Sequence<UInt8>>(raw value: Bytes) {
         bytes.append(contentsOf: value)
     }
 
     /// Writes a byte string of at most 255 bytes with a one-byte length prefix.
-    package mutating func write(short value: some Collection<UInt8>) {
+    @_specialize(where Bytes == [UInt8])
+    package mutating func write<Bytes: Collection<UInt8>>(short value: Bytes) {
         precondition(value.count <= 255, "a short byte string has at most 255 bytes")
         bytes.append(UInt8(value.count))
         bytes.append(contentsOf: value)
     }
 
     /// Writes a byte string of at most 65,535 bytes with a two-byte length prefix.
-    package mutating func write(long value: some Collection<UInt8>) {
+    @_specialize(where Bytes == [UInt8])
+    package mutating func write<Bytes: Collection<UInt8>>(long value: Bytes) {
         precondition(value.count <= 65_535, "a long byte string has at most 65,535 bytes")
         write(UInt16(value.count))
         bytes.append(contentsOf: value)

@@ -12,7 +12,9 @@ public struct Bytes32: Hashable, Comparable, Sendable {
     package static let zero = Bytes32(word0: 0, word1: 0, word2: 0, word3: 0)
 
     /// Returns `nil` unless `bytes` has exactly 32 bytes.
-    package init?(_ bytes: some Collection<UInt8>) {
+    @_specialize(where Bytes == [UInt8])
+    @_specialize(where Bytes == ArraySlice<UInt8>)
+    package init?<Bytes: Collection<UInt8>>(_ bytes: Bytes) {
         guard bytes.count == 32 else { return nil }
         var words = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
         withUnsafeMutableBytes(of: &words) { $0.copyBytes(from: bytes) }
@@ -32,6 +34,10 @@ public struct Bytes32: Hashable, Comparable, Sendable {
 
     /// The first eight bytes as a big-endian number: a short handle for tables and logs.
     package var prefix64: UInt64 { word0 }
+
+    public func hash(into hasher: inout Hasher) {
+        withUnsafeBytes(of: self) { hasher.combine(bytes: $0) }
+    }
 
     public static func < (lhs: Bytes32, rhs: Bytes32) -> Bool {
         if lhs.word0 != rhs.word0 { return lhs.word0 < rhs.word0 }

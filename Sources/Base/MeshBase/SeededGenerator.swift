@@ -67,7 +67,7 @@ package struct SeededGenerator: RandomNumberGenerator, Sendable {
         for counter in 0..<4 {
             SeededGenerator.appendBlock(key: key, counter: UInt32(counter), to: &output)
         }
-        key = SeededGenerator.words(Array(output[0..<32]))
+        key = SeededGenerator.words(output)
         for index in 0..<32 { output[index] = 0 }
         buffer = output
         position = 32
@@ -78,9 +78,11 @@ package struct SeededGenerator: RandomNumberGenerator, Sendable {
     }
 
     private static func appendBlock(key: [UInt32], counter: UInt32, to output: inout [UInt8]) {
-        let initial: [UInt32] =
-            [0x6170_7865, 0x3320_646e, 0x7962_2d32, 0x6b20_6574] + key + [counter, 0, 0, 0]
-        var state = InlineArray<16, UInt32> { initial[$0] }
+        let initial: InlineArray<16, UInt32> = [
+            0x6170_7865, 0x3320_646e, 0x7962_2d32, 0x6b20_6574,
+            key[0], key[1], key[2], key[3], key[4], key[5], key[6], key[7], counter, 0, 0, 0,
+        ]
+        var state = initial
         @inline(__always) func quarterRound(_ a: Int, _ b: Int, _ c: Int, _ d: Int) {
             state[a] &+= state[b]
             state[d] = rotateLeft(state[d] ^ state[a], 16)
@@ -101,12 +103,8 @@ package struct SeededGenerator: RandomNumberGenerator, Sendable {
             quarterRound(2, 7, 8, 13)
             quarterRound(3, 4, 9, 14)
         }
-        for index in 0..<16 {
-            let word = state[index] &+ initial[index]
-            for shift in stride(from: UInt32(0), to: 32, by: 8) {
-                output.append(UInt8(truncatingIfNeeded: word >> shift))
-            }
-        }
+        for index in 0..<16 { state[index] = (state[index] &+ initial[index]).littleEndian }
+        withUnsafeBytes(of: state) { output.append(contentsOf: $0) }
     }
 }
 

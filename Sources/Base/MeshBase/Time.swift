@@ -2,17 +2,22 @@
 ///
 /// It never jumps and it counts suspended time, so every timeout and every deadline of every core
 /// is expressed with it. Values of different boots must not be compared.
+@usableFromInline
 package struct BootInstant: Codable, Hashable, Comparable, Sendable, CustomStringConvertible {
-    package var nanoseconds: UInt64
+    @usableFromInline package var nanoseconds: UInt64
 
-    package init(nanoseconds: UInt64) {
+    @inlinable package init(nanoseconds: UInt64) {
         self.nanoseconds = nanoseconds
     }
 
-    package static let zero = BootInstant(nanoseconds: 0)
-    package static let distantFuture = BootInstant(nanoseconds: .max)
+    @inlinable package static var zero: BootInstant { BootInstant(nanoseconds: 0) }
+    @inlinable package static var distantFuture: BootInstant { BootInstant(nanoseconds: .max) }
 
-    package static func < (lhs: BootInstant, rhs: BootInstant) -> Bool {
+    @inlinable package static func == (lhs: BootInstant, rhs: BootInstant) -> Bool {
+        lhs.nanoseconds == rhs.nanoseconds
+    }
+
+    @inlinable package static func < (lhs: BootInstant, rhs: BootInstant) -> Bool {
         lhs.nanoseconds < rhs.nanoseconds
     }
 
@@ -50,7 +55,7 @@ package struct BootInstant: Codable, Hashable, Comparable, Sendable, CustomStrin
         return overflow ? .distantFuture : BootInstant(nanoseconds: next)
     }
 
-    package var description: String {
+    @usableFromInline package var description: String {
         let milliseconds = nanoseconds / 1_000_000
         let fraction = String(milliseconds % 1000)
         let padded = String(repeating: "0", count: 3 - fraction.count) + fraction
@@ -61,12 +66,17 @@ package struct BootInstant: Codable, Hashable, Comparable, Sendable, CustomStrin
 extension Duration {
     /// The duration in nanoseconds, clamped to what `Int64` holds (about 292 years).
     package var clampedNanoseconds: Int64 {
-        let (seconds, attoseconds) = components
-        let (product, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
-        if overflow { return seconds < 0 ? .min : .max }
-        let (sum, sumOverflow) = product.addingReportingOverflow(attoseconds / 1_000_000_000)
-        if sumOverflow { return seconds < 0 ? .min : .max }
-        return sum
+        Int64(clamping: attoseconds / 1_000_000_000)
+    }
+
+    // The standard library's generic operators convert their factor at run time, which is slow.
+
+    package static func * (duration: Duration, factor: Int) -> Duration {
+        Duration(attoseconds: duration.attoseconds * Int128(factor))
+    }
+
+    package static func / (duration: Duration, divisor: Int) -> Duration {
+        Duration(attoseconds: duration.attoseconds / Int128(divisor))
     }
 
     /// The duration in seconds, for display and for ratios.
@@ -107,6 +117,7 @@ package struct Now: Hashable, Sendable {
 }
 
 /// The earlier of two optional deadlines; `nil` means "no deadline".
+@inlinable
 package func earlier(_ first: BootInstant?, _ second: BootInstant?) -> BootInstant? {
     switch (first, second) {
     case (nil, let only), (let only, nil): only

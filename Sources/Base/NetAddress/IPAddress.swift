@@ -41,7 +41,8 @@ extension IPAddress {
     }
 
     /// Creates an address from 4 or 16 bytes in network order. Returns `nil` for any other length.
-    package init?(bytes: some Collection<UInt8>) {
+    @_specialize(where Bytes == [UInt8])
+    package init?<Bytes: Collection<UInt8>>(bytes: Bytes) {
         var high: UInt64 = 0
         var low: UInt64 = 0
         for byte in bytes {

@@ -12,6 +12,17 @@ public struct SocketAddress: Hashable, Sendable {
         self.port = port
         self.scope = scope
     }
+
+    /// Each `combine` is a call into the standard library, so small fields share one.
+    public func hash(into hasher: inout Hasher) {
+        switch ip {
+        case .v4(let bits): hasher.combine(UInt64(bits) << 16 | UInt64(port))
+        case .v6(let high, let low):
+            withUnsafeBytes(of: (high, low, UInt64(scope) << 16 | UInt64(port))) {
+                hasher.combine(bytes: $0)
+            }
+        }
+    }
 }
 
 /// By address, port, interface.

@@ -122,15 +122,14 @@ extension Simulation {
     /// The address in a server's certificates never changes.
     private func checkAddresses() {
         for machine in machines {
-            guard case .server(let cluster) = machine.disk.datastore, let node = machine.node,
-                let members = datastores.clusters[cluster]?.members,
-                let own = members.first(where: {
-                    $0.id == node.configuration.identity.node.bytes.prefix64
-                })
+            guard case .server(let cluster) = machine.disk.datastore,
+                let id = machine.withNode({ $0.configuration.identity.node.bytes.prefix64 }),
+                let own = datastores.clusters[cluster]?.members.first(where: { $0.id == id })
             else { continue }
-            if own.ipv4 != node.ipv4 {
+            let ipv4 = machine.withNode { $0.ipv4 }
+            if own.ipv4 != ipv4 {
                 let former = own.ipv4?.description ?? "none"
-                let present = node.ipv4?.description ?? "none"
+                let present = ipv4?.description ?? "none"
                 report("server \(machine.name) changed its address from \(former) to \(present)")
             }
         }

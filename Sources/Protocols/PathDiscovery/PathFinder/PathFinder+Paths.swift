@@ -26,7 +26,7 @@ extension PathFinder {
         if peers[node]?.hasUsablePath(at: now) == false { checkStreamsIfIdle(at: now) }
         closeExpiredSocket(of: node, at: now, into: &actions)
         selectPath(to: node, at: now, into: &actions)
-        let due = probeTimes(of: node, at: now).filter { $0.due <= now }.map(\.address)
+        let due = probeTimes(of: node, at: now).compactMap { $0.due <= now ? $0.address : nil }
         for address in due.sorted() {
             probe(node, at: address, now: now, random: &random, into: &actions)
         }

@@ -70,7 +70,8 @@ package struct PathFinder {
 
     /// Returns the members that ``timeout(at:random:into:)`` would process now, sorted.
     package func membersDue(at now: BootInstant) -> [NodeID] {
-        Set(peers.due(at: now)).union(punching.due(at: now)).sorted()
+        let (checks, punches) = (peers.due(at: now), punching.due(at: now))
+        return punches.isEmpty ? checks : Set(checks).union(punches).sorted()
     }
 
     package mutating func timeout(

@@ -7,61 +7,92 @@ protocol HasDeadline: Sendable {
 }
 
 /// A per-peer table that caches the earliest deadline, which is read for every datagram even with a
-/// thousand peers.
+/// thousand peers. The entries are in arrays, so that a change hashes its key only once.
 struct PeerTable<Entry: HasDeadline> {
-    private var entries: [NodeID: Entry] = [:]
-    /// The deadlines of the entries that have one.
-    private var deadlines: [NodeID: BootInstant] = [:]
+    private var slots: [NodeID: Int] = [:]
+    private(set) var keys: [NodeID] = []
+    /// An element is `nil` only while it is being modified.
+    private var entries: [Entry?] = []
+    private var deadlines: [BootInstant?] = []
     private(set) var deadline: BootInstant?
-
-    var keys: Dictionary<NodeID, Entry>.Keys { entries.keys }
-    var values: Dictionary<NodeID, Entry>.Values { entries.values }
-
     /// The number of entries with a deadline.
-    var scheduledCount: Int { deadlines.count }
+    private(set) var scheduledCount: Int = 0
+
+    var values: some Sequence<Entry> { lazy.map { $0.value } }
 
     subscript(node: NodeID) -> Entry? {
-        get { entries[node] }
+        get { slots[node].flatMap { entries[$0] } }
         // Modify in place: `set` would copy the entry on every change.
         _modify {
-            defer { updateDeadline(of: node) }
-            yield &entries[node]
+            let slot = slots[node] ?? addSlot(for: node)
+            defer { update(slot) }
+            yield &entries[slot]
         }
     }
 
     /// Accesses an entry in place, creating it if it is missing.
     subscript(node: NodeID, default fallback: @autoclosure () -> Entry) -> Entry {
-        get { entries[node] ?? fallback() }
+        get { self[node] ?? fallback() }
         _modify {
-            defer { updateDeadline(of: node) }
-            yield &entries[node, default: fallback()]
+            let slot = slots[node] ?? addSlot(for: node)
+            var entry = entries[slot].take() ?? fallback()
+            defer {
+                entries[slot] = entry
+                update(slot)
+            }
+            yield &entry
         }
     }
 
     func isDue(_ node: NodeID, at now: BootInstant) -> Bool {
-        deadlines[node].map { $0 <= now } ?? false
+        slots[node].flatMap { deadlines[$0] }.map { $0 <= now } ?? false
     }
 
     /// Returns the peers whose deadline has passed, sorted.
     func due(at now: BootInstant) -> [NodeID] {
         guard let deadline, deadline <= now else { return [] }
-        return deadlines.filter { $0.value <= now }.keys.sorted()
+        return keys.indices.compactMap { deadlines[$0] ?? .distantFuture <= now ? keys[$0] : nil }
+            .sorted()
     }
 
-    private mutating func updateDeadline(of node: NodeID) {
-        let new = entries[node]?.deadline ?? nil
-        let former = deadlines[node]
-        guard new != former else { return }
-        deadlines[node] = new
-        if let new, deadline.map({ new < $0 }) ?? true {
-            deadline = new
-        } else if former == deadline {
-            deadline = deadlines.values.min()
+    private mutating func addSlot(for node: NodeID) -> Int {
+        slots[node] = keys.count
+        keys.append(node)
+        entries.append(nil)
+        deadlines.append(nil)
+        return keys.count - 1
+    }
+
+    private mutating func update(_ slot: Int) {
+        let (former, new) = (deadlines[slot], entries[slot]?.deadline ?? nil)
+        if new != former {
+            deadlines[slot] = new
+            scheduledCount += (new == nil ? 0 : 1) - (former == nil ? 0 : 1)
+            deadline = former == deadline ? deadlines.reduce(nil, earlier) : earlier(deadline, new)
         }
-        assert(deadline == deadlines.values.min())
+        guard entries[slot] == nil else { return }
+        let last = keys.count - 1
+        slots[keys[last]] = slot
+        slots[keys[slot]] = nil
+        (keys[slot], entries[slot], deadlines[slot]) = (keys[last], entries[last], deadlines[last])
+        keys.removeLast()
+        entries.removeLast()
+        deadlines.removeLast()
     }
 }
 
 extension PeerTable: Sequence {
-    func makeIterator() -> Dictionary<NodeID, Entry>.Iterator { entries.makeIterator() }
+    struct Iterator: IteratorProtocol {
+        fileprivate var keys: IndexingIterator<[NodeID]>
+        fileprivate var entries: IndexingIterator<[Entry?]>
+
+        mutating func next() -> (key: NodeID, value: Entry)? {
+            guard let key = keys.next(), let entry = entries.next() ?? nil else { return nil }
+            return (key, entry)
+        }
+    }
+
+    func makeIterator() -> Iterator {
+        Iterator(keys: keys.makeIterator(), entries: entries.makeIterator())
+    }
 }

@@ -49,22 +49,21 @@ struct Lifecycle: Sendable {
     /// The next timer, except for an inspection that is due.
     func deadline(mesh: MeshView) -> BootInstant? {
         var next = earlier(notBefore, pending?.expires)
-        if case .founding(let run) = stage, mesh.founding.readyCluster == nil {
+        let isIdle = pending == nil
+        switch stage {
+        case .founding(let run) where mesh.founding.readyCluster == nil:
             next = earlier(next, run.deadline)
-        }
-        if case .requesting(let attempt) = stage {
+        case .requesting(let attempt):
             next = earlier(next, attempt.sendAt)
             if attempt.target != nil { next = earlier(next, attempt.giveUpAt) }
-        }
-        if case .leaving(let departure) = stage, pending == nil {
+        case .leaving(let departure) where isIdle:
             next = earlier(next, departure.sendAt)
             if departure.target != nil { next = earlier(next, departure.giveUpAt) }
-        }
-        if case .running = stage, pending == nil { next = earlier(next, observed.probeAt) }
-        if case .halted(let cluster) = stage, pending == nil, notBefore == nil,
-            mesh.founding.readyCluster == cluster
-        {
+        case .running where isIdle: next = earlier(next, observed.probeAt)
+        case .halted(let cluster) where isIdle && notBefore == nil:
+            guard mesh.founding.readyCluster == cluster else { break }
             next = earlier(next, mesh.startedAt.map { $0 + ClusterTiming.discoveryPeriod })
+        default: break
         }
         return earlier(next, earlier(admissions.expiry, move?.deadline))
     }
