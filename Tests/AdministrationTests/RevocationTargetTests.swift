@@ -82,9 +82,9 @@ struct RevocationTargetTests {
 
     @Test("A hostname that two machines requested selects neither")
     mutating func duplicateHostname() throws {
-        var twin = TrustMemberModel(id: Self.id("5"), hostname: "delta-5555")
-        twin.requestedHostname = "delta"
-        trust.members.append(twin)
+        var namesake = TrustMemberModel(id: Self.id("5"), hostname: "delta-5555")
+        namesake.requestedHostname = "delta"
+        trust.members.append(namesake)
         let failure = try #require(revoke("delta", keep: "beta,gamma").failure)
         #expect("\(failure)".contains(Self.id("4")) && "\(failure)".contains(Self.id("5")))
         #expect(revoke("gamma", keep: "beta,delta").failure?.code == .invalidUsage)

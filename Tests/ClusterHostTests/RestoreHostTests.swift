@@ -232,7 +232,7 @@ struct RestoreHostTests {
 
     /// The datastore is held, then outdated.
     @Test("A paused datastore does not start, and reports the reason")
-    func aPausedDatastoreDoesNotStart() async throws {
+    func pausedDatastoreDoesNotStart() async throws {
         let machine = Machine()
         let box = ReportBox()
         let settings = settings(machine.cluster, key: 1)

@@ -136,7 +136,7 @@ struct SystemdTests {
     @Test(
         "The installed unit can run either role",
         arguments: [("k3s", "k3s-agent", "agent"), ("k3s-agent", "k3s", "server")])
-    func theInstalledUnitRunsEitherRole(installed: String, wanted: String, verb: String) throws {
+    func installedUnitRunsEitherRole(installed: String, wanted: String, verb: String) throws {
         let machine = Machine()
         run(["/bin/mv", machine.etc + "/k3s.service", "\(machine.etc)/\(installed).service"])
         try machine.service.start(

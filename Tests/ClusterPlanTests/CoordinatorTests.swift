@@ -71,7 +71,7 @@ struct CoordinatorTests {
     }
 
     @Test("A node can join a ready cluster while the founder is down")
-    func theFounderIsNotNeededAfterReady() {
+    func founderIsNotNeededAfterReady() {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5))
         mesh.crash(4)
         mesh.foundByNode0()
@@ -126,7 +126,7 @@ struct CoordinatorTests {
     }
 
     @Test("A renewed hold extends the datastore's deadline")
-    func aRenewedHoldMovesTheDeadline() {
+    func renewedHoldMovesTheDeadline() {
         var mesh = SimulatedMesh(roles: [.auto])
         let summary = { (seconds: Int, now: BootInstant) in
             FoundingSummary(
@@ -189,7 +189,7 @@ struct CoordinatorTests {
     }
 
     /// Three servers. The founder is down, and its disk is rolled back to before READY.
-    private func aFounderWhoseDiskWentBack() throws -> (SimulatedMesh, ClusterIdentity) {
+    private func founderWhoseDiskWentBack() throws -> (SimulatedMesh, ClusterIdentity) {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])
         mesh.foundByNode0()
         try #require(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 3, agents: 0) })
@@ -202,7 +202,7 @@ struct CoordinatorTests {
     /// Other servers have joined since, so the rolled-back data would start a second cluster.
     @Test("A founder with a rolled-back disk archives its data and rejoins")
     func rolledBackFounderRejoins() throws {
-        var mesh = try aFounderWhoseDiskWentBack().0
+        var mesh = try founderWhoseDiskWentBack().0
         mesh.restart(0)
         #expect(mesh.run(for: .seconds(60)) { $0.hosts[0].setAside == [1] })
         #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
@@ -212,7 +212,7 @@ struct CoordinatorTests {
     /// The other nodes' facts were rolled back too, and arrive again only after a delay.
     @Test("A founder with a rolled-back disk waits for its peers' facts before it starts")
     func rolledBackFounderWaitsForPeers() throws {
-        let (formed, cluster) = try aFounderWhoseDiskWentBack()
+        let (formed, cluster) = try founderWhoseDiskWentBack()
         var mesh = formed
         let facts = mesh.facts
         mesh.facts = [:]

@@ -148,7 +148,7 @@ struct GenesisSettingsTests {
 
     /// Joiners must match the founder's facts, whichever server issues the grant.
     @Test("The certified facts reach every joiner")
-    func theCertifiedFactsReachEveryJoiner() {
+    func certifiedFactsReachEveryJoiner() {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])
         let facts = GenesisFacts(settings: Bytes32(word0: 5, word1: 6, word2: 7, word3: 8))
         mesh.hosts[0].genesis = facts

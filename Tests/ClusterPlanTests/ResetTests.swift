@@ -24,7 +24,7 @@ struct ResetTests {
     }
 
     @Test("A reset interrupts a join")
-    func aResetInterruptsAJoin() {
+    func resetInterruptsAJoin() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.foundByNode0()
         mesh.run(for: .seconds(120)) { mesh in

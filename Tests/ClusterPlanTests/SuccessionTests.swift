@@ -20,7 +20,7 @@ struct SuccessionTests {
     }
 
     @Test("An agent replaces a server that left, over a lossy network", arguments: 1...20)
-    func anAgentBecomesAServer(seed: Int) throws {
+    func agentBecomesAServer(seed: Int) throws {
         var mesh = try formed([.auto, .auto, .auto, .auto, .auto, .agent], seed: seed)
         mesh.lossPercent = 20
         mesh.duplicatePercent = 20

@@ -116,7 +116,7 @@ struct InstallTests {
     }
 
     @Test("A second install keeps the token and the options")
-    func aSecondInstallationKeepsTokenAndOptions() throws {
+    func secondInstallationKeepsTokenAndOptions() throws {
         try Program.withDirectory { directory in
             let (root, token) = try makeRoot(directory)
             let words = ["install", "--root", root, "--token-file", token, "--listen", "7001"]

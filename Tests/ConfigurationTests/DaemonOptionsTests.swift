@@ -426,7 +426,7 @@ struct DaemonOptionsTests {
     }
 
     @Test("A cluster role requires a cluster type")
-    func aRoleNeedsADatastore() {
+    func roleNeedsADatastore() {
         #expect(problems(flags: [.role: ["server"]]).count == 1)
         #expect(problems(flags: [.role: ["server"], .cluster: ["etcd"]]).isEmpty)
         #expect(problems(flags: [.role: ["none"]]).isEmpty)
@@ -443,7 +443,7 @@ struct DaemonOptionsTests {
     }
 
     @Test("The token never appears in a description or a dump")
-    func aTokenIsNeverShown() throws {
+    func tokenIsNeverShown() throws {
         let config = try resolve(flags: [.token: ["evpn1-very-secret"]])
         var dumped = ""
         dump(config, to: &dumped)

@@ -32,7 +32,7 @@ struct HostileDiscoveryTests {
     /// Services that replay a member's TXT record are not rejected.
     @Test(
         "A flood of services stays within the limit, and a member is still discovered",
-        arguments: [true, false]) func aFloodOfServicesIsBounded(areRejected: Bool) throws
+        arguments: [true, false]) func floodOfServicesIsBounded(areRejected: Bool) throws
     {
         var link = DiscoveryLink()
         link.start()

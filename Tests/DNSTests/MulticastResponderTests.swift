@@ -71,7 +71,7 @@ struct ResponderTests {
     }
 
     @Test("A record is multicast at most once per second")
-    mutating func aRecordIsMulticastOnceASecond() {
+    mutating func recordIsMulticastOnceASecond() {
         let message = link.question(DiscoveryLink.serviceType, .ptr)
         _ = ask(message, for: .milliseconds(130))
         let first = link.wire.first?.at

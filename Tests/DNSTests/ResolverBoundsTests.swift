@@ -33,7 +33,7 @@ struct ResolverBoundsTests {
     }
 
     @Test("A full cache evicts rarely used entries and keeps popular ones")
-    func theCacheIsBounded() throws {
+    func cacheIsBounded() throws {
         var bench = try ResolverHarness(capacity: 10)
         for number in 0..<50 {
             try bench.query("n\(number).example")

@@ -57,7 +57,7 @@ struct SpecialNameTests {
 
     /// Tor's DNS server resolves these names, so an explicit route takes precedence.
     @Test("A configured route for .onion is used")
-    func aRouteForOnionIsFollowed() throws {
+    func routeForOnionIsFollowed() throws {
         var bench = try ResolverHarness()
         let tor = SocketAddress(ip: .v4(0x7F00_0001), port: 9053)
         let onion = try #require(DNSName("onion"))

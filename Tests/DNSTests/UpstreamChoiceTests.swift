@@ -6,7 +6,7 @@ import Testing
 @Suite("Upstream selection")
 struct UpstreamChoiceTests {
     @Test("A second upstream is queried if the first takes 200 ms")
-    func aSlowUpstreamIsHedged() throws {
+    func slowUpstreamIsHedged() throws {
         var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -28,7 +28,7 @@ struct UpstreamChoiceTests {
     }
 
     @Test("The first upstream's reply is accepted after a hedged request")
-    func theFirstUpstreamMayStillWin() throws {
+    func firstUpstreamMayStillWin() throws {
         var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -82,7 +82,7 @@ struct UpstreamChoiceTests {
     }
 
     @Test("A much faster upstream is preferred over the configured order")
-    func aMuchFasterUpstreamGoesFirst() throws {
+    func muchFasterUpstreamGoesFirst() throws {
         var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("a.example")
         let first = try bench.takeUpstreamQuery()

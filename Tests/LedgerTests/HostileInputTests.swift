@@ -181,12 +181,12 @@ struct HostileInputTests {
     func equalVersionsResolveDeterministically() throws {
         var original = TestLedger(7)
         var clone = TestLedger(7)
-        let twins = [
+        let rivals = [
             try original.put("dns", "host", [1]), try clone.put("dns", "host", [2]),
         ]
-        #expect(twins[0].version == twins[1].version)
+        #expect(rivals[0].version == rivals[1].version)
         var digests: Set<Bytes32> = []
-        for order in [twins, twins.reversed(), twins + twins, twins.reversed() + twins] {
+        for order in [rivals, rivals.reversed(), rivals + rivals, rivals.reversed() + rivals] {
             let peer = ledgerKey(9).publicKey
             var (victim, _) = try Self.victim(peer: peer)
             for entry in [original.certificate] + order {

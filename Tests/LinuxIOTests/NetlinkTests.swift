@@ -79,7 +79,7 @@ struct NetlinkTests {
     }
 
     @Test("A new IPv6 address can be bound immediately")
-    func anIPv6AddressIsUsableAtOnce() throws {
+    func ipv6AddressIsUsableAtOnce() throws {
         try inNewNamespace {
             try ip("link add left type veth peer name right")
             let netlink = try Netlink()

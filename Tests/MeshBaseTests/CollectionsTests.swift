@@ -18,7 +18,7 @@ func fullQueueDropsOldest() {
 }
 
 @Test("A bounded queue matches an array model under random operations", arguments: [1, 2, 7])
-func aQueueBehavesLikeAnArray(capacity: Int) {
+func queueBehavesLikeAnArray(capacity: Int) {
     var random = SeededGenerator(seed: UInt64(capacity))
     var queue = BoundedDeque<UInt64>(capacity: capacity)
     var model: [UInt64] = []

@@ -40,7 +40,7 @@ func outputMatchesChaCha20Keystream() throws {
 }
 
 @Test("Every refill replaces the key")
-func theKeyIsErasedWithEveryRefill() throws {
+func keyIsErasedWithEveryRefill() throws {
     var zero = SeededGenerator(seed: Bytes32.zero)
     _ = zero.bytes(224)
     let next = try #require([UInt8](hex: String(zeroKeyBlock0.prefix(64))))

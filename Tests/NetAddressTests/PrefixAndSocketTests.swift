@@ -29,7 +29,7 @@ import Testing
 }
 
 @Test("A prefix contains exactly the addresses in its range and family")
-func aPrefixContainsExactlyItsBlock() throws {
+func prefixContainsExactlyItsBlock() throws {
     let block = try #require(IPPrefix("10.1.0.0/16"))
     for (text, isInside) in [
         ("10.1.0.0", true), ("10.1.255.255", true), ("10.0.255.255", false), ("10.2.0.0", false),

@@ -66,7 +66,7 @@ struct FoundingSimulationTests {
 
     /// A machine with the previous release starts while a proposer is collecting promises.
     @Test("A late voter does not create a second quorum")
-    func aLateVoterMakesNoSecondQuorum() {
+    func lateVoterMakesNoSecondQuorum() {
         let outcome = SeedRunner.outcome(of: .crowds, seed: 90_339)
         #expect(outcome.violation == nil && outcome.separateFoundings == nil)
     }

@@ -13,7 +13,7 @@ private let idleMeshes: [Int] = {
 /// Measured after the paths from initial discovery have expired. The limits are 200 bytes per
 /// second and node on average, and 300 for any node, including headers.
 @Test("An idle mesh sends less than 200 bytes per second and node", arguments: idleMeshes)
-func anIdleMeshIsQuiet(machines: Int) {
+func idleMeshIsQuiet(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(250))
     let cost = IdleCost(of: world, machines: machines, seconds: 150)

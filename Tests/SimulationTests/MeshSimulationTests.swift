@@ -23,7 +23,7 @@ func threeMachinesConverge() {
 }
 
 @Test("The same seed produces the same trace")
-func aSeedReplaysToTheSameTrace() {
+func seedReplaysToTheSameTrace() {
     var options = SimulationOptions(seed: 7, machines: 4, policy: GenesisPolicy(voterLimit: 4))
     options.faults.loss = 0.1
     options.faults.duplication = 0.05
@@ -39,7 +39,7 @@ func aSeedReplaysToTheSameTrace() {
 
 @Test(
     "The same seed produces the same trace through faults and recovery",
-    arguments: [UInt64(5), 14, 477]) func aHostileSeedReplaysToTheSameTrace(seed: UInt64)
+    arguments: [UInt64(5), 14, 477]) func hostileSeedReplaysToTheSameTrace(seed: UInt64)
 {
     let first = DeploymentRun(.underBootFaults(seed: seed)) { $0.hashesDatagrams = true }
     let second = DeploymentRun(.underBootFaults(seed: seed)) { $0.hashesDatagrams = true }

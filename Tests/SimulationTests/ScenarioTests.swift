@@ -46,7 +46,7 @@ func shortPartitionHealsQuickly() {
 /// In a full address range, a new node with a lower hash must not take a running server's address,
 /// either while the server restarts or while the new node is partitioned.
 @Test("A server keeps its address when a new node claims it", arguments: [UInt64(57), 251, 412])
-func aServerKeepsItsAddress(seed: UInt64) {
+func serverKeepsItsAddress(seed: UInt64) {
     var deployment = Deployment.underBootFaults(seed: seed, machines: 8)
     deployment.options.insert(.smallAddressRange)
     expectPasses(deployment)
@@ -57,7 +57,7 @@ func aServerKeepsItsAddress(seed: UInt64) {
 /// The machine is wiped repeatedly, after clean shutdowns and after crashes. It is a new member
 /// each time, and the records of its previous identities must not block its hostname.
 @Test("A wiped machine keeps its hostname")
-func aWipedMachineKeepsItsHostname() {
+func wipedMachineKeepsItsHostname() {
     let world = Simulation(options: SimulationOptions(seed: 25, machines: 3))
     expectConvergedQuickly(world)
     for round in 0..<8 {
@@ -131,7 +131,7 @@ func bootstrapSurvivesAnyFounderCrash(actions: Int) {
 // MARK: - Addresses
 
 @Test("A member stays reachable after its underlay address changes")
-func aMemberMovesToAnotherAddress() {
+func memberMovesToAnotherAddress() {
     let world = Simulation(options: SimulationOptions(seed: 31, machines: 3))
     expectConvergedQuickly(world)
     for _ in 0..<3 {
@@ -237,7 +237,7 @@ func manyVotersFindAQuorumAfterAPowerCut() {
 @Test(
     "The cluster converges when one voter loses its disk",
     arguments: [Duration.milliseconds(300), .milliseconds(1_500), .seconds(20)])
-func aVoterLosesItsDisk(after time: Duration) {
+func voterLosesItsDisk(after time: Duration) {
     for seed in UInt64(50)..<56 {
         var options = SimulationOptions(seed: seed, machines: 5, policy: voters(5))
         options.startSpread = .zero

@@ -136,7 +136,7 @@ struct DamageTests {
     }
 
     @Test("A damaged ledger keeps the records before the damage")
-    func aLedgerKeepsTheRecordsBeforeTheDamage() throws {
+    func ledgerKeepsTheRecordsBeforeTheDamage() throws {
         let disk = CrashingDisk()
         let directory = try StateDirectory(location, fileSystem: disk)
         let ledger = try LedgerFile.open(name: "ledger", kind: kind, in: directory).file

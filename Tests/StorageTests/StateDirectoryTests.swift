@@ -168,7 +168,7 @@ struct LinuxFileSystemTests {
 
     /// Measured by the kernel (proc_pid_io(5)).
     @Test("A small value in a large register dirties few pages")
-    func aSmallVoteInALargeRegisterDirtiesFewPages() throws {
+    func smallVoteInALargeRegisterDirtiesFewPages() throws {
         func written() throws -> Int {
             let system = LinuxFileSystem()
             let handle = try system.open("/proc/thread-self/io", .read)
@@ -263,7 +263,7 @@ struct LinuxFileSystemTests {
     }
 
     @Test("Opening a file does not follow a symbolic link")
-    func aSymbolicLinkIsNotFollowed() throws {
+    func symbolicLinkIsNotFollowed() throws {
         try inTemporaryDirectory { root in
             let target = "\(root)/target"
             try #require(symlink(target, "\(root)/peers") == 0)

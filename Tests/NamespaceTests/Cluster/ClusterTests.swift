@@ -18,7 +18,7 @@ import Testing
             try await story.expectLogsReplay()
             try await story.agentsUseTheDatastore()
             try await story.expectNoSecretLeaks()
-            try await story.theDatastoreOutlivesTheDaemon()
+            try await story.datastoreOutlivesTheDaemon()
             try await story.killLeaderMachine()
             try await story.killAllMachines()
             try await story.wipeFounder()
@@ -199,7 +199,7 @@ struct ClusterScenario {
     }
 
     /// After READY, the datastore survives a killed daemon, which adopts it on restart.
-    func theDatastoreOutlivesTheDaemon() async throws {
+    func datastoreOutlivesTheDaemon() async throws {
         let node = try #require(servers.first)
         let process = try #require(node.datastore())
         node.daemon?.send(SIGKILL)

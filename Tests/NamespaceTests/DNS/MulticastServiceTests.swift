@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test("A second node discovers the first by mDNS")
-    func aSecondNodeFindsTheFirst() throws {
+    func secondNodeFindsTheFirst() throws {
         let found = try inNewNamespace {
             try makeLink()
             let first = try DiscoveryNode(texts: ["n=1"])

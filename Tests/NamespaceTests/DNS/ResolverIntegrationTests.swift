@@ -331,7 +331,7 @@ extension MeshTests {
 
         /// The node must have an upstream before it captures all queries.
         @Test("The resolver is not configured until the machine has an upstream")
-        func aMachineWithoutUpstreamsKeepsItsResolver() async throws {
+        func machineWithoutUpstreamsKeepsItsResolver() async throws {
             try await withMesh { mesh in
                 let world = try await ResolverLab(.file, try await mesh.machine("alpha"))
                 _ = try await world.run(["sh", "-c", "echo '# nobody' >/etc/resolv.conf"])

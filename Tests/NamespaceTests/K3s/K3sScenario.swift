@@ -89,7 +89,7 @@ struct K3sScenario {
         }
     }
 
-    func theKubeconfigWorksFromAnywhere() async throws {
+    func kubeconfigWorksFromAnywhere() async throws {
         let server = try #require(servers.last)
         let agent = try #require(agents.first)
         let printed = try await server.kubeconfig()
@@ -108,7 +108,7 @@ struct K3sScenario {
 
     /// `api.<zone>` resolves to the healthy servers. From every machine, the service address
     /// reaches a server with a valid certificate, even after one dies.
-    func theAPIIsReachedThroughTheMesh() async throws {
+    func apiIsReachedThroughTheMesh() async throws {
         for node in nodes {
             try await node.expectAPI(at: K3sScenario.serviceAddress, authority: authorityFile)
             let names = try await node.host.attempt([

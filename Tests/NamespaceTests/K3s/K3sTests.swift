@@ -17,8 +17,8 @@ import Testing
             try await story.kubernetesKnowsEveryMachine()
             try await story.expectNoSecretLeaks()
             try await story.expectGateAllowsMembers()
-            try await story.theKubeconfigWorksFromAnywhere()
-            try await story.theAPIIsReachedThroughTheMesh()
+            try await story.kubeconfigWorksFromAnywhere()
+            try await story.apiIsReachedThroughTheMesh()
             try await story.k3sOutlivesTheDaemon()
             try await story.killAllMachines()
             try await story.expectAgentFailover()
@@ -84,7 +84,7 @@ import Testing
 
     /// Two of three disks are lost, and an operator restores a snapshot on the third.
     @Test("The cluster recovers after a manual K3s snapshot restore")
-    func anOperatorRestoresASnapshot() async throws {
+    func operatorRestoresASnapshot() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             let nodes = cluster.nodes
             try await cluster.start(nodes.shuffled())

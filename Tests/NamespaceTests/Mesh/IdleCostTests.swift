@@ -20,7 +20,7 @@ extension MeshTests {
         @Test(
             "An idle mesh stays within its traffic budget and sends nothing to the Internet",
             arguments: ["off", "private"])
-        func anIdleMeshIsQuiet(dht: String) async throws {
+        func idleMeshIsQuiet(dht: String) async throws {
             try await withMesh(.nodes(12)) { mesh in
                 let count = setting("IDLE_NODES", default: 12)
                 let seconds = setting("IDLE_SECONDS", default: 20)

@@ -64,7 +64,7 @@ extension MeshTests {
         }
 
         @Test("A single node has addresses, a DNS name and a status")
-        func aSingleNodeHasAddressNameAndStatus() async throws {
+        func singleNodeHasAddressNameAndStatus() async throws {
             var durations: [Duration] = []
             for _ in 0..<setting("MESH_RUNS", default: 1) {
                 try await withMesh { mesh in
@@ -190,7 +190,7 @@ extension MeshTests {
         }
 
         @Test("A node without an interface runs without root")
-        func aNodeWithoutAnInterfaceNeedsNoRoot() async throws {
+        func nodeWithoutAnInterfaceNeedsNoRoot() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])

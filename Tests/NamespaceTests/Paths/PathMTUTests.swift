@@ -75,7 +75,7 @@ extension MeshTests {
         @Test(
             "Full-size packets cross a 1,280-byte path without configuration",
             arguments: [false, true])
-        func aPathOf1280BytesNeedsNoConfiguration(isIPv6: Bool) async throws {
+        func pathOf1280BytesNeedsNoConfiguration(isIPv6: Bool) async throws {
             try Lab.requireTool("iperf3", package: "iperf3")
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in

@@ -7,7 +7,7 @@ import Testing
 
 /// Complete nodes whose disks are copied or restored.
 @Suite("Cloned and restored machines")
-struct CopySimulationTests {
+struct CloneSimulationTests {
     private static let never = Duration.seconds(1_000_000)
 
     /// Returns a simulation whose token designates the first machine as the founder. The machines
