@@ -133,15 +133,18 @@ package struct LeaseSimulation {
             for index in machines.indices { endWork(index) }
             handle(event)
         }
-        // Liveness is not required if a majority of the voters have lost their disks.
+        // Liveness is not required if a majority of the voters have lost their disks, or if full
+        // disks have lost every copy of the newest voter list.
         let living = Set(machines.map(\.identity)).intersection(voters).count
-        if violation == nil, startsAfterHealing == 0, living > voters.count / 2 {
+        let isListLost = hasFullDisks && !machines.contains { $0.board?.voterEpoch == epoch }
+        let canRecover = living > voters.count / 2 && !isListLost
+        if violation == nil, startsAfterHealing == 0, canRecover {
             violation = "liveness: no node acquired the lease after the faults ended"
         }
         let outdated = machines.indices.filter {
             machines[$0].board.map { $0.voterEpoch < lateEpoch } ?? false
         }
-        if violation == nil, living > voters.count / 2, events < steps, !outdated.isEmpty {
+        if violation == nil, canRecover, events < steps, !outdated.isEmpty {
             violation = "liveness: \(outdated.map { "n\($0)" }) never received change \(lateEpoch)"
         }
     }
