@@ -410,6 +410,33 @@ struct SwimRulesTests {
         return (swim, request)
     }
 
+    @Test(
+        "A metered neighbor is told of a death or departure as soon as it takes effect",
+        arguments: [MemberState.suspect, .dead, .left])
+    func meteredNeighborIsTold(reported: MemberState) throws {
+        var swim = instance(count: 5)
+        var random = SeededGenerator(seed: 1)
+        var actions: [SwimAction] = []
+        var now = start + .seconds(5)
+        let gone: [MemberState?] = [.dead, .left]
+        swim.follow(ProbePlan(targets: [node(1), node(3)], metered: [node(3)]), at: now)
+        let report = gossip([(reported.rawValue, node(2), 5, reported == .suspect ? node(1) : nil)])
+        swim.receive(report, from: node(1), at: now, into: &actions)
+        while !gone.contains(swim.state(of: node(2))) {
+            now = max(now, try #require(swim.deadline))
+            actions = []
+            swim.heard(from: node(1), at: now, into: &actions)
+            swim.timeout(at: now, random: &random, into: &actions)
+        }
+        let change = try #require(
+            actions.firstIndex { if case .memberChanged(node(2), _) = $0 { true } else { false } })
+        let told = try actions[change...].flatMap { action -> [Rumor] in
+            guard case .send(node(3), let bytes) = action else { return [] }
+            return try SwimMessage(decoding: bytes, sender: node(0)).rumors
+        }
+        #expect(told.contains { $0.subject == node(2) && gone.contains($0.state) })
+    }
+
     @Test("An expelled member is removed from the table immediately")
     func expel() {
         var swim = instance(count: 3)

@@ -150,11 +150,7 @@ extension SwimInstance {
         case .left where !rumor.isFirstHand && canVerify:
             return verify(rumor, at: now, into: &actions)
         case .alive, .left:
-            change(
-                rumor.subject, to: rumor.state, incarnation: rumor.incarnation, at: now,
-                into: &actions)
-            spread(rumor, isArrival: member.state == .unknown, at: now)
-            if member.state != .unknown { sendToMeteredTargets(rumor, into: &actions) }
+            adopt(rumor, at: now, into: &actions)
         case .suspect, .dead:
             // Recent direct contact outweighs a rumor, but the subject needs a chance to refute it.
             if let silence, silence <= timing.probeInterval {
@@ -167,12 +163,18 @@ extension SwimInstance {
                 accusation.state = .suspect
                 accuse(accusation, at: now, into: &actions)
             } else {
-                change(
-                    rumor.subject, to: .dead, incarnation: rumor.incarnation, at: now,
-                    into: &actions)
-                spread(rumor, at: now)
+                adopt(rumor, at: now, into: &actions)
             }
         }
+    }
+
+    /// Applies a rumor that a member is alive, dead or gone, and passes it on.
+    mutating func adopt(_ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]) {
+        let isFirst = members[rumor.subject]?.state == .unknown
+        change(
+            rumor.subject, to: rumor.state, incarnation: rumor.incarnation, at: now, into: &actions)
+        spread(rumor, isArrival: isFirst && rumor.state != .dead, at: now)
+        if !isFirst { sendToMeteredTargets(rumor, into: &actions) }
     }
 
     /// Verifies a secondhand departure of a recently seen member. Pings the member and applies the
@@ -204,6 +206,7 @@ extension SwimInstance {
             guard members[node]?.isOutranked(by: departure.rumor) == true else { continue }
             change(
                 node, to: .left, incarnation: departure.rumor.incarnation, at: now, into: &actions)
+            sendToMeteredTargets(departure.rumor, into: &actions)
         }
     }
 
@@ -300,7 +303,7 @@ extension SwimInstance {
     }
 
     /// A metered node has one source of rumors and repairs its table rarely, so random gossip could
-    /// leave it without a refutation for minutes.
+    /// leave it with a wrong state for minutes.
     private func sendToMeteredTargets(_ rumor: Rumor, into actions: inout [SwimAction]) {
         guard plan.targets.count > 1 else { return }
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)
@@ -360,7 +363,6 @@ extension SwimInstance {
         }
         actions.append(.send(to: target, message.encode()))
     }
-
 }
 
 extension SwimMember {

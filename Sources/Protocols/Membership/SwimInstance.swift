@@ -277,10 +277,9 @@ extension SwimInstance {
         }
         for node in expired.sorted() {
             guard let incarnation = members[node]?.incarnation else { continue }
-            change(node, to: .dead, incarnation: incarnation, at: now, into: &actions)
-            spread(
+            adopt(
                 Rumor(state: .dead, subject: node, incarnation: incarnation, accuser: local),
-                at: now)
+                at: now, into: &actions)
         }
     }
 
