@@ -124,6 +124,8 @@ package struct LeaseManager: Sendable {
         switch message.body {
         case .want:
             sendLinks(after: message.epoch, to: peer, into: &actions)
+            // Nobody queries a former server, although it may be the only one that knows a change.
+            if message.epoch > epoch { send(.want, to: peer, into: &actions) }
             return
         case .voters(let link):
             receive(link, from: peer, at: now, into: &actions)
