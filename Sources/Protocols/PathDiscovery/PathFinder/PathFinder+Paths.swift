@@ -162,7 +162,9 @@ extension PathFinder {
     mutating func selectPath(
         to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
-        guard let best = peers[node]?.bestPath(at: now) else { return }
+        guard let best = peers[node]?.bestPath(at: now) else {
+            return selectUnrelayedPath(to: node, into: &actions)
+        }
         select(best.address, best.reason, for: node, into: &actions)
     }
 
@@ -172,11 +174,12 @@ extension PathFinder {
     ) {
         let former = peers[node]?.selected
         if former != address || reason != .kept { peers[node]?.reason = reason }
-        guard former != address else { return }
-        peers[node]?.selected = address
-        peers[node]?.relaySource = nil
-        actions.append(.selected(node, address))
-        if relayServer.serves(node) || relayClient.uses(node) { actions.append(.channelsChanged) }
+        if former != address {
+            peers[node]?.selected = address
+            peers[node]?.relaySource = nil
+            actions.append(.selected(node, address))
+        }
+        selectUnrelayedPath(to: node, into: &actions)
     }
 
     // MARK: - Received packets

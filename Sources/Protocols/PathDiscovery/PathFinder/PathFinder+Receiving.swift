@@ -81,14 +81,14 @@ extension PathFinder {
             return
         }
         // A hello may be a replay, so its source address never changes an existing path.
-        let isFirstPath =
-            peers[node]?.selected == nil
+        let isFirstPath = peers[node]?.selected == nil
         if isFirstPath {
             try addUnadmittedPeer(credential, into: &actions)
             peers[node]?.capabilities = hello.capabilities
             peers[node]?.isIntroduced = true
             peers[node]?.addPath(source, at: now)
             peers[node]?.selected = source
+            selectUnrelayedPath(to: node, into: &actions)
         }
         sendContact(.welcome, hello.transaction, to: source, random: &random, into: &actions)
         introduce(credential, hello, at: source, isProven: false, into: &actions)

@@ -71,7 +71,13 @@ extension PathFinder {
         for (address, channel) in relayClient.channels where channel.relay == relay {
             _ = peers[channel.peer]?.requestProbe(of: address, at: now)
         }
-        if relayServer.serves(relay) || relayClient.uses(relay) { actions.append(.channelsChanged) }
+        selectUnrelayedPath(to: relay, into: &actions)
+    }
+
+    /// Updates the next hop of the channels to and through a member.
+    mutating func selectUnrelayedPath(to node: NodeID, into actions: inout [PathAction]) {
+        guard peers[node]?.selectUnrelayedPath() == true else { return }
+        if relayServer.serves(node) || relayClient.uses(node) { actions.append(.channelsChanged) }
     }
 
     /// Adds a channel to a member after a relay has confirmed it.
@@ -149,7 +155,7 @@ extension PathFinder {
         for end in [channel.first, channel.second]
         where unrelayedAddress(of: end) != source && peers[end]?.isLive(source, at: now) == true {
             peers[end]?.relaySource = source
-            actions.append(.channelsChanged)
+            selectUnrelayedPath(to: end, into: &actions)
         }
     }
 

@@ -132,7 +132,7 @@ extension PathFinder {
         let isLost = peer.selected.map(isRoutedThroughMesh) ?? false
         if isLost { peer.selected = nil }
         peers[node] = peer
-        guard isLost else { return }
+        guard isLost else { return selectUnrelayedPath(to: node, into: &actions) }
         punching.allowAttempt(with: node)
         relayClient.retryNow(for: node)
         selectPath(to: node, at: now, into: &actions)

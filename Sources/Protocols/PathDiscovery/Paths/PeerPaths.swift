@@ -19,6 +19,8 @@ struct PeerPaths {
     var restartedAt: BootInstant?
     /// The path from which the peer sends relay frames, if that is not the selected one.
     var relaySource: SocketAddress?
+    /// The path for relay frames to and from the peer, because relays cannot be chained.
+    private(set) var unrelayedPath: SocketAddress?
     /// The path of the peer's last reported packet.
     var lastSource: SocketAddress?
     /// When the peer last moved from the selected relay to another one.
@@ -213,8 +215,14 @@ struct PeerPaths {
         }
     }
 
-    /// The path for relay frames to and from the peer, because relays cannot be chained.
-    var unrelayedPath: SocketAddress? {
+    /// - Returns: whether ``unrelayedPath`` has changed.
+    mutating func selectUnrelayedPath() -> Bool {
+        let former = unrelayedPath
+        unrelayedPath = bestUnrelayedPath
+        return unrelayedPath != former
+    }
+
+    private var bestUnrelayedPath: SocketAddress? {
         if let relaySource, paths[relaySource]?.isBroken == false { return relaySource }
         guard selected?.isRelayed == true else { return selected }
         return paths.filter { !$0.isRelayed && $1.lastResponse != nil && !$1.isBroken }

@@ -91,10 +91,6 @@ extension NetworkRoute {
 }
 
 extension IPPrefix {
-    fileprivate func covers(_ other: IPPrefix) -> Bool {
-        length <= other.length && contains(other.address)
-    }
-
     fileprivate var lastAddress: IPAddress {
         switch address {
         case .v4(let bits):
