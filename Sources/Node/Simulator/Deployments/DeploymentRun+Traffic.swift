@@ -3,6 +3,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import PathDiscovery
+import WireGuard
 
 /// Pings from one machine to one destination, at every tick.
 struct MonitoredFlow: CustomStringConvertible {
@@ -96,6 +97,7 @@ extension DeploymentRun {
     func checkCalm() throws(DeploymentFailure) {
         let returnEnd = simulation.now + .seconds(Self.returnSeconds)
         let hadFaults = deployment.hasBootFaults || !deployment.events.isEmpty
+        let relayed = relayedMembers
         try run(seconds: Self.settlingSeconds)
         simulation.tell("the network is calm")
         var former = flows.map(relayChannel)
@@ -109,7 +111,8 @@ extension DeploymentRun {
                 if former[index] == 0, deployment.sites.contains(where: { $0.loss > 0 }) {
                     continue
                 }
-                if former[index] != 0, hadFaults, simulation.now < returnEnd {
+                let isReturn = hadFaults && simulation.now < returnEnd
+                if former[index] != 0, isReturn || hasPunched(toRelayOf: flows[index], relayed) {
                     end = simulation.now + .seconds(Self.calmSeconds)
                     continue
                 }
@@ -121,9 +124,35 @@ extension DeploymentRun {
         if let problem = doctorProblem { throw problem }
     }
 
-    private func relayChannel(of flow: MonitoredFlow) -> UInt32 {
-        guard flow.sparedSince != nil, let address = address(of: flow.target) else { return 0 }
-        return simulation.machines[flow.source.index].dataPlane.peer(for: address)?.channel ?? 0
+    private func nextHop(of flow: MonitoredFlow) -> ForwardingPeer? {
+        guard flow.sparedSince != nil, let address = address(of: flow.target) else { return nil }
+        return simulation.machines[flow.source.index].dataPlane.peer(for: address)
+    }
+
+    private func relayChannel(of flow: MonitoredFlow) -> UInt32 { nextHop(of: flow)?.channel ?? 0 }
+
+    /// For each node, the members that it reaches through a relay.
+    private var relayedMembers: [NodeID: [NodeID]] {
+        var result: [NodeID: [NodeID]] = [:]
+        for machine in model.present {
+            result[id(of: machine.index)] = simulation.machines[machine.index].withNode { node in
+                node.members.filter { $1.endpoint?.isRelayed == true }.map(\.key)
+            }
+        }
+        return result
+    }
+
+    /// Whether an end of the flow had no direct path to the flow's present relay. Hole punching can
+    /// succeed minutes late, which makes that member available as a relay.
+    private func hasPunched(toRelayOf flow: MonitoredFlow, _ relayed: [NodeID: [NodeID]]) -> Bool {
+        guard let hop = nextHop(of: flow),
+            let peer = simulation.node(of: flow.source.index)?.members.first(where: {
+                $1.certificate.staticKey == hop.key
+            })
+        else { return false }
+        return [id(of: flow.source.index), peer.key].flatMap { relayed[$0] ?? [] }.contains {
+            SocketAddress(relay: $0, channel: hop.channel) == hop.address
+        }
     }
 
     /// Exactly the pairs that the policy allows exchange packets and resolve each other.
