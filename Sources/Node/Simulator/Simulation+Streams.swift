@@ -85,6 +85,16 @@ extension Simulation {
         }
     }
 
+    /// A stream can close before its opening is reported, but a node must see the end last.
+    func deliver(_ event: SocketEvent, to machine: SimulatedMachine) {
+        step(machine, .socket(event))
+        switch event {
+        case .connected(let virtual, _, _), .accepted(let virtual, _):
+            if machine.streams.peers[virtual] == nil { report(.ended(virtual), to: machine) }
+        default: break
+        }
+    }
+
     func endStreams(of machine: SimulatedMachine) {
         for virtual in machine.streams.peers.keys.sorted() { disconnect(virtual, of: machine) }
     }

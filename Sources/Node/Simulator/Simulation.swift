@@ -192,7 +192,7 @@ package final class Simulation {
             receive(bytes, at: machines[index], extraPort: port, from: source)
         case .socket(let index, let life, let event):
             guard machines[index].life == life else { return }
-            step(machines[index], .socket(event))
+            deliver(event, to: machines[index])
         case .hostDone(let index, let life, let ticket):
             guard machines[index].life == life, machines[index].isUp else { return }
             finishStep(on: machines[index], ticket: ticket)

@@ -96,6 +96,12 @@ struct DeploymentRegressionTests {
     @Test("A metered node without UDP uses its idle streams to reach a new peer")
     func idleStreams() { expectPasses(Deployment(seed: 2_725)) }
 
+    @Test("A node reopens a stream that closed before its opening was reported")
+    func streamClosesEarly() { expectPasses(Deployment(seed: 701), through: .boot) }
+
+    @Test("The packet threads learn every new address of a relay")
+    func relayAddressIsPublished() { expectPasses(Deployment(seed: 992), through: .boot) }
+
     @Test("Ordinary packet loss does not move traffic between relays")
     func relaysAreStable() {
         expectPasses(relayed(seed: 1, loss: 15, []), through: .calm)
