@@ -102,6 +102,9 @@ struct DeploymentRegressionTests {
     @Test("The packet threads learn every new address of a relay")
     func relayAddressIsPublished() { expectPasses(Deployment(seed: 992), through: .boot) }
 
+    @Test("A metered node keeps the path to the relay that carries its traffic")
+    func relayPathStaysAlive() { expectPasses(Deployment(seed: 1_318), through: .calm) }
+
     @Test("Ordinary packet loss does not move traffic between relays")
     func relaysAreStable() {
         expectPasses(relayed(seed: 1, loss: 15, []), through: .calm)

@@ -19,6 +19,12 @@ extension PathFinder {
         if streams.hasStreams, !peer.hasUsablePath(at: now) {
             wakeStreamRelays(except: node, at: now)
         }
+        // Relayed traffic does not keep the path to the relay itself alive.
+        if let relay = peer.selected.flatMap({ relayClient.channels[$0]?.relay }),
+            peers[relay]?.isNeeded(at: now) == false
+        {
+            verify(relay, at: now)
+        }
         let relays = relayClient.nextRelays(
             for: node, peer, nearest: relays(at: now), configured: configuredMembers(at: now),
             at: now)
