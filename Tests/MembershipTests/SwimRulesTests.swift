@@ -420,9 +420,10 @@ struct SwimRulesTests {
         var now = start + .seconds(5)
         let gone: [MemberState?] = [.dead, .left]
         swim.follow(ProbePlan(targets: [node(1), node(3)], metered: [node(3)]), at: now)
+        swim.timeout(at: now, random: &random, into: &actions)
         let report = gossip([(reported.rawValue, node(2), 5, reported == .suspect ? node(1) : nil)])
         swim.receive(report, from: node(1), at: now, into: &actions)
-        while !gone.contains(swim.state(of: node(2))) {
+        for _ in 0..<1_000 where !gone.contains(swim.state(of: node(2))) {
             now = max(now, try #require(swim.deadline))
             actions = []
             swim.heard(from: node(1), at: now, into: &actions)
