@@ -105,6 +105,9 @@ struct DeploymentRegressionTests {
     @Test("A metered node keeps the path to the relay that carries its traffic")
     func relayPathStaysAlive() { expectPasses(Deployment(seed: 1_318), through: .calm) }
 
+    @Test("A metered node without UDP reopens its streams to the configured peers")
+    func meteredStreamsReturnToHubs() { expectPasses(Deployment(seed: 4_065)) }
+
     @Test("Ordinary packet loss does not move traffic between relays")
     func relaysAreStable() {
         expectPasses(relayed(seed: 1, loss: 15, []), through: .calm)

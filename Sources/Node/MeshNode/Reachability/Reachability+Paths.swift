@@ -142,7 +142,7 @@ extension Reachability {
     /// Keeps the paths to the configured peers alive, because they may be the only relays that all
     /// members share. A metered node stops contacting them instead.
     mutating func maintainConfiguredPaths(at now: BootInstant) {
-        for address in configured.peers where isDiscoveryPaused { paths.removeConfigured(address) }
+        for address in configured.peers where isDiscoveryPaused { paths.pauseConfigured(address) }
         for member in paths.configuredMembers(at: now) {
             paths.keepAlive(member, candidates: [], at: now)
         }

@@ -111,7 +111,14 @@ extension PathFinder {
     /// Stops the unlimited hellos to an address that the user no longer configures.
     package mutating func removeConfigured(_ address: SocketAddress) {
         configured.remove(address)
+        paused.remove(address)
         firstContact.demote(address)
+    }
+
+    /// Stops contacting a configured address, except over TCP while UDP is blocked.
+    package mutating func pauseConfigured(_ address: SocketAddress) {
+        removeConfigured(address)
+        paused.insert(address)
     }
 
     /// The members that have responded at a configured address, over UDP or TCP, in the last ten

@@ -70,7 +70,7 @@ extension PathFinder {
             peers.values.flatMap { peer in
                 peer.provenAddresses.filter { peer.isUsable($0, at: now) }.map(\.ip)
             })
-        let hubs = configured.sorted().filter {
+        let hubs = configured.union(hasUDP ? [] : paused).sorted().filter {
             !localEndpoints.local.contains($0) && !isRoutedThroughMesh($0)
         }
         // A router can drop the flows to the relays while it passes others.

@@ -33,6 +33,8 @@ package struct PathFinder {
     var relayServer = RelayServer()
     /// The addresses of the configured peers.
     var configured: Set<SocketAddress> = []
+    /// Configured addresses that get no hellos, but are still the first choice for streams.
+    var paused: Set<SocketAddress> = []
     var streams = StreamFallback()
     /// The destinations routed through the mesh.
     var overlay = OverlayDestinations()
