@@ -121,13 +121,17 @@ extension PathFinder {
         paused.insert(address)
     }
 
-    /// The members that have responded at a configured address, over UDP or TCP, in the last ten
-    /// minutes. They may be the only relays that all members share.
+    /// The members at the configured addresses. They may be the only relays that all members share.
     package func configuredMembers(at now: BootInstant) -> [NodeID] {
-        guard !configured.isEmpty else { return [] }
-        let hosts = Set(configured.map(\.ip))
+        members(at: configured, now: now)
+    }
+
+    /// The members that have responded at these endpoints, over UDP or TCP, in the last ten minutes.
+    func members(at endpoints: Set<SocketAddress>, now: BootInstant) -> [NodeID] {
+        guard !endpoints.isEmpty else { return [] }
+        let hosts = Set(endpoints.map(\.ip))
         let addresses =
-            configured
+            endpoints
             + streams.addresses.filter {
                 streams.kind(of: $0) != nil && hosts.contains(remote(of: $0).ip)
             }

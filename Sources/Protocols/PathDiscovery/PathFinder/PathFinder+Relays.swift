@@ -26,8 +26,8 @@ extension PathFinder {
             verify(relay, at: now)
         }
         let relays = relayClient.nextRelays(
-            for: node, peer, nearest: relays(at: now), configured: configuredMembers(at: now),
-            at: now)
+            for: node, peer, nearest: relays(at: now),
+            configured: members(at: configured.union(paused), now: now), at: now)
         for relay in relays {
             send(
                 .openRelay(to: node), to: relay, at: unrelayedAddress(of: relay), random: &random,

@@ -33,7 +33,7 @@ package struct PathFinder {
     var relayServer = RelayServer()
     /// The addresses of the configured peers.
     var configured: Set<SocketAddress> = []
-    /// Configured addresses that get no hellos, but are still the first choice for streams.
+    /// Configured addresses that get no hellos, but are still the first choice for streams and relays.
     var paused: Set<SocketAddress> = []
     var streams = StreamFallback()
     /// The destinations routed through the mesh.

@@ -150,9 +150,14 @@ struct PeerPaths {
         paths[address]?.state(at: now) == .live
     }
 
-    /// Whether the peer is reached through an extra socket.
+    /// Whether the peer is reached through an extra socket. A path that only the peer probes goes
+    /// stale here, and the peer's next probe revalidates it.
     func usesExtraSocket(at now: BootInstant) -> Bool {
-        paths.contains { $0.key.isExtraSocket && $0.value.isUsable(at: now) }
+        paths.contains { address, path in
+            guard address.isExtraSocket else { return false }
+            let isProbed = address == selected && probedUntil > now
+            return path.isUsable(at: now) || isProbed && path.state(at: now) == .stale
+        }
     }
 
     /// Whether any path responded within ``Path/validity``, even if it has lost probes since.
