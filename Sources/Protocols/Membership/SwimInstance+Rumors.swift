@@ -302,6 +302,12 @@ extension SwimInstance {
         actions.append(.send(to: rumor.subject, message.encode()))
     }
 
+    /// Tells the metered targets that a member is alive, which they otherwise learn from the ledger.
+    package func announceArrival(of node: NodeID, into actions: inout [SwimAction]) {
+        guard let rumor = row(of: node), rumor.state == .alive else { return }
+        sendToMeteredTargets(rumor, into: &actions)
+    }
+
     /// A metered node has one source of rumors and repairs its table rarely, so random gossip could
     /// leave it with a wrong state for minutes.
     private func sendToMeteredTargets(_ rumor: Rumor, into actions: inout [SwimAction]) {

@@ -113,9 +113,10 @@ extension Members {
     static let isEphemeral: UInt32 = 1 << 12
 
     /// Records what a member has declared, in its signed facts or its signed introduction.
-    mutating func setEphemeral(_ isEphemeral: Bool, _ member: NodeID) {
+    mutating func setEphemeral(_ isEphemeral: Bool, _ member: NodeID, _ context: inout StepContext)
+    {
         if isEphemeral, known[member] != nil {
-            ephemeral.insert(member)
+            if ephemeral.insert(member).inserted { announceEphemeral(member, &context) }
         } else {
             ephemeral.remove(member)
         }

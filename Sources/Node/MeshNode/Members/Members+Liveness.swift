@@ -67,6 +67,9 @@ extension Members {
         case .alive:
             // A session may have outlived a partition.
             connect(member, &context)
+            if former == .unknown, ephemeral.contains(member) {
+                announceEphemeral(member, &context)
+            }
             if former == .dead || former == .left, wantsSession(with: member) {
                 context.emit(.memberMissing(member))
             }
@@ -81,6 +84,14 @@ extension Members {
         case .unknown:
             break
         }
+    }
+
+    /// A node that has forgotten an ephemeral member ignores its ledger entries until it is reported
+    /// alive, and random gossip may not reach a metered neighbor.
+    mutating func announceEphemeral(_ member: NodeID, _ context: inout StepContext) {
+        var results: [SwimAction] = []
+        swim.announceArrival(of: member, into: &results)
+        apply(results, &context)
     }
 
     private func logState(

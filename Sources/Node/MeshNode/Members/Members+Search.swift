@@ -22,7 +22,7 @@ extension Members {
         } else if entry.key == MachineFacts.key {
             let facts = MachineFacts(decoding: entry.value)
             known[member]?.facts = facts
-            setEphemeral(facts.isEphemeral, member)
+            setEphemeral(facts.isEphemeral, member, &context)
             if facts.isVoterCandidate, election.isCandidate, !isSmall {
                 scheduleSearch(at: context.now.boot)
             }

@@ -265,7 +265,7 @@ extension Members {
         _ capabilities: UInt32, of member: NodeID, _ context: inout StepContext
     ) {
         if known[member]?.facts.release == .unnumbered {
-            setEphemeral(capabilities & Members.isEphemeral != 0, member)
+            setEphemeral(capabilities & Members.isEphemeral != 0, member, &context)
         }
         let pulls = capabilities & Members.pullsMissingState != 0
         known[member]?.pullsOwners = pulls
