@@ -58,11 +58,12 @@ package enum PathReason: String, Hashable, Sendable {
 ///    flapping, it must beat the selected path by more than 5 ms and 10%.
 /// 4. A stream beats a relay. A relay replaces a working one only if it halves the RTT.
 /// 5. A path that has lost its last probe does not replace one that works.
+/// 6. A relay that has lost its last probe and most recent ones yields to a path with half the loss.
 package enum PathSelector {
     package static func choose(_ paths: [PathSnapshot], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
     {
-        var usable = paths.filter(\.isUsable)
+        var usable = paths.filter { $0.isUsable && !isFailingRelay($0, among: paths) }
         if usable.contains(where: { $0.state == .live || $0.address == current }) {
             usable.removeAll { $0.state != .live && $0.address != current }
         }
@@ -91,6 +92,14 @@ package enum PathSelector {
             return (current, .kept)
         }
         return (best.address, reason)
+    }
+
+    /// The failure threshold grows with the loss, so an overloaded relay takes long to break.
+    private static func isFailingRelay(_ path: PathSnapshot, among paths: [PathSnapshot]) -> Bool {
+        guard path.address.isRelayed, path.state == .doubtful, path.lost * 2 > 16 else {
+            return false
+        }
+        return paths.contains { $0.state == .live && $0.isUsable && hasHalfTheLoss($0, of: path) }
     }
 
     private static func isClearlyFaster(_ path: PathSnapshot, than current: PathSnapshot) -> Bool {
