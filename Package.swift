@@ -488,7 +488,7 @@ let package = Package(
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
                 "mesh-client", "AccessFixtures", "AccessPolicy", "HTTPAPI", logging,
-            ], exclude: ["HostileMember", "Routing/access_probe.py"]),
+            ], exclude: ["HostileMember", "Lab/remove-labs.sh", "Routing/access_probe.py"]),
         tests(
             "SandboxTests",
             values + [

@@ -1,5 +1,7 @@
+import Foundation
 import Glibc
 import Synchronization
+import Testing
 
 /// Numbers this process's labs, and removes those of dead processes before the first.
 enum LabNumbers {
@@ -20,6 +22,21 @@ extension Lab {
     }
 
     private var path: String { String(directory.dropFirst("/tmp/".count)) }
+
+    /// The start of the names of a process's labs.
+    static func prefix(of process: Int32) throws -> String {
+        "evlab-\(process)-\(try #require(startTime(of: process)))"
+    }
+
+    /// Starts the cleanup in its own session, so that a signal to the tests does not end it too.
+    @discardableResult
+    static func removeLabs(afterExitOf process: Int32, loggingIn directory: String) throws
+        -> LabProcess
+    {
+        let script = checkout.appending(path: "Tests/NamespaceTests/Lab/remove-labs.sh").path
+        return try LabProcess.start(
+            ["setsid", script, "\(process)", prefix(of: process)], in: directory)
+    }
 
     /// Removes the labs of processes that no longer run.
     static func removeStale() {

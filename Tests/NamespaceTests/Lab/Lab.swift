@@ -1,8 +1,8 @@
 // A lab is a set of connected network namespaces that run real processes. Each test file that uses
 // one starts with a diagram of its topology.
 //
-// Lab names include the owner's PID and start time, so a lab left by a dead process is removed when
-// the next one is created. A lab owns every process in its namespaces.
+// Lab names include the owner's PID and start time. If the owner is killed, a separate process
+// removes its labs, or else the next run does. A lab owns every process in its namespaces.
 
 import Foundation
 import Glibc
@@ -30,12 +30,12 @@ final class Lab: Sendable {
         guard geteuid() == 0 else { throw LabFailure("network namespaces need root") }
         try Lab.requireTool("ip", package: "iproute2")
         self.serial = serial
-        let start = try #require(Lab.startTime(of: getpid()))
-        prefix = "evlab-\(getpid())-\(start)-\(serial)"
+        prefix = "\(try Lab.prefix(of: getpid()))-\(serial)"
         directory = "/tmp/\(prefix)"
         guard mkdir(directory, 0o700) == 0 else {
             throw LabFailure("cannot make \(directory): \(String(cString: strerror(errno)))")
         }
+        if serial == 1 { try Lab.removeLabs(afterExitOf: getpid(), loggingIn: directory) }
     }
 
     /// Creates a machine: a namespace with loopback up.
@@ -89,7 +89,7 @@ final class Lab: Sendable {
     }
 
     @discardableResult
-    fileprivate func command(_ arguments: [String]) async throws -> String {
+    func command(_ arguments: [String]) async throws -> String {
         try await LabProcess.start(arguments, in: directory).succeed(within: waitLimit)
     }
 
