@@ -55,6 +55,21 @@ func lastRelay(othersRefuse: Bool) throws {
     #expect(needed < .seconds(6))
 }
 
+@Test("A configured peer is asked first, also while it gets no hellos", arguments: [false, true])
+func configuredRelayIsAskedFirst(isPaused: Bool) {
+    var network = TestNetwork(16, onOneLink: false)
+    network.delays[15] = .milliseconds(40)
+    for relay in 2...15 { network.keepAlive(relay, for: .seconds(9_000)) }
+    network.finders[0].addCandidate(network.addresses[15], source: .configured, at: network.now)
+    network.run(.seconds(600))
+    if isPaused { network.finders[0].pauseConfigured(network.addresses[15]) }
+    network.resetCounters()
+    network.blockedPairs = Set([[0, 1]] + (2..<15).map { [1, $0] })
+    network.keepAlive(1)
+    let needed = network.run(.seconds(20)) { $0.hasSelectedRelay }
+    #expect(needed < .seconds(2))
+}
+
 @Test("A relay allows 64 channels per member and expires those that are not renewed")
 func channelLimit() {
     var relay = RelayServer()

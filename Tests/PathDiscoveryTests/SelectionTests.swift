@@ -8,6 +8,8 @@ private let world = SocketAddress(ip: .v4(0x2D12_0102), port: 7)
 private let sixth = SocketAddress(ip: .v6(0x2001_0DB8_0000_0000, 1), port: 7)
 private let relay = SocketAddress(
     relay: NodeID(Bytes32(word0: 9, word1: 0, word2: 0, word3: 0)), channel: 5)
+private let standby = SocketAddress(
+    relay: NodeID(Bytes32(word0: 8, word1: 0, word2: 0, word3: 0)), channel: 6)
 
 private struct Case: CustomTestStringConvertible {
     var testDescription: String
@@ -21,6 +23,10 @@ private func live(
     _ address: SocketAddress, _ milliseconds: Int, lost: Int = 0, of probed: Int = 16
 ) -> PathSnapshot {
     PathSnapshot(address, .live, roundTrip: .milliseconds(milliseconds), lost: lost, probed: probed)
+}
+
+private func doubtful(_ address: SocketAddress, lost: Int) -> PathSnapshot {
+    PathSnapshot(address, .doubtful, roundTrip: .milliseconds(80), lost: lost)
 }
 
 private func broken(_ address: SocketAddress) -> PathSnapshot { PathSnapshot(address, .broken) }
@@ -66,6 +72,18 @@ private let table: [Case] = [
         testDescription: "the direct one loses a fifth: it stays",
         paths: [live(world, 20, lost: 3), live(relay, 80)], current: world, expected: world,
         reason: .direct),
+    Case(
+        testDescription: "the selected relay loses most probes: a standby with half the loss",
+        paths: [doubtful(relay, lost: 9), live(standby, 160, lost: 4)], current: relay,
+        expected: standby, reason: .onlyUsable),
+    Case(
+        testDescription: "the selected relay loses half of its probes: it stays",
+        paths: [doubtful(relay, lost: 8), live(standby, 160)], current: relay, expected: relay,
+        reason: .onlyUsable),
+    Case(
+        testDescription: "both relays lose many probes: the selected one stays",
+        paths: [doubtful(relay, lost: 9), live(standby, 160, lost: 5)], current: relay,
+        expected: relay, reason: .onlyUsable),
     Case(
         testDescription: "another one is 1 ms faster: the selected one stays",
         paths: [live(world, 20), live(home, 19)], current: world, expected: world, reason: .kept),

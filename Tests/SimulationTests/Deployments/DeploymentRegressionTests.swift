@@ -105,6 +105,12 @@ struct DeploymentRegressionTests {
     @Test("A metered node keeps the path to the relay that carries its traffic")
     func relayPathStaysAlive() { expectPasses(Deployment(seed: 1_318), through: .calm) }
 
+    @Test("A relay keeps an extra socket open while only the metered peer probes it")
+    func probedSocketStaysOpen() { expectPasses(Deployment(seed: 4_380), through: .calm) }
+
+    @Test("A metered node learns that an ephemeral node that it has forgotten is back")
+    func ephemeralNodeReturns() { expectPasses(Deployment(seed: 4_072), through: .boot) }
+
     @Test("A metered node without UDP reopens its streams to the configured peers")
     func meteredStreamsReturnToHubs() { expectPasses(Deployment(seed: 4_065)) }
 
