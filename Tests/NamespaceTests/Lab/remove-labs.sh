@@ -4,7 +4,7 @@ set -u
 owner=$1
 prefix=$2
 
-tail --pid="$owner" -f /dev/null
+tail --pid="$owner" -f /dev/null || exit 1
 
 for path in "/run/netns/$prefix"-*; do
     [ -e "$path" ] || continue

@@ -58,7 +58,7 @@ package enum PathReason: String, Hashable, Sendable {
 ///    flapping, it must beat the selected path by more than 5 ms and 10%.
 /// 4. A stream beats a relay. A relay replaces a working one only if it halves the RTT.
 /// 5. A path that has lost its last probe does not replace one that works.
-/// 6. A relay that has lost its last probe and most recent ones yields to a path with half the loss.
+/// 6. A doubtful relay with more than 50% loss is replaced by a live path with at most half of that.
 package enum PathSelector {
     package static func choose(_ paths: [PathSnapshot], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
