@@ -56,6 +56,13 @@ extension IPPrefix: CustomStringConvertible, LosslessStringConvertible {
 }
 
 extension IPAddress {
+    /// The rate limit key of one host: its IPv4 address, or its IPv6 /64 because one host can use a
+    /// whole /64.
+    package var hostNetwork: IPAddress {
+        let address = unmapped
+        return address.isIPv4 ? address : address.masked(to: 64)
+    }
+
     /// Returns the address with all but the first `length` bits cleared.
     package func masked(to length: Int) -> IPAddress {
         switch self {

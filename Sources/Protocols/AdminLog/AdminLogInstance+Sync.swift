@@ -204,10 +204,8 @@ extension AdminLogInstance {
         into actions: inout [AdminLogAction]
     ) {
         let interval = Self.chunkInterval
-        guard
-            peers[peer]?.served.allows(at: now, interval: interval, burst: Self.chunkBurst) == true
+        guard peers[peer]?.served.spend(at: now, interval: interval, burst: Self.chunkBurst) == true
         else { return }
-        peers[peer]?.served.charge(at: now, interval: interval)
         let isIndex = part.object == state.digest
         if isIndex, index == nil {
             var writer = ByteWriter()

@@ -6,21 +6,15 @@ import NetAddress
 struct SourceRateLimiter {
     /// Queries per second, which is also the burst size. 0 disables the limit.
     let rate: Int
-    private var slots: [Slot] = []
-    private var index: [Source: Int] = [:]
+    private var buckets: [Source: RateLimit] = [:]
+    /// The keys of `buckets`, in a ring that `hand` walks to evict them.
+    private var ring: [Source] = []
     private var hand = 0
 
-    /// An IPv4 address, or an IPv6 /64 because one host can use a whole /64.
     private struct Source: Hashable {
         let network: IPAddress
         /// Verified queries have their own bucket, so spoofers cannot drain it.
         let isVerified: Bool
-    }
-
-    private struct Slot {
-        let source: Source
-        var tokens: Double
-        var at: BootInstant
     }
 
     /// More sources than a mesh has machines; about 300 kB.
@@ -30,39 +24,24 @@ struct SourceRateLimiter {
         self.rate = rate
     }
 
-    var count: Int { slots.count }
+    var count: Int { buckets.count }
 
     /// Counts a query from `address` and returns whether it is within the limit.
     mutating func admit(_ address: IPAddress, isVerified: Bool, at now: BootInstant) -> Bool {
         // Loopback sources cannot be spoofed from outside.
         guard rate > 0, !address.isLoopback else { return true }
-        var network = address.unmapped
-        if case .v6(let high, _) = network { network = .v6(high, 0) }
-        let source = Source(network: network, isVerified: isVerified)
-        let full = Double(rate)
-        guard let position = index[source] else {
-            add(Slot(source: source, tokens: full - 1, at: now))
-            return true
-        }
-        let elapsed = Double((now - slots[position].at).clampedNanoseconds) / 1e9
-        let tokens = min(full, slots[position].tokens + max(0, elapsed) * full)
-        guard tokens >= 1 else { return false }
-        slots[position].at = now
-        slots[position].tokens = tokens - 1
-        return true
+        let source = Source(network: address.hostNetwork, isVerified: isVerified)
+        if buckets[source] == nil { add(source) }
+        return buckets[source, default: RateLimit()].spend(
+            at: now, interval: .nanoseconds(1_000_000_000 / rate), burst: rate)
     }
 
     /// Adds a source, evicting round-robin if the table is full. Evicting a flooding source allows
     /// it at most one extra burst.
-    private mutating func add(_ slot: Slot) {
-        if slots.count < SourceRateLimiter.maximumSources {
-            index[slot.source] = slots.count
-            slots.append(slot)
-            return
-        }
-        index[slots[hand].source] = nil
-        index[slot.source] = hand
-        slots[hand] = slot
-        hand = (hand + 1) % slots.count
+    private mutating func add(_ source: Source) {
+        guard ring.count == SourceRateLimiter.maximumSources else { return ring.append(source) }
+        buckets[ring[hand]] = nil
+        ring[hand] = source
+        hand = (hand + 1) % ring.count
     }
 }

@@ -43,14 +43,11 @@ extension SwimInstance {
     private mutating func beginRepair(isRequest: Bool, at now: BootInstant) -> Bool {
         let interval = timing.probeInterval
         if isRequest {
-            guard tableRequests.allows(at: now, interval: interval, burst: SwimLimits.requestBurst)
-            else { return false }
-            tableRequests.charge(at: now, interval: interval)
-        } else {
-            let pause = isSettled(at: now) ? SwimLimits.idleRepairInterval : interval
-            if let lastRepair, now - lastRepair < pause { return false }
-            lastRepair = now
+            return tableRequests.spend(at: now, interval: interval, burst: SwimLimits.requestBurst)
         }
+        let pause = isSettled(at: now) ? SwimLimits.idleRepairInterval : interval
+        if let lastRepair, now - lastRepair < pause { return false }
+        lastRepair = now
         return true
     }
 

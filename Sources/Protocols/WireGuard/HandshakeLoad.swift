@@ -13,7 +13,8 @@ struct HandshakeLoad: Sendable {
     private var sweptAt: BootInstant = .zero
 
     private struct Bucket {
-        var tokens: Int
+        var limit = RateLimit()
+        /// When the source last earned a token or had all of them. The sweep counts from here.
         var refilledAt: BootInstant
     }
 
@@ -39,25 +40,16 @@ struct HandshakeLoad: Sendable {
     /// Whether `source`, already verified by a cookie, is within its handshake rate limit.
     mutating func admits(_ source: IPAddress, at now: BootInstant) -> Bool {
         sweep(at: now)
-        let key = source.unmapped.limiterKey
-        var bucket =
-            buckets[key] ?? Bucket(tokens: HandshakePolicy.sourceBurst, refilledAt: now)
+        let key = source.hostNetwork
         guard buckets[key] != nil || buckets.count < HandshakePolicy.maximumSources else {
             return false
         }
-        let interval = HandshakePolicy.sourceInterval.clampedNanoseconds
-        let earned = (now - bucket.refilledAt).clampedNanoseconds / interval
-        if bucket.tokens + Int(earned) >= HandshakePolicy.sourceBurst {
-            bucket.tokens = HandshakePolicy.sourceBurst
-            bucket.refilledAt = now
-        } else {
-            bucket.tokens += Int(earned)
-            bucket.refilledAt = bucket.refilledAt + .nanoseconds(earned * interval)
-        }
-        let isAdmitted = bucket.tokens > 0
-        if isAdmitted { bucket.tokens -= 1 }
-        buckets[key] = bucket
-        return isAdmitted
+        let interval = HandshakePolicy.sourceInterval
+        var bucket = buckets[key] ?? Bucket(refilledAt: now)
+        defer { buckets[key] = bucket }
+        let partial = (now - bucket.refilledAt).clampedNanoseconds % interval.clampedNanoseconds
+        bucket.refilledAt = bucket.limit.isEmpty(at: now) ? now : now - .nanoseconds(partial)
+        return bucket.limit.spend(at: now, interval: interval, burst: HandshakePolicy.sourceBurst)
     }
 
     /// Removes sources whose bucket has refilled.
@@ -66,12 +58,5 @@ struct HandshakeLoad: Sendable {
         sweptAt = now
         let refill = HandshakePolicy.sourceInterval * HandshakePolicy.sourceBurst
         buckets = buckets.filter { now - $0.value.refilledAt < refill }
-    }
-}
-
-extension IPAddress {
-    /// The rate limiter's key for one subscriber: an IPv4 address or an IPv6 /64.
-    fileprivate var limiterKey: IPAddress {
-        if case .v6(let high, _) = self { .v6(high, 0) } else { self }
     }
 }
