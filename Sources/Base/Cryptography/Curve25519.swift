@@ -97,3 +97,10 @@ extension Signature {
         }
     }
 }
+
+extension ByteReader {
+    package mutating func readSignature() throws(DecodingFailure) -> Signature {
+        guard let signature = Signature(try readBytes(64)) else { throw .truncated }
+        return signature
+    }
+}

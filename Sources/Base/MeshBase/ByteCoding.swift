@@ -27,24 +27,29 @@ package struct ByteReader {
     private let bytes: [UInt8]
     /// The offset of the next unread byte.
     package private(set) var offset: Int
-    private let end: Int
 
     package init(_ bytes: [UInt8]) {
         self.bytes = bytes
         offset = 0
-        end = bytes.count
     }
 
     package init(_ slice: ArraySlice<UInt8>) {
         self.init(Array(slice))
     }
 
-    package var remaining: Int { end - offset }
+    package var remaining: Int { bytes.count - offset }
 
     package mutating func readByte() throws(DecodingFailure) -> UInt8 {
         guard remaining >= 1 else { throw .truncated }
         defer { offset += 1 }
         return bytes[offset]
+    }
+
+    /// Reads a byte that must be 0 or 1.
+    package mutating func readFlag() throws(DecodingFailure) -> Bool {
+        let flag = try readByte()
+        guard flag <= 1 else { throw .field("flag") }
+        return flag == 1
     }
 
     package mutating func readUInt16() throws(DecodingFailure) -> UInt16 {
@@ -98,8 +103,8 @@ package struct ByteReader {
 
     /// Reads all remaining bytes.
     package mutating func readRest() -> [UInt8] {
-        defer { offset = end }
-        return Array(bytes[offset..<end])
+        defer { offset = bytes.count }
+        return Array(bytes[offset...])
     }
 
     /// Throws if any bytes remain. Call it at the end of decoding.

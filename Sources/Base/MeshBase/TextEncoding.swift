@@ -58,9 +58,7 @@ extension [UInt8] {
             digits.removeLast()
             padding += 1
         }
-        guard (digits.count + padding).isMultiple(of: 4),
-            let bytes = decodeBase64(digits, alphabet: base64Alphabet)
-        else { return nil }
+        guard let bytes = decodeBase64(digits, alphabet: base64Alphabet) else { return nil }
         self = bytes
     }
 }

@@ -75,6 +75,22 @@ extension IPAddress {
         }
     }
 
+    /// Whether this is a carrier-grade NAT address (RFC 6598).
+    package var isShared: Bool {
+        guard case .v4(let bits) = self else { return false }
+        return bits >> 22 == 0x6440_0000 >> 22
+    }
+
+    /// RFC 1918 and unique local addresses (RFC 4193).
+    package var isPrivate: Bool {
+        switch self {
+        case .v4(let bits):
+            bits >> 24 == 10 || bits >> 20 == 0xAC1 || bits >> 16 == 0xC0A8
+        case .v6(let high, _):
+            high >> 57 == 0xFC >> 1
+        }
+    }
+
     package var isMulticast: Bool {
         switch self {
         case .v4(let value): value >> 28 == 0xE

@@ -157,15 +157,4 @@ extension ByteReader {
     mutating func readNodes() throws(DecodingFailure) -> Set<NodeID> {
         Set(try readSet().map { NodeID($0) })
     }
-
-    mutating func readFlag() throws(DecodingFailure) -> Bool {
-        let flag = try readByte()
-        guard flag <= 1 else { throw .field("flag") }
-        return flag == 1
-    }
-
-    mutating func readSignature() throws(DecodingFailure) -> Signature {
-        guard let signature = Signature(try readBytes(64)) else { throw .truncated }
-        return signature
-    }
 }

@@ -234,24 +234,15 @@ private struct SortedHashes: Sendable {
     private(set) var bytes: [UInt8] = []
 
     mutating func insert(_ hash: Bytes32) {
-        let index = position(of: hash)
+        let index = hashes.partitioningIndex { $0 >= hash }
         hashes.insert(hash, at: index)
         bytes.insert(contentsOf: hash.bytes, at: 32 * index)
     }
 
     mutating func remove(_ hash: Bytes32) {
-        let index = position(of: hash)
+        let index = hashes.partitioningIndex { $0 >= hash }
         guard index < hashes.count, hashes[index] == hash else { return }
         hashes.remove(at: index)
         bytes.removeSubrange(32 * index..<32 * (index + 1))
-    }
-
-    private func position(of hash: Bytes32) -> Int {
-        var (low, high) = (0, hashes.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if hashes[middle] < hash { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 }

@@ -191,14 +191,14 @@ package struct LeaseMessage: Hashable, Sendable {
         case 2:
             let name = try name(from: &reader)
             let state = try LeaseState(from: &reader)
-            return .seen(name, state, isFree: try flag(from: &reader))
+            return .seen(name, state, isFree: try reader.readFlag())
         case 3:
             let key = try Key(from: &reader)
             return .prepare(key, try Ballot(from: &reader))
         case 4:
             let key = try Key(from: &reader)
             let ballot = try Ballot(from: &reader)
-            guard try flag(from: &reader) else { return .promise(key, ballot, accepted: nil, nil) }
+            guard try reader.readFlag() else { return .promise(key, ballot, accepted: nil, nil) }
             let epoch = try reader.readUInt32()
             let accepted = Mark(epoch: epoch, ballot: try Ballot(from: &reader))
             return .promise(
@@ -248,12 +248,6 @@ package struct LeaseMessage: Hashable, Sendable {
         let name = try reader.readShortText()
         guard LeaseRecord.isName(name) else { throw .field("name") }
         return name
-    }
-
-    private static func flag(from reader: inout ByteReader) throws(DecodingFailure) -> Bool {
-        let byte = try reader.readByte()
-        guard byte < 2 else { throw .field("flag") }
-        return byte == 1
     }
 }
 

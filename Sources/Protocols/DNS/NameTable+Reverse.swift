@@ -1,3 +1,4 @@
+import MeshBase
 import NetAddress
 
 /// A zone under `in-addr.arpa` or `ip6.arpa` that covers overlay addresses.
@@ -48,7 +49,7 @@ extension NameTable {
             answer.needsAuthority = true
             return
         }
-        let first = firstHost(notBefore: prefix.address)
+        let first = reverseHosts.partitioningIndex { $0.address >= prefix.address }
         let isHost = prefix.length == prefix.address.bitWidth
         guard first < reverseHosts.count, prefix.contains(reverseHosts[first].address),
             !isHost || isHidden?(prefix.address, client) != true
@@ -64,16 +65,6 @@ extension NameTable {
             }
         }
         answer.needsAuthority = answer.answers.isEmpty
-    }
-
-    private func firstHost(notBefore address: IPAddress) -> Int {
-        var low = 0
-        var high = reverseHosts.count
-        while low < high {
-            let middle = (low + high) / 2
-            if reverseHosts[middle].address < address { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 }
 

@@ -4,18 +4,17 @@ import NetAddress
 /// could use DNS rebinding to make a browser reach hosts on the user's network.
 package func isPrivateAddress(_ address: IPAddress) -> Bool {
     let ip = address.unmapped
-    if ip.isUnspecified || ip.isLoopback || ip.isLinkLocal { return true }
+    if ip.isUnspecified || ip.isLoopback || ip.isLinkLocal || ip.isPrivate || ip.isShared {
+        return true
+    }
     switch ip {
     case .v4(let value):
-        // RFC 1918 section 3, RFC 6598 section 7, and 0.0.0.0/8, which Linux treats as local.
-        return value >> 24 == 10 || value >> 20 == 0xAC1 || value >> 16 == 0xC0A8
-            || value >> 22 == 0x6440 >> 6 || value >> 24 == 0
+        // Linux treats 0.0.0.0/8 as local.
+        return value >> 24 == 0
     case .v6(0x0064_FF9B_0000_0000, let low) where low >> 32 == 0:
         // An IPv4 address behind NAT64 (RFC 6052 section 2.1).
         return isPrivateAddress(.v4(UInt32(truncatingIfNeeded: low)))
-    case .v6(let high, _):
-        // Unique local addresses (RFC 4193 section 3.1).
-        return high >> 57 == 0xFC >> 1
+    case .v6: return false
     }
 }
 

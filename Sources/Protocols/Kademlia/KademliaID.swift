@@ -117,23 +117,10 @@ extension KademliaID {
 
 extension IPAddress {
     /// Whether this is in one of the local ranges that BEP 42 exempts, or in an IPv6 equivalent.
-    package var isExemptFromSecureIDs: Bool {
-        if isLoopback || isLinkLocal { return true }
-        switch self {
-        case .v4(let value):
-            return value >> 24 == 10 || value >> 20 == 0xAC1 || value >> 16 == 0xC0A8
-        case .v6(let high, _):
-            return high >> 57 == 0xFC >> 1
-        }
-    }
+    package var isExemptFromSecureIDs: Bool { isLoopback || isLinkLocal || isPrivate }
 
     /// Whether the address is globally routable.
-    var isPublic: Bool {
-        guard !isExemptFromSecureIDs, !isUnspecified, !isMulticast else { return false }
-        // Carrier-grade NAT space (RFC 6598).
-        if case .v4(let value) = self { return value >> 22 != 0x6440_0000 >> 22 }
-        return true
-    }
+    var isPublic: Bool { !isExemptFromSecureIDs && !isUnspecified && !isMulticast && !isShared }
 
     /// The subnet whose addresses count as one source: the IPv4 /24 or the IPv6 /64.
     package var sourceSubnet: IPAddress { masked(to: isIPv4 ? 24 : 64) }

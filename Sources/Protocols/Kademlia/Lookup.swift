@@ -113,16 +113,8 @@ struct Lookup: Sendable {
 
     /// Inserts in order of distance. Candidates without an ID go last, in arrival order.
     private mutating func insert(_ candidate: Candidate) {
-        var (low, high) = (0, candidates.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if isNearer(candidate, than: candidates[middle]) {
-                high = middle
-            } else {
-                low = middle + 1
-            }
-        }
-        candidates.insert(candidate, at: low)
+        let index = candidates.partitioningIndex { isNearer(candidate, than: $0) }
+        candidates.insert(candidate, at: index)
         if candidates.count > Self.candidateLimit { candidates.removeLast() }
     }
 

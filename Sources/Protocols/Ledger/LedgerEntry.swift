@@ -146,8 +146,7 @@ package struct LedgerEntry: Hashable, Sendable {
         isTombstone = flags & 1 != 0
         guard !isTombstone || value.isEmpty else { throw .field("tombstone") }
         unknown = Unknown(flags: flags & ~1, fields: try reader.readBytes(reader.remaining - 64))
-        guard let signature = Signature(try reader.readBytes(64)) else { throw .truncated }
-        self.signature = signature
+        signature = try reader.readSignature()
     }
 
     package func isSigned(meshID: [UInt8]) -> Bool {

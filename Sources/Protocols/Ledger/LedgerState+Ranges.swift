@@ -4,20 +4,9 @@ import MeshBase
 extension LedgerState {
     /// The owners with handles in `interval`, as positions in `order`.
     private func positions(in interval: ClosedRange<UInt64>) -> Range<Int> {
-        let start = firstPosition { $0.bytes.prefix64 >= interval.lowerBound }
-        let end = firstPosition { $0.bytes.prefix64 > interval.upperBound }
+        let start = order.partitioningIndex { $0.bytes.prefix64 >= interval.lowerBound }
+        let end = order.partitioningIndex { $0.bytes.prefix64 > interval.upperBound }
         return start..<end
-    }
-
-    /// Binary search for the first owner that `matches`. All later owners must match too.
-    private func firstPosition(where matches: (NodeID) -> Bool) -> Int {
-        var low = 0
-        var high = order.count
-        while low < high {
-            let middle = (low + high) / 2
-            if matches(order[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 
     /// Returns the owners in `interval` by handle. Owners with the same handle (a collision takes
@@ -46,12 +35,17 @@ extension LedgerState {
     }
 
     func fingerprint(of interval: ClosedRange<UInt64>) -> UInt64 {
-        var writer = ByteWriter(capacity: 1_024)
-        for owner in order[positions(in: interval)] {
+        digest(of: order[positions(in: interval)]).prefix64
+    }
+
+    /// Hashes the owners with the digests of their entries.
+    func digest(of sorted: ArraySlice<NodeID>) -> Bytes32 {
+        var writer = ByteWriter(capacity: sorted.count * 64)
+        for owner in sorted {
             writer.write(owner)
             writer.write(owners[owner]?.digest ?? .zero)
         }
-        return sha256(writer.bytes).prefix64
+        return sha256(writer.bytes)
     }
 
     /// The entries of `owner` in the order in which they are sent: the certificate first, so that

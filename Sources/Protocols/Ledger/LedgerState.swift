@@ -78,7 +78,7 @@ extension LedgerState {
         self.init(configuration: configuration, at: now)
         (owners, order, entryCount) = (other.owners, other.order, other.entryCount)
         (byteCount, userByteCount) = (other.byteCount, other.userByteCount)
-        counter = owners[local]?.entries.map(\.entry.version).max() ?? 0
+        counter = version(of: local)
     }
 }
 
@@ -123,14 +123,7 @@ extension LedgerState {
     package var knownOwners: [NodeID] { order }
 
     /// Equal on two nodes exactly when they hold the same entries.
-    package var digest: Bytes32 {
-        var writer = ByteWriter(capacity: order.count * 64)
-        for owner in order {
-            writer.write(owner)
-            writer.write(owners[owner]?.digest ?? .zero)
-        }
-        return sha256(writer.bytes)
-    }
+    package var digest: Bytes32 { digest(of: order[...]) }
 
     func held(_ id: LedgerKey) -> StoredEntry? {
         owners[id.owner]?[id]

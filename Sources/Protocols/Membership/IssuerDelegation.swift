@@ -103,10 +103,3 @@ func signedObject(_ kind: String, meshID: [UInt8]) -> ByteWriter {
     writer.write(raw: meshID)
     return writer
 }
-
-extension ByteReader {
-    mutating func readSignature() throws(DecodingFailure) -> Signature {
-        guard let signature = Signature(try readBytes(64)) else { throw .truncated }
-        return signature
-    }
-}

@@ -73,7 +73,7 @@ struct ContactMessage {
         let bootNonce = try reader.readUInt64()
         let observed = try SocketAddress(from: &reader)
         let credential = try reader.readLongBytes(limit: credentialLimit)
-        guard let signature = Signature(try reader.readBytes(64)) else { throw .truncated }
+        let signature = try reader.readSignature()
         let message = ContactMessage(
             transaction: transaction, suites: suites, capabilities: capabilities,
             bootNonce: bootNonce, observed: observed, credential: credential)
