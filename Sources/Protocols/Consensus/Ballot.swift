@@ -61,10 +61,6 @@ package enum Outcome: Hashable, Sendable {
     case abandoned(by: NodeID)
 
     package static let factsLimit = 64
-
-    var isAbandoned: Bool {
-        if case .abandoned = self { true } else { false }
-    }
 }
 
 /// What a register can hold.
@@ -86,8 +82,12 @@ package enum RegisterValue: Hashable, Sendable {
         if case .outcome(.abandoned) = self { true } else { false }
     }
 
-    package var isReady: Bool {
-        if case .outcome(.ready) = self { true } else { false }
+    package var isReady: Bool { ready != nil }
+
+    /// The contents of a `ready` outcome.
+    var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {
+        guard case .outcome(.ready(let owner, let caHash, let facts)) = self else { return nil }
+        return (owner, caHash, facts)
     }
 
     package var hash: Bytes32 { sha256(encoded) }

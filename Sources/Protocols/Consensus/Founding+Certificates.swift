@@ -1,11 +1,12 @@
 import MeshBase
 
 extension Founding {
-    /// Records a value that a quorum accepted, and sends the certificate to every voter.
-    mutating func publish(
-        _ certificate: DecisionCertificate, at now: BootInstant,
-        into actions: inout [FoundingAction]
+    /// Counts a verified vote for this node's proposal. Once a quorum has accepted the value,
+    /// records it and sends the certificate to every voter.
+    mutating func noteVote(
+        _ vote: [UInt8], by voter: NodeID, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
+        guard let certificate = proposal?.proposer.accepted(by: voter, vote: vote) else { return }
         proposal = nil
         learn(certificate, at: now, into: &actions)
         for voter in reachableVoters { sendCertificate(certificate, to: voter, into: &actions) }
@@ -66,9 +67,9 @@ extension Founding {
             }
             if statement.generation < record.generation { return .stale }
             return record.claim.value == statement.value ? .stale : nil
-        case .outcome(let outcome):
+        case .outcome:
             let isEarlier = statement.generation < record.generation
-            if isEarlier, outcome.isAbandoned || record.reset != nil { return .stale }
+            if isEarlier, statement.value.isAbandoned || record.reset != nil { return .stale }
             return record.outcome.value == statement.value ? .stale : nil
         }
     }
@@ -151,19 +152,18 @@ extension Founding {
             return "generation \(generation) is certified as both abandoned and ready"
         }
         guard generation == record.generation else { return nil }
+        let lacksClaim =
+            "generation \(generation) is certified as ready for a founder that does not hold "
+            + "the claim"
         switch statement.value {
         case .claim(let claim):
-            if case .outcome(.ready(let owner, _, _)) = record.outcome.value, owner != claim.owner {
-                return "generation \(generation) is certified as ready for a founder that does not "
-                    + "hold the claim"
+            if let ready = record.outcome.value?.ready, ready.owner != claim.owner {
+                return lacksClaim
             }
             guard let known = record.claim.value, known != statement.value else { return nil }
             return "two certified founders for generation \(generation)"
         case .outcome(.ready(let owner, _, _)):
-            guard let known = claimOwner, known != owner else { return nil }
-            return
-                "generation \(generation) is certified as ready for a founder that does not hold "
-                + "the claim"
+            return claimOwner == nil || claimOwner == owner ? nil : lacksClaim
         case .outcome(.abandoned): return nil
         }
     }

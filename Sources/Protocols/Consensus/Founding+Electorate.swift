@@ -209,7 +209,7 @@ extension Founding {
     /// Whether to count a promise from `peer` without a voter list: if `peer` lacks the capability,
     /// or after repeated failures.
     func acceptsPromiseWithoutVoterList(of peer: NodeID) -> Bool {
-        !voterSelection.votersWithVoterLists.contains(peer) || failures > 1
+        !sendsVoterList(peer) || failures > 1
     }
 }
 

@@ -9,9 +9,7 @@ extension Founding {
         if start != nil, claimOwner != node || record.startedGeneration != record.generation {
             return "I2: a datastore is running here without the claim"
         }
-        if isReady, let owner = claimOwner,
-            case .outcome(.ready(let founder, _, _)) = record.outcome.value, founder != owner
-        {
+        if let claimOwner, let ready = record.outcome.value?.ready, ready.owner != claimOwner {
             return "I3: the certified founder does not hold the claim"
         }
         if record.generation > 1, !isReady, record.reset?.generation != record.generation,

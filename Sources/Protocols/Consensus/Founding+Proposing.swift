@@ -241,11 +241,7 @@ extension Founding {
             proposer.ballot, proposer.value, rules: rules)
         guard answer == .yes else { return }
         saveVote(into: &actions)
-        let signature = vote(for: proposer.statement)
-        let voter = node
-        if let certificate = proposal?.proposer.accepted(by: voter, vote: signature) {
-            publish(certificate, at: now, into: &actions)
-        }
+        noteVote(vote(for: proposer.statement), by: node, at: now, into: &actions)
     }
 
     mutating func receiveProposalResponse(
@@ -278,9 +274,7 @@ extension Founding {
                 actions.append(.dropped(.badVote))
                 return
             }
-            if let certificate = proposal?.proposer.accepted(by: peer, vote: signature) {
-                publish(certificate, at: now, into: &actions)
-            }
+            noteVote(signature, by: peer, at: now, into: &actions)
         case .refusal(_, _, .promisedHigher(let higher)):
             highestRound = max(highestRound, higher.round)
             failProposal(at: now, random: &random)
@@ -300,25 +294,12 @@ extension FoundingMessage.Body {
     /// Whether this is a response to the current request of `proposer`.
     fileprivate func answers(_ proposer: Proposer) -> Bool {
         switch self {
-        case .promise(let register, let ballot, _, _):
-            register == proposer.register && ballot == proposer.ballot
-                && proposer.stage == .preparing
-        case .accepted(let register, let ballot, _, _):
-            register == proposer.register && ballot == proposer.ballot
-                && proposer.stage == .accepting
-        case .refusal(let register, let ballot, let refusal):
-            register == proposer.register && ballot == proposer.ballot
-                && refusal.isValidRejection(ballot)
+        case .promise(proposer.register, proposer.ballot, _, _): proposer.stage == .preparing
+        case .accepted(proposer.register, proposer.ballot, _, _): proposer.stage == .accepting
+        case .refusal(proposer.register, proposer.ballot, .promisedHigher(let higher)):
+            higher > proposer.ballot
+        case .refusal(proposer.register, proposer.ballot, .held): true
         default: false
-        }
-    }
-}
-
-extension FoundingMessage.Refusal {
-    fileprivate func isValidRejection(_ ballot: Ballot) -> Bool {
-        switch self {
-        case .promisedHigher(let higher): higher > ballot
-        case .held: true
         }
     }
 }

@@ -19,23 +19,16 @@ extension Founding {
     package var generation: UInt32 { record.generation }
 
     /// See ``FoundingView/owner``.
-    package var owner: NodeID? {
-        if case .outcome(.ready(let founder, _, _)) = record.outcome.value { return founder }
-        return claimOwner
-    }
+    package var owner: NodeID? { record.outcome.value?.ready?.owner ?? claimOwner }
 
     /// See ``FoundingView/startDeadline``.
     package var startDeadline: BootInstant? { start?.deadline }
 
     /// The CA hash in the certified `ready` outcome.
-    package var readyCAHash: Bytes32? {
-        if case .outcome(.ready(_, let caHash, _)) = record.outcome.value { caHash } else { nil }
-    }
+    package var readyCAHash: Bytes32? { record.outcome.value?.ready?.caHash }
 
     /// The facts in the certified `ready` outcome.
-    package var readyFacts: [UInt8] {
-        if case .outcome(.ready(_, _, let facts)) = record.outcome.value { facts } else { [] }
-    }
+    package var readyFacts: [UInt8] { record.outcome.value?.ready?.facts ?? [] }
 
     private var voterViews: [FoundingView.VoterView] {
         record.voters.sorted().map { voter in

@@ -55,14 +55,10 @@ extension Founding {
     ) {
         let generation = message.generation
         switch message.body {
-        case .probe(let status):
+        case .probe(let status), .status(let status):
             receiveStatus(
-                status, generation: generation, isProbe: true, from: peer, at: now,
-                into: &actions)
-        case .status(let status):
-            receiveStatus(
-                status, generation: generation, isProbe: false, from: peer, at: now,
-                into: &actions)
+                status, generation: generation, isProbe: message.body == .probe(status), from: peer,
+                at: now, into: &actions)
         case .prepare(let register, let ballot):
             guard isBallot(ballot, of: peer, in: generation, register, at: now, into: &actions)
             else { return }
@@ -165,8 +161,7 @@ extension Founding {
         let accepted = self[register].acceptor.accepted
         // The previous release treats q promises as enough, and cannot parse a promise with a voter
         // list.
-        let namesVoters =
-            voterSelection.votersWithVoterLists.contains(ballot.node) || quorum > certificateQuorum
+        let namesVoters = sendsVoterList(ballot.node) || quorum > certificateQuorum
         let known = namesVoters ? record.voters.map(\.shortKey) : nil
         send(
             .promise(register, ballot, accepted: accepted, known: known), to: ballot.node,

@@ -255,10 +255,6 @@ package struct FoundingView: Hashable, Sendable {
 
     /// The contents of the ready certificate.
     package var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {
-        guard
-            case .outcome(.ready(let owner, let caHash, let facts)) =
-                readyCertificate?.statement.value
-        else { return nil }
-        return (owner, caHash, facts)
+        readyCertificate?.statement.value.ready
     }
 }

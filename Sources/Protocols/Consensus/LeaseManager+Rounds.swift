@@ -2,7 +2,7 @@ import MeshBase
 
 /// One CASPaxos round: collect promises, take the newest accepted value, and request that the
 /// voters accept the value derived from it.
-struct Round: Hashable, Sendable {
+struct Round: Sendable {
     enum Intent: Hashable, Sendable {
         /// Become the holder under the next number.
         case acquire(session: UInt64)
@@ -25,15 +25,6 @@ struct Round: Hashable, Sendable {
     var blocked: Set<NodeID> = []
     var resendAt: BootInstant
     var endsAt: BootInstant
-
-    static func == (left: Round, right: Round) -> Bool {
-        left.ballot == right.ballot && left.key == right.key
-    }
-
-    func hash(into hasher: inout Hasher) {
-        hasher.combine(ballot)
-        hasher.combine(key)
-    }
 }
 
 extension LeaseManager {
@@ -144,7 +135,7 @@ extension LeaseManager {
         if let accepted, let value, round.newest.map({ accepted > $0.mark }) ?? true {
             round.newest = (accepted, value)
         }
-        guard round.promises.count >= chain?.quorum ?? .max else {
+        guard round.promises.count >= quorum else {
             rounds[key] = round
             return
         }
@@ -173,25 +164,22 @@ extension LeaseManager {
     /// do.
     private func next(of round: Round) -> LeaseMessage.Value? {
         let newest = rules.adoptsNewest ? round.newest?.value : nil
+        var state = firstState
+        if case .lease(let known) = newest { state = known }
         switch round.intent {
         case .change(let members): return newest ?? .voters(members)
-        case .settle, .acquire, .release:
-            var state = firstState
-            if case .lease(let known) = newest { state = known }
-            switch round.intent {
-            case .acquire(let session):
-                let holder = LeaseHolder(node: node, session: session)
-                if state.holder != holder {
-                    guard state.number < LeaseState.numberLimit else { return nil }
-                    state = LeaseState(number: state.number + 1, holder: holder)
-                }
-            case .release(let session):
-                guard state.holder == LeaseHolder(node: node, session: session) else { return nil }
-                state.holder = nil
-            case .settle, .change: break
+        case .acquire(let session):
+            let holder = LeaseHolder(node: node, session: session)
+            if state.holder != holder {
+                guard state.number < LeaseState.numberLimit else { return nil }
+                state = LeaseState(number: state.number + 1, holder: holder)
             }
-            return .lease(state)
+        case .release(let session):
+            guard state.holder == LeaseHolder(node: node, session: session) else { return nil }
+            state.holder = nil
+        case .settle: break
         }
+        return .lease(state)
     }
 
     private mutating func accepted(
@@ -205,7 +193,7 @@ extension LeaseManager {
         }
         round.votes[voter] = vote
         rounds[key] = round
-        guard round.votes.count >= chain?.quorum ?? .max else { return }
+        guard round.votes.count >= quorum else { return }
         rounds[key] = nil
         switch (key, value) {
         case (.lease(let name), .lease(let state)):

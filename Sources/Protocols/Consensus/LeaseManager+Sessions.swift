@@ -41,6 +41,9 @@ struct Session: Hashable, Sendable {
     /// The latest expiry of the holds that blocked this session.
     var blockedUntil: BootInstant?
 
+    /// When the session is released, unless its client polls again.
+    var endsAt: BootInstant { max(wantedUntil, reportedDeadline ?? .zero) }
+
     /// Gives up a number under which no work has begun, to wait for another one.
     mutating func abandonNumber(retryAt: BootInstant) {
         (phase, number, nextStep) = (.waiting, 0, retryAt)
@@ -58,7 +61,6 @@ extension LeaseManager {
         _ name: String, session: UInt64, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LeaseAction]
     ) -> LeaseStatus {
-        let timing = self.timing
         precondition(LeaseRecord.isName(name), "the caller has checked the name")
         guard chain != nil else {
             return LeaseStatus(phase: .unavailable, cause: .noCluster)
@@ -150,8 +152,7 @@ extension LeaseManager {
                 sessions[name]?[index].deadline = nil
                 sessions[name]?[index].nextStep = session.wantedUntil
             }
-            let end = max(session.wantedUntil, session.reportedDeadline ?? .zero)
-            if now >= end {
+            if now >= session.endsAt {
                 if session.phase == .releasing {
                     remove(name, index)
                 } else {
@@ -160,15 +161,13 @@ extension LeaseManager {
             }
         }
         // Only the first session that is not lost makes progress.
-        guard let index = sessions[name]?.firstIndex(where: { $0.phase != .lost }) else { return }
-        let count = sessions[name]?.count ?? 0
-        for later in (index + 1)..<max(count, index + 1) {
-            guard let session = sessions[name]?[later] else { continue }
-            let end = max(session.wantedUntil, session.reportedDeadline ?? .zero)
-            sessions[name]?[later].nextStep = max(end, now + .milliseconds(1))
+        guard let list = sessions[name], let index = list.firstIndex(where: { $0.phase != .lost })
+        else { return }
+        for later in list.indices where later > index {
+            sessions[name]?[later].nextStep = max(list[later].endsAt, now + .milliseconds(1))
         }
-        guard let session = sessions[name]?[index], now >= session.nextStep else { return }
-        step(name, index, session, at: now, random: &random, into: &actions)
+        guard now >= list[index].nextStep else { return }
+        step(name, index, list[index], at: now, random: &random, into: &actions)
     }
 
     private mutating func step(
@@ -185,11 +184,9 @@ extension LeaseManager {
             sessions[name]?[index].nextStep =
                 now + timing.queryInterval * Double.random(in: 0.5...1.5, using: &random)
             sendVoters(.query(name), into: &actions)
-            if isVoter, let state = record?.slots[name]?.accepted?.state ?? Optional(firstState) {
-                seen(
-                    name, state, isFree: ownIsFree(name, at: now), by: node, at: now, into: &actions
-                )
-            }
+            guard isVoter else { return }
+            let state = record?.slots[name]?.accepted?.state ?? firstState
+            seen(name, state, isFree: ownIsFree(name, at: now), by: node, at: now, into: &actions)
         case .acquiring:
             sessions[name]?[index].nextStep = now + timing.resend
             if rounds[key] == nil { sessions[name]?[index].phase = .waiting }
@@ -197,14 +194,8 @@ extension LeaseManager {
             requestHolds(name, index, at: now, random: &random, into: &actions)
         case .releasing:
             sessions[name]?[index].nextStep = now + timing.resend
-            if session.number == 0 {
-                // The round in progress may make this session the holder, so let it finish first.
-                if rounds[key] == nil {
-                    begin(.release(session: session.id), on: key, at: now, into: &actions)
-                }
-            } else {
-                begin(.release(session: session.id), on: key, at: now, into: &actions)
-            }
+            // A round in progress may make this session the holder. `begin` lets it finish first.
+            begin(.release(session: session.id), on: key, at: now, into: &actions)
         case .lost: break
         }
     }
@@ -230,7 +221,7 @@ extension LeaseManager {
         sessions[name]?[index].holder = isFree ? nil : state.holder?.node
         guard isFree else { return }
         sessions[name]?[index].free.insert(voter)
-        guard let free = sessions[name]?[index].free.count, free >= chain?.quorum ?? .max,
+        guard let free = sessions[name]?[index].free.count, free >= quorum,
             rounds[.lease(name)] == nil
         else { return }
         sessions[name]?[index].phase = .acquiring
@@ -320,8 +311,7 @@ extension LeaseManager {
             session.phase == .gathering || session.phase == .held
         else { return }
         sessions[name]?[index].grants.insert(voter)
-        guard let grants = sessions[name]?[index].grants.count, grants >= chain?.quorum ?? .max
-        else { return }
+        guard let grants = sessions[name]?[index].grants.count, grants >= quorum else { return }
         let deadline = askedAt + timing.hold
         guard now < deadline else { return }
         sessions[name]?[index].deadline = max(deadline, session.deadline ?? .zero)

@@ -24,17 +24,12 @@ extension LeaseManager {
             send(
                 .seen(name, state ?? firstState, isFree: isFree(name, state: state, at: now)),
                 to: peer, into: &actions)
+        case .prepare(_, let ballot) where ballot.node != peer,
+            .accept(_, let ballot, _) where ballot.node != peer:
+            actions.append(.dropped(.forbidden))
         case .prepare(let key, let ballot):
-            guard ballot.node == peer else {
-                actions.append(.dropped(.forbidden))
-                return
-            }
             send(promise(key, ballot, into: &actions), to: peer, into: &actions)
         case .accept(let key, let ballot, let value):
-            guard ballot.node == peer else {
-                actions.append(.dropped(.forbidden))
-                return
-            }
             send(accept(key, ballot, value, at: now, into: &actions), to: peer, into: &actions)
         case .settled(let name, let ballot):
             settle(name, ballot, into: &actions)
@@ -65,19 +60,28 @@ extension LeaseManager {
         return state?.holder == nil || !(isHeld && rules.honorsHolds)
     }
 
+    private func hasRoom(for name: String) -> Bool {
+        record?.slots[name] != nil || record?.slots.count ?? 0 < LeaseRecord.nameLimit
+    }
+
+    /// Why this voter can neither promise nor accept `ballot` for a lease.
+    private func refusal(of ballot: Ballot, for name: String) -> LeaseMessage.Refusal? {
+        if let higher = record?.slots[name]?.promised, higher > ballot {
+            return .promisedHigher(higher)
+        }
+        return hasRoom(for: name) ? nil : .full
+    }
+
     mutating func promise(
         _ key: LeaseMessage.Key, _ ballot: Ballot, into actions: inout [LeaseAction]
     ) -> LeaseMessage.Body {
         highestRound = max(highestRound, ballot.round)
         switch key {
         case .lease(let name):
+            if let refusal = refusal(of: ballot, for: name) {
+                return .refusal(key, ballot, refusal)
+            }
             var slot = record?.slots[name] ?? LeaseSlot()
-            if let promised = slot.promised, promised > ballot {
-                return .refusal(key, ballot, .promisedHigher(promised))
-            }
-            if record?.slots[name] == nil, record?.slots.count ?? 0 >= LeaseRecord.nameLimit {
-                return .refusal(key, ballot, .full)
-            }
             if slot.promised != ballot {
                 slot.promised = ballot
                 record?.slots[name] = slot
@@ -126,13 +130,8 @@ extension LeaseManager {
         into actions: inout [LeaseAction]
     ) -> LeaseMessage.Body {
         let key = LeaseMessage.Key.lease(name)
+        if let refusal = refusal(of: ballot, for: name) { return .refusal(key, ballot, refusal) }
         var slot = record?.slots[name] ?? LeaseSlot()
-        if let promised = slot.promised, promised > ballot {
-            return .refusal(key, ballot, .promisedHigher(promised))
-        }
-        if record?.slots[name] == nil, record?.slots.count ?? 0 >= LeaseRecord.nameLimit {
-            return .refusal(key, ballot, .full)
-        }
         if let accepted = slot.accepted, accepted.ballot == ballot, accepted.epoch == epoch {
             return accepted.state == state
                 ? .accepted(key, ballot, vote: []) : .refusal(key, ballot, .held)
@@ -159,9 +158,7 @@ extension LeaseManager {
         _ name: String, number: UInt64, length: Duration, at now: BootInstant
     ) -> Bool {
         if let known = record?.slots[name]?.accepted?.state.number, known > number { return false }
-        if record?.slots[name] == nil, record?.slots.count ?? 0 >= LeaseRecord.nameLimit {
-            return false
-        }
+        guard hasRoom(for: name) else { return false }
         // Every hold has a slot in the record, which bounds the number of holds.
         if record?.slots[name] == nil { record?.slots[name] = LeaseSlot() }
         if let hold = holds[name], hold.number > number, hold.until > now { return false }

@@ -80,11 +80,12 @@ package struct LeaseManager: Sendable {
     var timing: LeaseTiming { configuration.timing }
     var rules: LeaseRules { configuration.rules }
     var epoch: UInt32 { chain?.epoch ?? 0 }
+    var quorum: Int { chain?.quorum ?? .max }
     package var voters: [NodeID] { chain?.members ?? [] }
     package var voterEpoch: UInt32 { epoch }
 
     func hasQuorum(without excluded: Set<NodeID>) -> Bool {
-        voters.count { !excluded.contains($0) } >= chain?.quorum ?? .max
+        voters.count { !excluded.contains($0) } >= quorum
     }
 
     /// Starts a generation once its cluster is ready, with the founder as the first voter.
@@ -127,40 +128,23 @@ package struct LeaseManager: Sendable {
             // Nobody queries a former server, although it may be the only one that knows a change.
             if message.epoch > epoch { send(.want, to: peer, into: &actions) }
             return
-        case .voters(let link):
-            receive(link, from: peer, at: now, into: &actions)
-            advance(at: now, random: &random, into: &actions)
-            return
-        default: break
-        }
-        guard message.epoch == epoch else {
+        case .voters(let link): receive(link, from: peer, at: now, into: &actions)
+        case _ where message.epoch < epoch:
             actions.append(.dropped(.otherEpoch))
-            if message.epoch < epoch {
-                sendLinks(after: message.epoch, to: peer, into: &actions)
-            } else {
-                send(.want, to: peer, into: &actions)
-            }
-            return
-        }
-        handle(message.body, from: peer, at: now, random: &random, into: &actions)
-        advance(at: now, random: &random, into: &actions)
-    }
-
-    private mutating func handle(
-        _ body: LeaseMessage.Body, from peer: NodeID, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [LeaseAction]
-    ) {
-        switch body {
+            return sendLinks(after: message.epoch, to: peer, into: &actions)
+        case _ where message.epoch > epoch:
+            actions.append(.dropped(.otherEpoch))
+            return send(.want, to: peer, into: &actions)
         case .query, .prepare, .accept, .hold, .settled:
-            handleWithinLimits(body, from: peer, at: now, into: &actions)
+            handleWithinLimits(message.body, from: peer, at: now, into: &actions)
         case .seen, .promise, .accepted, .refusal, .holdGrant, .holdRefusal:
-            guard voters.contains(peer) else {
+            if voters.contains(peer) {
+                take(message.body, from: peer, at: now, random: &random, into: &actions)
+            } else {
                 actions.append(.dropped(.notAVoter))
-                return
             }
-            take(body, from: peer, at: now, random: &random, into: &actions)
-        case .want, .voters: break
         }
+        advance(at: now, random: &random, into: &actions)
     }
 
     package mutating func timeout(

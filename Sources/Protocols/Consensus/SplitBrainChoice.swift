@@ -106,9 +106,6 @@ extension Founding {
         self.choice = choice
         record.hasContradiction = false
         if let owner, owner != choice.founder {
-            if start != nil {
-                stopDatastore(reason: "an operator chose to keep another cluster", into: &actions)
-            }
             abortEverything(reason: "an operator chose to keep another cluster", into: &actions)
             record.claim.certificate = nil
             record.outcome.certificate = nil
