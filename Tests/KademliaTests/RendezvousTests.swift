@@ -184,10 +184,10 @@ struct RendezvousTests {
         _ = looks(for: .seconds(1_800))
         let later = looks(for: .seconds(480))
         #expect(first >= 40 && later >= 8 && later <= 48, "\(first), then \(later)")
-        meeting.setIsolated(false, at: .zero + passed)
+        meeting.schedule.setIsolated(false, at: .zero + passed)
         let inCompany = looks(for: .seconds(60))
         #expect(inCompany <= 8, "\(inCompany)")
-        meeting.setIsolated(true, at: .zero + passed)
+        meeting.schedule.setIsolated(true, at: .zero + passed)
         let again = looks(for: .seconds(60))
         #expect(again >= 40, "\(again)")
     }

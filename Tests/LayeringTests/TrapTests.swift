@@ -155,7 +155,7 @@ struct TrapTests {
             Place("Consensus/LeaseVoters.swift", chain, times: 4),
             Place("DNS/DNSReader.swift", "the highest byte of four"),
             Place("DNS/NamePattern.swift", "the parser compares the two", times: 2),
-            Place("DNS/UpstreamReply.swift", "offsets at which the decoder has read", times: 4),
+            Place("DNS/UpstreamReply.swift", "offsets at which the decoder has read", times: 2),
             Place("DataPlane/ChannelTable.swift", widened),
             Place("DataPlane/PacketPlane.swift", namesake),
             Place("Kademlia/KRPCMessage+Encoding.swift", "a port is widened; " + key, times: 3),

@@ -43,14 +43,7 @@ struct ClientQuery {
     ) -> [UInt8] {
         var writer = beginResponse(code)
         writer.setFlags(responseFlags(code).union(flags).union(.truncated))
-        for record in answers {
-            let end = writer.count
-            writer.write(record, in: .answer)
-            guard writer.count + trailerSize > limit else { continue }
-            writer.truncate(to: end)
-            writer.decrement(.answer)
-            break
-        }
+        writer.write(answers, in: .answer, limit: limit - trailerSize)
         finish(&writer, code)
         return writer.bytes
     }

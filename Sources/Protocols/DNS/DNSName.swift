@@ -142,7 +142,7 @@ extension DNSName: CustomStringConvertible, LosslessStringConvertible {
         }
         var labels: [[UInt8]] = []
         var label: [UInt8] = []
-        var rest = text.utf8[...]
+        var rest = Array(text.utf8)[...]
         while let byte = rest.popFirst() {
             if byte == UInt8(ascii: ".") {
                 labels.append(label)
@@ -158,7 +158,8 @@ extension DNSName: CustomStringConvertible, LosslessStringConvertible {
         self.init(labels: labels)
     }
 
-    private static func unescape(_ rest: inout Substring.UTF8View) -> UInt8? {
+    /// Reads the `X` or `DDD` that follows a backslash.
+    static func unescape(_ rest: inout ArraySlice<UInt8>) -> UInt8? {
         guard let first = rest.popFirst() else { return nil }
         guard (48...57).contains(first) else { return first }
         guard let second = rest.popFirst(), let third = rest.popFirst(),

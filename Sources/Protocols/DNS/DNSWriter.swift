@@ -25,7 +25,7 @@ struct DNSWriter {
         self.init(id: id, flags: flags)
         guard questionEnd > DNSReader.headerSize else { return }
         bytes.append(contentsOf: query[DNSReader.headerSize..<questionEnd])
-        setCount(.question, 1)
+        increment(.question)
         noteLabels(from: DNSReader.headerSize)
     }
 
@@ -38,29 +38,26 @@ struct DNSWriter {
 
     var count: Int { bytes.count }
 
-    mutating func setCount(_ section: Section, _ count: Int) {
-        storeUInt16(UInt16(clamping: count), into: &bytes, at: section.rawValue)
-    }
-
     mutating func increment(_ section: Section) {
         let count = loadUInt16(bytes, at: section.rawValue)
         storeUInt16(count &+ 1, into: &bytes, at: section.rawValue)
-    }
-
-    /// Decrements the record count of `section`.
-    mutating func decrement(_ section: Section) {
-        let offset = section.rawValue
-        storeUInt16(loadUInt16(bytes, at: offset) &- 1, into: &bytes, at: offset)
     }
 
     mutating func setFlags(_ flags: DNSFlags) {
         storeUInt16(flags.rawValue, into: &bytes, at: 2)
     }
 
-    /// Discards everything after the first `count` bytes.
-    mutating func truncate(to count: Int) {
-        bytes.removeLast(bytes.count - count)
-        labelOffsets.removeAll { Int($0) >= count }
+    /// Writes records up to the first one that would make the message exceed `limit` bytes.
+    mutating func write(_ records: [ResourceRecord], in section: Section, limit: Int) {
+        for record in records {
+            let count = bytes.count
+            write(record, in: section)
+            guard bytes.count > limit else { continue }
+            bytes.removeLast(bytes.count - count)
+            labelOffsets.removeAll { Int($0) >= count }
+            let offset = section.rawValue
+            return storeUInt16(loadUInt16(bytes, at: offset) &- 1, into: &bytes, at: offset)
+        }
     }
 
     mutating func write(_ value: UInt8) {

@@ -130,10 +130,3 @@ func comparisonKey(_ record: ResourceRecord) -> [UInt8] {
 func precedesKey(_ first: [UInt8], _ second: [UInt8]) -> Bool {
     first.lexicographicallyPrecedes(second)
 }
-
-func precedes(_ first: [[UInt8]], _ second: [[UInt8]]) -> Bool {
-    for (ours, theirs) in zip(first, second) where ours != theirs {
-        return ours.lexicographicallyPrecedes(theirs)
-    }
-    return first.count < second.count
-}

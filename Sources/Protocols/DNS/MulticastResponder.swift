@@ -166,8 +166,8 @@ package struct MulticastResponder {
         guard case .probing = phase else { return false }
         let theirs = message.authorities.filter { $0.name == instance }.map(comparisonKey)
         if !theirs.isEmpty {
-            let ours = [serviceRecord, textRecord].map(comparisonKey)
-            if precedes(ours.sorted(by: precedesKey), theirs.sorted(by: precedesKey)) {
+            let ours = [serviceRecord, textRecord].map(comparisonKey).sorted(by: precedesKey)
+            if ours.lexicographicallyPrecedes(theirs.sorted(by: precedesKey), by: precedesKey) {
                 return true
             }
         }

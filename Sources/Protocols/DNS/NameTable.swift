@@ -264,10 +264,6 @@ private struct NameTableBuilder {
     var reverse: [ReverseHost] = []
     var rejected: [String] = []
 
-    init(zone: DNSName) {
-        self.zone = zone
-    }
-
     mutating func add(_ host: HostEntry) {
         guard let relative = DNSName(host.name), !relative.isRoot,
             let name = relative.appending(zone), reserve(name)

@@ -96,8 +96,7 @@ enum ServiceParameter {
 func opaqueText(_ type: RecordType, _ raw: [UInt8]) -> String {
     var reader = DNSReader(raw)
     if let text = try? composedText(type, &reader, raw), reader.offset == raw.count { return text }
-    let digits = raw.map { hexPair($0) }.joined()
-    return raw.isEmpty ? "\\# 0" : "\\# \(raw.count) \(digits)"
+    return raw.isEmpty ? "\\# 0" : "\\# \(raw.count) \(raw.hex)"
 }
 
 private func composedText(
@@ -119,8 +118,8 @@ private func composedText(
         return "\(flags) \(tag) \(quotedText(try reader.readBytes(raw.count - reader.offset)))"
     case .tlsa:
         let head = "\(try reader.readByte()) \(try reader.readByte()) \(try reader.readByte())"
-        let hash = try reader.readBytes(raw.count - reader.offset).map { hexPair($0) }
-        return "\(head) \(hash.joined())"
+        let hash = try reader.readBytes(raw.count - reader.offset)
+        return "\(head) \(hash.hex)"
     case .svcb, .https:
         var words = ["\(try reader.readUInt16())", try reader.readName().fullyQualifiedText]
         while reader.offset < raw.count {
@@ -131,11 +130,6 @@ private func composedText(
         return words.joined(separator: " ")
     default: return nil
     }
-}
-
-private func hexPair(_ byte: UInt8) -> String {
-    let digits = String(byte, radix: 16)
-    return digits.count == 1 ? "0\(digits)" : digits
 }
 
 /// Returns `bytes` as a quoted string, with non-printable characters escaped.

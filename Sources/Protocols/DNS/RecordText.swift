@@ -212,7 +212,7 @@ struct RecordToken {
                 switch byte {
                 case UInt8(ascii: "\""): isQuoted.toggle()
                 case UInt8(ascii: "\\") where !rest.isEmpty && rest.first != UInt8(ascii: "#"):
-                    guard let escaped = unescaped(&rest) else { return nil }
+                    guard let escaped = DNSName.unescape(&rest) else { return nil }
                     bytes.append(escaped)
                 case UInt8(ascii: "\n"), UInt8(ascii: "\r"), 0: return nil
                 default: bytes.append(byte)
@@ -222,15 +222,6 @@ struct RecordToken {
             let written = all[start..<rest.startIndex]
             words.append(RecordToken(bytes: bytes, text: String(decoding: written, as: UTF8.self)))
         }
-    }
-
-    private static func unescaped(_ rest: inout ArraySlice<UInt8>) -> UInt8? {
-        guard let first = rest.popFirst() else { return nil }
-        guard (48...57).contains(first) else { return first }
-        guard let second = rest.popFirst(), let third = rest.popFirst(),
-            (48...57).contains(second), (48...57).contains(third)
-        else { return nil }
-        return UInt8(exactly: Int(first - 48) * 100 + Int(second - 48) * 10 + Int(third - 48))
     }
 
     func hexBytes() -> [UInt8]? {

@@ -77,7 +77,7 @@ extension Resolver {
         actions.append(.closeExchange(probe.exchange))
     }
 
-    private mutating func drop(_ reason: DNSDropReason, into actions: inout [ResolverAction]) {
+    mutating func drop(_ reason: DNSDropReason, into actions: inout [ResolverAction]) {
         counters.dropped += 1
         actions.append(.dropped(reason))
     }

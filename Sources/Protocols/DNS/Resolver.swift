@@ -101,9 +101,7 @@ package struct Resolver {
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
         switch parseQuery(bytes) {
-        case .ignore(let reason):
-            counters.dropped += 1
-            actions.append(.dropped(reason))
+        case .ignore(let reason): drop(reason, into: &actions)
         case .refuse(let response):
             guard admit(client, isVerified: false, at: now) else {
                 return actions.append(.dropped(.rateLimited))
@@ -275,14 +273,7 @@ extension ClientQuery {
             return truncatedResponse(
                 answer.code, flags: flags, answers: Array(answers), limit: limit)
         }
-        for record in answer.additionals {
-            let before = writer.count
-            writer.write(record, in: .additional)
-            guard writer.count + trailerSize > limit else { continue }
-            writer.truncate(to: before)
-            writer.decrement(.additional)
-            break
-        }
+        writer.write(answer.additionals, in: .additional, limit: limit - trailerSize)
         finish(&writer, answer.code)
         return writer.bytes
     }

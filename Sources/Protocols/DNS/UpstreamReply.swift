@@ -93,7 +93,7 @@ struct UpstreamReply {
         let wantsAuthentic =
             query.flags.contains(.authenticData) || query.edns?.dnssecOK ?? false
         guard query.aliases.isEmpty else {
-            return renderAliased(query, age: age, stale: stale, limit: limit)
+            return renderAliased(query, options: options, age: age, stale: stale, limit: limit)
         }
         guard bytes.count + trailerSize <= limit else {
             let answers = message(age: age, stale: stale)?.answers ?? []
@@ -110,10 +110,7 @@ struct UpstreamReply {
         for index in DNSReader.headerSize..<questionEnd {
             response[index] = query.bytes[index]
         }
-        for offset in ttlOffsets {
-            let ttl = stale ? UpstreamReply.staleLifetime : remaining(at: Int(offset), age: age)
-            storeUInt32(ttl, into: &response, at: Int(offset))
-        }
+        updateTTLs(in: &response, age: age, stale: stale)
         options?.append(to: &response)
         return response
     }
@@ -122,7 +119,7 @@ struct UpstreamReply {
     /// owner name is ours (RFC 1035 section 4.1.1), and has the target's response code (RFC 6604
     /// section 3).
     private func renderAliased(
-        _ query: ClientQuery, age: UInt32, stale: Bool, limit: Int
+        _ query: ClientQuery, options: EDNS?, age: UInt32, stale: Bool, limit: Int
     ) -> [UInt8] {
         guard let message = message(age: age, stale: stale), !isFailure else {
             return query.emptyResponse(.serverFailure)
@@ -132,8 +129,6 @@ struct UpstreamReply {
         let answers = query.aliases + message.answers
         for record in answers { writer.write(record, in: .answer) }
         for record in message.authorities { writer.write(record, in: .authority) }
-        var options = query.responseOptions()
-        if stale { options?.extendedError = EDNS.staleAnswer }
         guard writer.count + (options?.size ?? 0) <= limit else {
             return query.truncatedResponse(
                 code, flags: .authoritative, answers: answers, limit: limit)
@@ -145,18 +140,20 @@ struct UpstreamReply {
     /// The reply, `age` seconds after it arrived.
     private func message(age: UInt32, stale: Bool) -> DNSMessage? {
         var aged = bytes
-        for offset in ttlOffsets {
-            let ttl = stale ? UpstreamReply.staleLifetime : remaining(at: Int(offset), age: age)
-            storeUInt32(ttl, into: &aged, at: Int(offset))
-        }
+        updateTTLs(in: &aged, age: age, stale: stale)
         // The bytes were validated on receipt.
         return try? DNSMessage(decoding: aged)
     }
 
-    private func remaining(at offset: Int, age: UInt32) -> UInt32 {
-        let ttl = loadUInt32(bytes, at: offset)
-        let capped = ttl > 0x7FFF_FFFF ? 0 : min(ttl, ttlLimit)
-        return capped > age ? capped - age : 0
+    /// Sets the TTLs in a copy of `bytes` to what remains of them after `age` seconds.
+    private func updateTTLs(in message: inout [UInt8], age: UInt32, stale: Bool) {
+        for offset in ttlOffsets {
+            let ttl = loadUInt32(bytes, at: Int(offset))
+            let capped = ttl > 0x7FFF_FFFF ? 0 : min(ttl, ttlLimit)
+            let remaining = capped > age ? capped - age : 0
+            let served = stale ? UpstreamReply.staleLifetime : remaining
+            storeUInt32(served, into: &message, at: Int(offset))
+        }
     }
 }
 

@@ -65,11 +65,11 @@ package struct DHTAgent: Sendable {
         for secret in Secret.allCases { rendezvous[secret]?.setEndpoints(addresses, at: now) }
     }
 
-    /// See ``Rendezvous/setIsolated(_:at:)``.
+    /// See ``SearchSchedule/setIsolated(_:at:)``.
     package mutating func setIsolated(_ alone: Bool, at now: BootInstant) {
         for secret in Secret.allCases {
-            rendezvous[secret]?.setIsolated(alone, at: now)
-            announcers[secret]?.setIsolated(alone, at: now)
+            rendezvous[secret]?.schedule.setIsolated(alone, at: now)
+            announcers[secret]?.schedule.setIsolated(alone, at: now)
         }
     }
 
@@ -84,8 +84,8 @@ package struct DHTAgent: Sendable {
 
     /// Sets whether this node publishes under the token's secret. It always searches under it.
     package mutating func setPublishesUnderToken(_ publishes: Bool, at now: BootInstant) {
-        rendezvous[.token]?.setPublishes(publishes, at: now)
-        announcers[.token]?.setPublishes(publishes, at: now)
+        rendezvous[.token]?.schedule.setPublishes(publishes, at: now)
+        announcers[.token]?.schedule.setPublishes(publishes, at: now)
     }
 
     /// Runs `body` on the node and passes the resulting actions to the rendezvous.
@@ -116,7 +116,7 @@ package struct DHTAgent: Sendable {
     package var deadline: BootInstant? {
         var next = node.deadline
         for each in rendezvous.values { next = earlier(next, each.deadline) }
-        for each in announcers.values { next = earlier(next, each.deadline) }
+        for each in announcers.values { next = earlier(next, each.schedule.nextRound) }
         return next
     }
 
@@ -195,8 +195,8 @@ package struct DHTAgent: Sendable {
                 perform(wanted, under: slot.secret, at: now, random: &random, into: &actions)
             case .met:
                 for secret in Secret.allCases where node.nodeCount == 1 {
-                    rendezvous[secret]?.dhtIsReady(at: now.boot)
-                    announcers[secret]?.dhtIsReady(at: now.boot)
+                    rendezvous[secret]?.schedule.dhtIsReady(at: now.boot)
+                    announcers[secret]?.schedule.dhtIsReady(at: now.boot)
                 }
                 actions.append(result)
             case .send, .observed, .found, .foundPeers, .dropped:

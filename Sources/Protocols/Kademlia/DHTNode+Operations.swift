@@ -6,16 +6,12 @@ struct RunningOperation: Sendable {
     var lookup: Lookup
     var isMaintenance = false
     var hasEnded = false
-    /// If set, this node announces itself when the lookup finishes (BEP 5).
-    var announcing: Announcement?
+    /// If set, this node announces itself when the lookup finishes (BEP 5). The port is for nodes
+    /// that ignore `implied_port`.
+    var announcedPort: UInt16?
     var writing: PendingWrite?
     /// When the result of the finished lookup is discarded.
     var expiresAt: BootInstant?
-
-    struct Announcement: Sendable {
-        /// For nodes that ignore `implied_port`.
-        var port: UInt16
-    }
 
     struct PendingWrite: Sendable {
         var waiting: Int
@@ -41,9 +37,7 @@ extension DHTNode {
         let operation = walk(
             Lookup(target: infoHash, kind: .getPeers, rules: rules), at: now, random: &random,
             into: &actions)
-        if let operation, let port {
-            operations[operation]?.announcing = .init(port: port)
-        }
+        if let operation { operations[operation]?.announcedPort = port }
         return operation
     }
 
@@ -77,23 +71,14 @@ extension DHTNode {
         _ value: StoredValue, after operation: DHTOperation, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [DHTAction]
     ) -> Bool {
-        guard var running = operations[operation], running.hasEnded, running.writing == nil,
+        guard let running = operations[operation], running.hasEnded, running.writing == nil,
             running.lookup.target == value.target
         else { return false }
-        let storageNodes = running.lookup.storageNodes
-        guard !storageNodes.isEmpty else { return false }
-        running.writing = .init(waiting: storageNodes.count)
-        running.expiresAt = nil
-        operations[operation] = running
-        for storer in storageNodes {
+        return write(after: operation, at: now, random: &random, into: &actions) { storer in
             var comparing: Int64?
             if case .mutable = value { comparing = storer.sequence ?? 0 }
-            let isSent = ask(
-                .put(value, comparing: comparing, token: storer.token ?? []), storer.address,
-                for: .store(operation), at: now, random: &random, into: &actions)
-            if !isSent { wrote(operation, .failed, at: now, into: &actions) }
+            return .put(value, comparing: comparing, token: storer.token ?? [])
         }
-        return true
     }
 
     // MARK: - Lookups
@@ -178,25 +163,37 @@ extension DHTNode {
                 DHTLookupResult(
                     item: lookup.best, value: lookup.immutable, peers: lookup.peers,
                     answered: lookup.answeredCount, storageNodes: lookup.storageNodes.count)))
-        guard let announcing = running.announcing, !lookup.storageNodes.isEmpty else { return }
-        operations[operation]?.writing = .init(waiting: lookup.storageNodes.count)
-        operations[operation]?.expiresAt = nil
-        for storer in lookup.storageNodes {
-            let isSent = ask(
-                .announcePeer(
-                    infoHash: lookup.target,
-                    port: externalAddress[storer.address.family]?.port ?? announcing.port,
-                    isImplied: true, token: storer.token ?? []),
-                storer.address, for: .store(operation), at: now, random: &random, into: &actions)
-            if !isSent { wrote(operation, .failed, at: now, into: &actions) }
+        guard let port = running.announcedPort else { return }
+        write(after: operation, at: now, random: &random, into: &actions) { [externalAddress] in
+            .announcePeer(
+                infoHash: lookup.target, port: externalAddress[$0.address.family]?.port ?? port,
+                isImplied: true, token: $0.token ?? [])
         }
     }
 
     // MARK: - Writing
 
+    /// Sends a query to each storage node of a finished lookup. Returns `false` if it has none.
+    @discardableResult
+    private mutating func write(
+        after operation: DHTOperation, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [DHTAction], method: (Lookup.Candidate) -> KRPCQuery.Method
+    ) -> Bool {
+        let storageNodes = operations[operation]?.lookup.storageNodes ?? []
+        guard !storageNodes.isEmpty else { return false }
+        operations[operation]?.writing = .init(waiting: storageNodes.count)
+        operations[operation]?.expiresAt = nil
+        for storer in storageNodes {
+            let isSent = ask(
+                method(storer), storer.address, for: .store(operation), at: now, random: &random,
+                into: &actions)
+            if !isSent { wrote(operation, .failed, into: &actions) }
+        }
+        return true
+    }
+
     mutating func wrote(
-        _ operation: DHTOperation, _ result: WriteResult, at now: BootInstant,
-        into actions: inout [DHTAction]
+        _ operation: DHTOperation, _ result: WriteResult, into actions: inout [DHTAction]
     ) {
         guard var writing = operations[operation]?.writing else { return }
         writing.waiting -= 1

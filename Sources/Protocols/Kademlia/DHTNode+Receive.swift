@@ -48,7 +48,8 @@ extension DHTNode {
                 return
             }
             note(message, answering: query, at: now, into: &actions)
-            receiveFailure(failure, to: query, at: now, random: &random, into: &actions)
+            let isConflict = failure.code == 301 || failure.code == 302
+            failed(query, isConflict: isConflict, at: now, random: &random, into: &actions)
         }
     }
 
@@ -104,26 +105,10 @@ extension DHTNode {
             }
             advance(operation, at: now, random: &random, into: &actions)
         case .store(let operation):
-            wrote(operation, .stored, at: now, into: &actions)
+            wrote(operation, .stored, into: &actions)
         case .doubt:
             storageSupport.recordIgnoredGet(of: query.address, at: now)
         case .upkeep:
-            break
-        }
-    }
-
-    private mutating func receiveFailure(
-        _ failure: KRPCFailure, to query: PendingQuery, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) {
-        switch query.purpose {
-        case .walk(let operation):
-            operations[operation]?.lookup.mark(query.address, .failed)
-            advance(operation, at: now, random: &random, into: &actions)
-        case .store(let operation):
-            let isConflict = failure.code == 301 || failure.code == 302
-            wrote(operation, isConflict ? .conflict : .failed, at: now, into: &actions)
-        case .upkeep, .doubt:
             break
         }
     }

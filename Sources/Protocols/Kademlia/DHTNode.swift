@@ -222,24 +222,25 @@ package struct DHTNode: Sendable {
             return
         }
         pending[transaction] = nil
-        failed(query, at: now, random: &random, into: &actions)
-    }
-
-    mutating func failed(
-        _ query: PendingQuery, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
         if query.isGet {
             doubt(query.address, at: now, random: &random, into: &actions)
         } else if let spare = tables[query.address.family]?.failed(query.address) {
             verify(spare.address, at: now, random: &random, into: &actions)
         }
+        failed(query, isConflict: false, at: now, random: &random, into: &actions)
+    }
+
+    /// Reports a query that timed out or got an error to its lookup or write.
+    mutating func failed(
+        _ query: PendingQuery, isConflict: Bool, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [DHTAction]
+    ) {
         switch query.purpose {
         case .walk(let operation):
             operations[operation]?.lookup.mark(query.address, .failed)
             advance(operation, at: now, random: &random, into: &actions)
         case .store(let operation):
-            wrote(operation, .failed, at: now, into: &actions)
+            wrote(operation, isConflict ? .conflict : .failed, into: &actions)
         case .upkeep, .doubt:
             break
         }

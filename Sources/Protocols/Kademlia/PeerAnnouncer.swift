@@ -10,10 +10,7 @@ import NetAddress
 package struct PeerAnnouncer: Sendable {
     private let secret: SecretBytes
     private let port: UInt16
-    private var publishes = true
-    private var isIsolated = true
-    private var rounds = 0
-    private var nextRound: BootInstant
+    var schedule: SearchSchedule
 
     /// Peers to use per lookup. Anyone can add entries, and one real member is enough to find the
     /// rest.
@@ -25,7 +22,7 @@ package struct PeerAnnouncer: Sendable {
     package init(secret: SecretBytes, port: UInt16, at now: BootInstant) {
         self.secret = secret
         self.port = port
-        nextRound = now
+        schedule = SearchSchedule(at: now)
     }
 
     /// Returns the info-hash under which members announce themselves in `epoch` (hours since 1970).
@@ -40,38 +37,16 @@ package struct PeerAnnouncer: Sendable {
     /// Returns an announcer under another secret. It starts at once.
     func copy(under secret: SecretBytes, at now: BootInstant) -> PeerAnnouncer {
         var copy = PeerAnnouncer(secret: secret, port: port, at: now)
-        copy.isIsolated = isIsolated
+        copy.schedule = SearchSchedule(at: now, isIsolated: schedule.isIsolated)
         return copy
     }
 
     /// The port to announce; `nil` while this node only looks up its peers.
-    var announcedPort: UInt16? { publishes ? port : nil }
-
-    mutating func setPublishes(_ publishes: Bool, at now: BootInstant) {
-        if publishes, !self.publishes { nextRound = now }
-        self.publishes = publishes
-    }
-
-    mutating func setIsolated(_ alone: Bool, at now: BootInstant) {
-        guard alone != isIsolated else { return }
-        isIsolated = alone
-        rounds = 0
-        nextRound = alone ? now : now + .seconds(60)
-    }
-
-    mutating func dhtIsReady(at now: BootInstant) {
-        rounds = 0
-        nextRound = now
-    }
-
-    var deadline: BootInstant { nextRound }
+    var announcedPort: UInt16? { schedule.publishes ? port : nil }
 
     /// Returns the info-hashes to look up and announce under now.
     mutating func timeout(at now: Now, random: inout SeededGenerator) -> [KademliaID] {
-        guard nextRound <= now.boot else { return [] }
-        rounds += 1
-        let pause = RendezvousSlot.pause(afterRound: rounds, isIsolated: isIsolated)
-        nextRound = now.boot + pause + random.duration(in: .zero...(pause / 4))
+        guard schedule.beginRoundIfDue(at: now.boot, random: &random) else { return [] }
         return RendezvousSlot.epochs(at: now.wall).map {
             PeerAnnouncer.name(of: $0, secret: secret)
         }

@@ -17,11 +17,7 @@ package struct Rendezvous: Sendable {
     private let secret: SecretBytes
     private var slots: [RendezvousSlot: SlotState] = [:]
     private var endpoints: [SocketAddress] = []
-    private var isIsolated = true
-    private var publishes = true
-    /// Read rounds since the schedule was last reset.
-    private var rounds = 0
-    private var nextRound: BootInstant
+    package var schedule: SearchSchedule
 
     private struct SlotState: Sendable {
         var keys: RendezvousKeys
@@ -45,13 +41,14 @@ package struct Rendezvous: Sendable {
     package init(node: NodeID, secret: SecretBytes, at now: BootInstant) {
         self.node = node
         self.secret = secret
-        nextRound = now
+        schedule = SearchSchedule(at: now)
     }
 
     /// Returns a rendezvous under another secret, with the same endpoints. It starts at once.
     func copy(under secret: SecretBytes, at now: BootInstant) -> Rendezvous {
         var copy = Rendezvous(node: node, secret: secret, at: now)
-        (copy.endpoints, copy.isIsolated) = (endpoints, isIsolated)
+        copy.endpoints = endpoints
+        copy.schedule = SearchSchedule(at: now, isIsolated: schedule.isIsolated)
         return copy
     }
 
@@ -71,28 +68,8 @@ package struct Rendezvous: Sendable {
         }
     }
 
-    /// Sets whether this node writes its record. It reads the slots either way.
-    mutating func setPublishes(_ publishes: Bool, at now: BootInstant) {
-        if publishes, !self.publishes { nextRound = now }
-        self.publishes = publishes
-    }
-
-    /// Sets whether this node has no connected members.
-    package mutating func setIsolated(_ alone: Bool, at now: BootInstant) {
-        guard alone != isIsolated else { return }
-        isIsolated = alone
-        rounds = 0
-        nextRound = alone ? now : now + .seconds(60)
-    }
-
-    /// Starts a new round because the DHT has become usable.
-    package mutating func dhtIsReady(at now: BootInstant) {
-        rounds = 0
-        nextRound = now
-    }
-
     package var deadline: BootInstant? {
-        var result = nextRound
+        var result = schedule.nextRound
         for slotState in slots.values {
             result = min(result, slotState.busyUntil ?? slotState.readAt)
         }
@@ -104,7 +81,7 @@ package struct Rendezvous: Sendable {
     package mutating func timeout(
         at now: Now, random: inout SeededGenerator, into actions: inout [RendezvousAction]
     ) {
-        if nextRound <= now.boot { beginRound(at: now, random: &random) }
+        if schedule.beginRoundIfDue(at: now.boot, random: &random) { beginRound(at: now) }
         for slot in slots.keys.sorted() {
             guard var slotState = slots[slot] else { continue }
             if let busy = slotState.busyUntil {
@@ -121,14 +98,11 @@ package struct Rendezvous: Sendable {
         }
     }
 
-    private mutating func beginRound(at now: Now, random: inout SeededGenerator) {
-        rounds += 1
-        let pause = RendezvousSlot.pause(afterRound: rounds, isIsolated: isIsolated)
-        nextRound = now.boot + pause + random.duration(in: .zero...(pause / 4))
+    private mutating func beginRound(at now: Now) {
         let active = RendezvousSlot.epochs(at: now.wall)
         var epochs = active
         // Also read the adjacent epochs, in case a clock is off by an hour.
-        if isIsolated, rounds.isMultiple(of: 4), let current = active.first {
+        if schedule.isIsolated, schedule.rounds.isMultiple(of: 4), let current = active.first {
             epochs = [current - 1, current, current + 1]
         }
         slots = slots.filter { epochs.contains($0.key.epoch) || $0.value.busyUntil != nil }
@@ -169,7 +143,7 @@ package struct Rendezvous: Sendable {
         slots[slot] = slotState
         let others = records.filter { $0.tag != ownTag }
         if !others.isEmpty { actions.append(.found(others)) }
-        guard publishes, slot == RendezvousSlot(of: node, epoch: slot.epoch),
+        guard schedule.publishes, slot == RendezvousSlot(of: node, epoch: slot.epoch),
             RendezvousSlot.epochs(at: now.wall).contains(slot.epoch), storageNodes > 0,
             !endpoints.isEmpty
         else { return }

@@ -40,13 +40,6 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
         return [current]
     }
 
-    /// Returns the delay between read rounds. While isolated: 1, 2, 4 ... 60 s, and five minutes
-    /// after about 15 minutes. While connected: 15 minutes.
-    static func pause(afterRound round: Int, isIsolated: Bool) -> Duration {
-        guard isIsolated else { return .seconds(15 * 60) }
-        return round > 20 ? .seconds(300) : .seconds(min(60, 1 << min(max(round - 1, 0), 6)))
-    }
-
     var context: [UInt8] { RendezvousSlot.bytes(epoch) + [index] }
 
     static func bytes(_ epoch: Int64) -> [UInt8] {

@@ -86,8 +86,7 @@ package struct RoutingTable: Sendable {
     /// - Returns: `false` if the node changed its ID and was evicted.
     @discardableResult
     mutating func answered(_ contact: NodeContact, at now: BootInstant) -> Bool {
-        if let index = bucketIndexes[contact.address] {
-            guard let position = position(of: contact.address, in: index) else { return true }
+        if let (index, position) = location(of: contact.address) {
             if buckets[index]?.entries[position].contact.id == contact.id {
                 buckets[index]?.entries[position].lastRespondedAt = now
                 buckets[index]?.entries[position].failures = 0
@@ -102,22 +101,21 @@ package struct RoutingTable: Sendable {
         var bucket = buckets[index] ?? Bucket(refreshedAt: now)
         bucket.replacements.removeAll { $0.address == contact.address }
         let entry = Entry(contact: contact, lastRespondedAt: now, askedAt: now)
+        func replace(_ position: Int) {
+            bucketIndexes[bucket.entries[position].contact.address] = nil
+            bucket.entries[position] = entry
+            bucketIndexes[contact.address] = index
+        }
         if let rival = bucket.entries.firstIndex(where: {
             $0.contact.id == contact.id || rules.areSameSource($0.contact.address, contact.address)
         }) {
             // Replace an entry with the same ID or subnet only if it has failed.
-            if bucket.entries[rival].failures > 0 {
-                bucketIndexes[bucket.entries[rival].contact.address] = nil
-                bucket.entries[rival] = entry
-                bucketIndexes[contact.address] = index
-            }
+            if bucket.entries[rival].failures > 0 { replace(rival) }
         } else if bucket.entries.count < Self.capacity(ofBucket: index) {
             bucket.entries.append(entry)
             bucketIndexes[contact.address] = index
         } else if let bad = bucket.entries.firstIndex(where: { $0.failures > 0 }) {
-            bucketIndexes[bucket.entries[bad].contact.address] = nil
-            bucket.entries[bad] = entry
-            bucketIndexes[contact.address] = index
+            replace(bad)
         } else {
             bucket.addReplacement(contact)
         }
@@ -150,10 +148,7 @@ package struct RoutingTable: Sendable {
 
     /// Records a timeout. Returns a replacement candidate to verify, if there is one.
     mutating func failed(_ address: SocketAddress) -> NodeContact? {
-        guard let index = bucketIndexes[address], let position = position(of: address, in: index)
-        else {
-            return nil
-        }
+        guard let (index, position) = location(of: address) else { return nil }
         buckets[index]?.entries[position].failures += 1
         let failures = buckets[index]?.entries[position].failures ?? 0
         let spare = buckets[index]?.replacements.popLast()
@@ -165,10 +160,7 @@ package struct RoutingTable: Sendable {
     }
 
     mutating func asked(_ address: SocketAddress, at now: BootInstant) {
-        guard let index = bucketIndexes[address], let position = position(of: address, in: index)
-        else {
-            return
-        }
+        guard let (index, position) = location(of: address) else { return }
         buckets[index]?.entries[position].askedAt = now
     }
 
@@ -177,8 +169,10 @@ package struct RoutingTable: Sendable {
         buckets[index]?.entries.removeAll { $0.contact.address == address }
     }
 
-    private func position(of address: SocketAddress, in index: Int) -> Int? {
-        buckets[index]?.entries.firstIndex { $0.contact.address == address }
+    private func location(of address: SocketAddress) -> (bucket: Int, position: Int)? {
+        guard let index = bucketIndexes[address] else { return nil }
+        let position = buckets[index]?.entries.firstIndex { $0.contact.address == address }
+        return position.map { (index, $0) }
     }
 
     /// Changes this node's ID and reinserts as many entries as fit.

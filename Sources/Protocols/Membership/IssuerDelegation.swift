@@ -60,7 +60,9 @@ package struct IssuerDelegation: Hashable, Sendable {
     package func mayCertify(_ node: NodeID) -> Bool {
         !roles.contains(.personal) || node == issuer
     }
+}
 
+extension IssuerDelegation {
     package func encode(into writer: inout ByteWriter) {
         writer.write(issuer)
         writer.write(roles.rawValue)
@@ -74,13 +76,6 @@ package struct IssuerDelegation: Hashable, Sendable {
         guard roles.isDelegable else { throw .field("delegated roles") }
         epoch = try reader.readUInt32()
         rootSignature = try reader.readSignature()
-    }
-
-    private init(issuer: NodeID, roles: MembershipRoles, epoch: UInt32, rootSignature: Signature) {
-        self.issuer = issuer
-        self.roles = roles
-        self.epoch = epoch
-        self.rootSignature = rootSignature
     }
 
     private static func signedBytes(

@@ -99,7 +99,9 @@ package struct MembershipCertificate: Hashable, Sendable {
         writer.write(raw: signature.bytes)
         return writer.bytes
     }
+}
 
+extension MembershipCertificate {
     /// Decodes a certificate without verifying it.
     package init(decoding bytes: [UInt8]) throws(CertificateProblem) {
         do throws(DecodingFailure) {
@@ -121,20 +123,6 @@ package struct MembershipCertificate: Hashable, Sendable {
         } catch {
             throw .malformed(error)
         }
-    }
-
-    private init(
-        nodeID: NodeID, staticKey: StaticPublicKey, ipv6: IPAddress, roles: MembershipRoles,
-        serial: UInt64, epoch: UInt32, delegation: IssuerDelegation, signature: Signature
-    ) {
-        self.nodeID = nodeID
-        self.staticKey = staticKey
-        self.ipv6 = ipv6
-        self.roles = roles
-        self.serial = serial
-        self.epoch = epoch
-        self.delegation = delegation
-        self.signature = signature
     }
 
     private static let kind = "membership certificate"

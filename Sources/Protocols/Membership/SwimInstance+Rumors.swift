@@ -24,7 +24,7 @@ extension SwimInstance {
         }
         // "Alive" at the same incarnation does not override other nodes' state. Only the member can
         // raise its incarnation, so send it the rumor to refute.
-        sendStateToSubject(node, at: now, into: &actions)
+        if let rumor = row(of: node) { send(rumor, to: node, into: &actions) }
         let incarnation = member.incarnation ?? 0
         change(node, to: .alive, incarnation: incarnation, at: now, into: &actions)
         if member.incarnation == nil {
@@ -154,7 +154,7 @@ extension SwimInstance {
         case .suspect, .dead:
             // Recent direct contact outweighs a rumor, but the subject needs a chance to refute it.
             if let silence, silence <= timing.probeInterval {
-                return sendToSubject(rumor, at: now, into: &actions)
+                return send(rumor, to: rumor.subject, into: &actions)
             }
             if rumor.state == .suspect {
                 accuse(rumor, at: now, into: &actions)
@@ -194,9 +194,7 @@ extension SwimInstance {
     /// Pings the subject of a rumor with that rumor, so that it can refute it.
     private mutating func ask(about rumor: Rumor, into actions: inout [SwimAction]) {
         sequence &+= 1
-        var message = SwimMessage(kind: .ping(sequence: sequence), incarnation: incarnation)
-        message.rumors = [rumor]
-        actions.append(.send(to: rumor.subject, message.encode()))
+        send(rumor, as: .ping(sequence: sequence), to: rumor.subject, into: &actions)
     }
 
     mutating func expirePendingDepartures(at now: BootInstant, into actions: inout [SwimAction]) {
@@ -286,20 +284,14 @@ extension SwimInstance {
         if targets.isEmpty { queue = [:] }
     }
 
-    /// Sends a member its recorded state, unless that state is "alive".
-    private mutating func sendStateToSubject(
-        _ node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
+    /// Sends a message that carries only `rumor`.
+    private func send(
+        _ rumor: Rumor, as kind: SwimMessage.Kind = .gossip, to target: NodeID,
+        into actions: inout [SwimAction]
     ) {
-        guard let rumor = row(of: node), rumor.state != .alive else { return }
-        sendToSubject(rumor, at: now, into: &actions)
-    }
-
-    private mutating func sendToSubject(
-        _ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]
-    ) {
-        var message = SwimMessage(kind: .gossip, incarnation: incarnation)
+        var message = SwimMessage(kind: kind, incarnation: incarnation)
         message.rumors = [rumor]
-        actions.append(.send(to: rumor.subject, message.encode()))
+        actions.append(.send(to: target, message.encode()))
     }
 
     /// Tells the metered targets that a member is alive, which they otherwise learn from the ledger.
@@ -312,10 +304,8 @@ extension SwimInstance {
     /// leave it with a wrong state for minutes.
     private func sendToMeteredTargets(_ rumor: Rumor, into actions: inout [SwimAction]) {
         guard plan.targets.count > 1 else { return }
-        var message = SwimMessage(kind: .gossip, incarnation: incarnation)
-        message.rumors = [rumor]
         for target in plan.metered.sorted() where target != rumor.subject {
-            actions.append(.send(to: target, message.encode()))
+            send(rumor, to: target, into: &actions)
         }
     }
 

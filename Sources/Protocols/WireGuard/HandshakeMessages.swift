@@ -27,24 +27,15 @@ struct InitiationMessage {
         let type: MessageType = suite == .aes256GCM ? .initiationAES : .initiation
         var writer = ByteWriter(capacity: InitiationMessage.count)
         writer.write(raw: [type.rawValue, 0, 0, 0])
-        writer.write(raw: littleEndian(sender))
+        writer.write(sender.byteSwapped)
         writer.write(ephemeral.bytes)
         writer.write(raw: sealedStatic)
         writer.write(raw: sealedTimestamp)
         return writer.bytes
     }
+}
 
-    init(
-        suite: PacketSuite, sender: UInt32, ephemeral: StaticPublicKey, sealedStatic: [UInt8],
-        sealedTimestamp: [UInt8]
-    ) {
-        self.suite = suite
-        self.sender = sender
-        self.ephemeral = ephemeral
-        self.sealedStatic = sealedStatic
-        self.sealedTimestamp = sealedTimestamp
-    }
-
+extension InitiationMessage {
     init(_ datagram: [UInt8], suite: PacketSuite) throws(DecodingFailure) {
         guard datagram.count == InitiationMessage.count else { throw .field("length") }
         var reader = ByteReader(datagram)
@@ -71,24 +62,15 @@ struct ResponseMessage {
         let type: MessageType = suite == .aes256GCM ? .responseAES : .response
         var writer = ByteWriter(capacity: ResponseMessage.count)
         writer.write(raw: [type.rawValue, 0, 0, 0])
-        writer.write(raw: littleEndian(sender))
-        writer.write(raw: littleEndian(receiver))
+        writer.write(sender.byteSwapped)
+        writer.write(receiver.byteSwapped)
         writer.write(ephemeral.bytes)
         writer.write(raw: sealedEmpty)
         return writer.bytes
     }
+}
 
-    init(
-        suite: PacketSuite, sender: UInt32, receiver: UInt32, ephemeral: StaticPublicKey,
-        sealedEmpty: [UInt8]
-    ) {
-        self.suite = suite
-        self.sender = sender
-        self.receiver = receiver
-        self.ephemeral = ephemeral
-        self.sealedEmpty = sealedEmpty
-    }
-
+extension ResponseMessage {
     init(_ datagram: [UInt8], suite: PacketSuite) throws(DecodingFailure) {
         guard datagram.count == ResponseMessage.count else { throw .field("length") }
         var reader = ByteReader(datagram)
@@ -111,18 +93,14 @@ struct CookieReplyMessage {
     func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: CookieReplyMessage.count)
         writer.write(raw: [MessageType.cookieReply.rawValue, 0, 0, 0])
-        writer.write(raw: littleEndian(receiver))
+        writer.write(receiver.byteSwapped)
         writer.write(raw: nonce)
         writer.write(raw: sealedCookie)
         return writer.bytes
     }
+}
 
-    init(receiver: UInt32, nonce: [UInt8], sealedCookie: [UInt8]) {
-        self.receiver = receiver
-        self.nonce = nonce
-        self.sealedCookie = sealedCookie
-    }
-
+extension CookieReplyMessage {
     init(_ datagram: [UInt8]) throws(DecodingFailure) {
         guard datagram.count == CookieReplyMessage.count else { throw .field("length") }
         var reader = ByteReader(datagram)
@@ -131,8 +109,4 @@ struct CookieReplyMessage {
         nonce = try reader.readBytes(XChaCha20Poly1305.nonceCount)
         sealedCookie = try reader.readBytes(32)
     }
-}
-
-private func littleEndian(_ value: UInt32) -> [UInt8] {
-    [0, 8, 16, 24].map { UInt8(truncatingIfNeeded: value >> $0) }
 }

@@ -67,12 +67,9 @@ extension PeerPaths {
     }
 
     private func lastDirectPath(_ hasExtraSocket: Bool) -> SocketAddress? {
-        paths.filter { address, path in
-            address.isDirect && path.lastResponse != nil
-                && (hasExtraSocket || !address.isExtraSocket)
-        }.max {
-            ($0.value.lastResponse ?? .zero, $0.key) < ($1.value.lastResponse ?? .zero, $1.key)
-        }?.key
+        lastToRespond { address, _ in
+            address.isDirect && (hasExtraSocket || !address.isExtraSocket)
+        }
     }
 
     /// Whether a direct backup path can go unprobed until the selected one loses a probe or data is

@@ -230,10 +230,14 @@ struct PeerPaths {
     private var bestUnrelayedPath: SocketAddress? {
         if let relaySource, paths[relaySource]?.isBroken == false { return relaySource }
         guard selected?.isRelayed == true else { return selected }
-        return paths.filter { !$0.isRelayed && $1.lastResponse != nil && !$1.isBroken }
-            .max {
-                ($0.value.lastResponse ?? .zero, $0.key) < ($1.value.lastResponse ?? .zero, $1.key)
-            }?.key
+        return lastToRespond { !$0.isRelayed && !$1.isBroken }
+    }
+
+    /// Returns the matching path that has the most recent response.
+    func lastToRespond(where matches: (SocketAddress, Path) -> Bool) -> SocketAddress? {
+        paths.compactMap { address, path in
+            matches(address, path) ? path.lastResponse.map { ($0, address) } : nil
+        }.max(by: <)?.1
     }
 }
 

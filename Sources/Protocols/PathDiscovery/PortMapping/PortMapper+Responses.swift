@@ -80,7 +80,7 @@ extension PortMapper {
         epoch = Epoch(value: value, receivedAt: now, method: former.method)
         guard let mapping else {
             // A gateway that used to map ports is back after an outage.
-            restart(at: now, into: &actions)
+            begin(.pcp, at: now, into: &actions)
             return
         }
         let ours = (now - former.receivedAt).inSeconds

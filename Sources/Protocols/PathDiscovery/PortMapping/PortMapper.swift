@@ -154,7 +154,7 @@ package struct PortMapper {
 
     // MARK: - Requests
 
-    private mutating func begin(
+    mutating func begin(
         _ method: PortMappingMethod, at now: BootInstant,
         into actions: inout [PortMappingAction]
     ) {
@@ -169,11 +169,6 @@ package struct PortMapper {
     mutating func renew(at now: BootInstant, into actions: inout [PortMappingAction]) {
         isRenewing = true
         begin(method, at: now, into: &actions)
-    }
-
-    /// Requests a mapping, starting with the first protocol.
-    mutating func restart(at now: BootInstant, into actions: inout [PortMappingAction]) {
-        begin(.pcp, at: now, into: &actions)
     }
 
     mutating func sendRequest(

@@ -82,8 +82,19 @@ enum UPnP {
             """.utf8)
     }
 
-    /// Returns the port mapping service of a description and its control URL.
-    static func control(in body: String, from url: URL) -> (service: String, url: URL)? {
+    /// A port mapping service and its control URL.
+    struct Control {
+        let service: String
+        let url: URL
+
+        func request(_ action: String, _ arguments: [(String, String)] = []) -> UPnPClient.Request {
+            let bytes = call(action, arguments, service: service, at: url)
+            return UPnPClient.Request(bytes: bytes, server: url.address)
+        }
+    }
+
+    /// Returns the port mapping service of a description.
+    static func control(in body: String, from url: URL) -> Control? {
         for service in serviceTypes {
             for block in elements("service", in: body) where block.contains(service) {
                 guard let path = elements("controlURL", in: block).first.map({ trimmed($0[...]) })
@@ -91,12 +102,12 @@ enum UPnP {
                 if let there = URL(path) {
                     // Never follow a control URL to another host.
                     guard there.address.ip == url.address.ip else { continue }
-                    return (service, there)
+                    return Control(service: service, url: there)
                 }
                 guard !path.isEmpty, !path.contains("://") else { continue }
                 let absolute = path.hasPrefix("/") ? path : "/" + path
                 guard absolute.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else { continue }
-                return (service, URL(address: url.address, path: absolute))
+                return Control(service: service, url: URL(address: url.address, path: absolute))
             }
         }
         return nil
@@ -127,8 +138,7 @@ enum UPnP {
     static func add(
         _ port: UInt16, to client: IPAddress, internalPort: UInt16, lease: UInt32
     ) -> [(String, String)] {
-        [
-            ("NewRemoteHost", ""), ("NewExternalPort", "\(port)"), ("NewProtocol", "UDP"),
+        entry(port) + [
             ("NewInternalPort", "\(internalPort)"), ("NewInternalClient", "\(client)"),
             ("NewEnabled", "1"), ("NewPortMappingDescription", "edgevpn"),
             ("NewLeaseDuration", "\(lease)"),
@@ -187,25 +197,15 @@ enum UPnP {
     /// Returns the contents of all elements with this name. Namespaces are not supported.
     static func elements(_ name: String, in text: String) -> [String] {
         var result: [String] = []
-        let bytes = Array(text.utf8)
-        let opening = Array("<\(name)>".utf8)
-        let closing = Array("</\(name)>".utf8)
-        var position = 0
-        while let start = find(opening, in: bytes, from: position),
-            let end = find(closing, in: bytes, from: start + opening.count)
+        var rest = Array(text.utf8)[...]
+        while let opening = rest.firstRange(of: "<\(name)>".utf8),
+            let closing = rest[opening.upperBound...].firstRange(of: "</\(name)>".utf8)
         {
-            result.append(
-                String(decoding: bytes[(start + opening.count)..<end], as: UTF8.self))
-            position = end + closing.count
+            let content = rest[opening.upperBound..<closing.lowerBound]
+            result.append(String(decoding: content, as: UTF8.self))
+            rest = rest[closing.upperBound...]
         }
         return result
-    }
-
-    private static func find(_ needle: [UInt8], in bytes: [UInt8], from start: Int) -> Int? {
-        guard bytes.count >= needle.count, start <= bytes.count - needle.count else { return nil }
-        return (start...(bytes.count - needle.count)).first {
-            bytes[$0] == needle[0] && bytes[$0..<($0 + needle.count)].elementsEqual(needle)
-        }
     }
 
     private static func trimmed(_ text: Substring) -> String {

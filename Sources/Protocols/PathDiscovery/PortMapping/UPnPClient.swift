@@ -9,7 +9,7 @@ struct UPnPClient {
     /// Whether the pending exchange checks that a mapping exists.
     var isVerifying = false
     private var externalAddress: IPAddress?
-    private var control: (service: String, url: UPnP.URL)?
+    private var control: UPnP.Control?
     private var port: UInt16 = 0
     private var isPermanent = false
     private var conflicts = 0
@@ -26,19 +26,6 @@ struct UPnPClient {
     struct Request {
         let bytes: [UInt8]
         let server: SocketAddress
-
-        init(bytes: [UInt8], server: SocketAddress) {
-            self.bytes = bytes
-            self.server = server
-        }
-
-        init(
-            _ action: String, _ arguments: [(String, String)] = [], service: String,
-            at url: UPnP.URL
-        ) {
-            bytes = UPnP.call(action, arguments, service: service, at: url)
-            server = url.address
-        }
     }
 
     enum Step {
@@ -52,13 +39,12 @@ struct UPnPClient {
         _ reply: (status: Int, body: String), client: IPAddress, internalPort: UInt16,
         suggested: UInt16, random: inout SeededGenerator
     ) -> Step {
-        guard let (service, url) = control else {
+        guard let control else {
             guard reply.status == 200, let description,
                 let found = UPnP.control(in: reply.body, from: description)
             else { return .failed }
-            control = found
-            return .request(
-                Request("GetExternalIPAddress", service: found.service, at: found.url))
+            self.control = found
+            return .request(found.request("GetExternalIPAddress"))
         }
         guard let external = externalAddress else {
             guard reply.status == 200,
@@ -67,7 +53,7 @@ struct UPnPClient {
             else { return .failed }
             externalAddress = ip
             port = suggested
-            return .request(addition(client, internalPort, service, url))
+            return .request(addition(client, internalPort, control))
         }
         if reply.status == 200 { return .mapped(SocketAddress(ip: external, port: port)) }
         switch UPnP.elements("errorCode", in: reply.body).first {
@@ -80,34 +66,32 @@ struct UPnPClient {
             port = UInt16(1_024 + random.next() % 64_000)
         default: return .failed
         }
-        return .request(addition(client, internalPort, service, url))
+        return .request(addition(client, internalPort, control))
     }
 
     private func addition(
-        _ client: IPAddress, _ internalPort: UInt16, _ service: String, _ url: UPnP.URL
+        _ client: IPAddress, _ internalPort: UInt16, _ control: UPnP.Control
     ) -> Request {
         let arguments = UPnP.add(
             port, to: client, internalPort: internalPort, lease: isPermanent ? 0 : Self.lease)
-        return Request("AddPortMapping", arguments, service: service, at: url)
+        return control.request("AddPortMapping", arguments)
     }
 
     /// Returns the request that renews a mapping, or `nil` if this gateway did not create it.
     func renewal(of port: UInt16, to client: IPAddress, internalPort: UInt16) -> Request? {
-        guard let (service, url) = control, self.port == port else { return nil }
-        return addition(client, internalPort, service, url)
+        guard let control, self.port == port else { return nil }
+        return addition(client, internalPort, control)
     }
 
     /// Returns the request that checks whether a port is mapped.
     mutating func verification(of port: UInt16) -> Request? {
-        guard let (service, url) = control else { return nil }
+        guard let control else { return nil }
         isVerifying = true
         // Lookup and deletion take the same arguments.
-        return Request(
-            "GetSpecificPortMappingEntry", UPnP.entry(port), service: service, at: url)
+        return control.request("GetSpecificPortMappingEntry", UPnP.entry(port))
     }
 
     func removal(of port: UInt16) -> Request? {
-        guard let (service, url) = control else { return nil }
-        return Request("DeletePortMapping", UPnP.entry(port), service: service, at: url)
+        control?.request("DeletePortMapping", UPnP.entry(port))
     }
 }
