@@ -28,10 +28,7 @@ package enum IdentityFile {
     package static func load(in directory: StateDirectory) throws(StorageError) -> IdentitySecrets?
     {
         let path = directory.path(of: name)
-        let status = try wrapping { () throws(FileSystemError) in
-            try directory.fileSystem.status(of: path)
-        }
-        guard let status else { return nil }
+        guard let status = try directory.fileSystem.lookUp(path) else { return nil }
         guard status.mode & 0o077 == 0 else {
             throw .tooPermissive(path: path, mode: status.mode, wanted: 0o600)
         }
@@ -49,11 +46,9 @@ package enum IdentityFile {
     package static func create(_ secrets: IdentitySecrets, in directory: StateDirectory)
         throws(StorageError)
     {
-        let path = directory.path(of: name)
-        let status = try wrapping { () throws(FileSystemError) in
-            try directory.fileSystem.status(of: path)
+        guard try !directory.holds(name) else {
+            throw .alreadyExists(path: directory.path(of: name))
         }
-        guard status == nil else { throw .alreadyExists(path: path) }
         var seed = secrets.signingSeed.exposedCopy()
         var tunnel = secrets.tunnelSecret.exposedCopy()
         var payload = seed + tunnel

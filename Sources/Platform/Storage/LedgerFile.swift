@@ -57,14 +57,17 @@ package final class LedgerFile {
     {
         let path = directory.path(of: name)
         let fileSystem = directory.fileSystem
-        let isMissing = try wrapping { () throws(FileSystemError) in
-            try fileSystem.status(of: path) == nil
-        }
-        if isMissing {
+        if try !directory.holds(name) {
             try directory.replace(name, with: LedgerFile.header(kind: kind, generation: 1))
         }
-        let (handle, bytes) = try LedgerFile.contents(path, fileSystem)
+        let handle = try wrapping { () throws(FileSystemError) in
+            try fileSystem.open(path, .readWrite)
+        }
         do throws(StorageError) {
+            let bytes = try wrapping { () throws(FileSystemError) in
+                // Appends never exceed the limit, so no record lies beyond it.
+                try fileSystem.read(handle, at: 0, count: sizeLimit + 1)
+            }
             let generation = try LedgerFile.readHeader(bytes, kind: kind, path: path)
             let found = LedgerFile.scan(bytes, generation: generation)
             try wrapping { () throws(FileSystemError) in
@@ -186,21 +189,6 @@ extension LedgerFile {
             throw .newerVersion(path: path, found: version, known: kind.version)
         }
         return generation
-    }
-
-    private static func contents(_ path: String, _ fileSystem: any FileSystem)
-        throws(StorageError) -> (FileHandle, [UInt8])
-    {
-        try wrapping { () throws(FileSystemError) in
-            let handle = try fileSystem.open(path, .readWrite)
-            do throws(FileSystemError) {
-                // Appends never exceed the limit, so no record lies beyond it.
-                return (handle, try fileSystem.read(handle, at: 0, count: sizeLimit + 1))
-            } catch {
-                fileSystem.close(handle)
-                throw error
-            }
-        }
     }
 
     private static func encode(

@@ -43,28 +43,23 @@ package final class RegisterFile {
         precondition(slotSize >= RegisterFile.blockSize && slotSize % RegisterFile.blockSize == 0)
         let path = directory.path(of: name)
         let fileSystem = directory.fileSystem
-        let isMissing = try wrapping { () throws(FileSystemError) in
-            try fileSystem.status(of: path) == nil
-        }
-        if isMissing {
+        if try !directory.holds(name) {
             guard mayCreate else { throw .corrupt(path: path, detail: "it is missing") }
             let empty = RegisterFile.frame(nil, kind: kind, sequence: 1, paddedTo: slotSize)
             try directory.replace(name, with: empty + empty)
         }
-        let (handle, bytes) = try wrapping { () throws(FileSystemError) in
-            let handle = try fileSystem.open(path, .readWrite)
-            do throws(FileSystemError) {
-                try fileSystem.synchronizeDirectory(directory.path)
-                // No register is larger than 2 MiB.
-                return (handle, try fileSystem.read(handle, at: 0, count: 2 * (1 << 20) + 1))
-            } catch {
-                fileSystem.close(handle)
-                throw error
-            }
+        let handle = try wrapping { () throws(FileSystemError) in
+            try fileSystem.open(path, .readWrite)
         }
         let newest: (value: [UInt8]?, sequence: UInt64, offset: Int)
-        let size = bytes.count / 2
+        let size: Int
         do throws(StorageError) {
+            let bytes = try wrapping { () throws(FileSystemError) in
+                try fileSystem.synchronizeDirectory(directory.path)
+                // No register is larger than 2 MiB.
+                return try fileSystem.read(handle, at: 0, count: 2 * (1 << 20) + 1)
+            }
+            size = bytes.count / 2
             newest = try RegisterFile.newest(bytes, kind: kind, path: path)
             let slot = Array(bytes[newest.offset..<newest.offset + size])
             do throws(StorageError) {

@@ -3,10 +3,7 @@ import MeshBase
 extension StateDirectory {
     /// Whether a file with this name exists.
     package func holds(_ name: String) throws(StorageError) -> Bool {
-        let path = path(of: name)
-        return try wrapping { () throws(FileSystemError) in
-            try fileSystem.status(of: path) != nil
-        }
+        try fileSystem.lookUp(path(of: name)) != nil
     }
 }
 

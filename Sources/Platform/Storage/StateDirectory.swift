@@ -56,10 +56,7 @@ package final class StateDirectory: Sendable {
         throws(StorageError)
     {
         let path = location.path
-        let found = try wrapping { () throws(FileSystemError) in
-            try fileSystem.status(of: path)
-        }
-        if let found {
+        if let found = try fileSystem.lookUp(path) {
             guard found.kind == .directory else { throw .notADirectory(path: path) }
             guard found.owner == fileSystem.effectiveUser else {
                 throw .foreignOwner(

@@ -17,7 +17,7 @@ package struct StateLocation: Hashable, Sendable {
     package func exists(fileSystem: any FileSystem = LinuxFileSystem()) throws(StorageError)
         -> Bool
     {
-        try wrapping { () throws(FileSystemError) in try fileSystem.status(of: path) != nil }
+        try fileSystem.lookUp(path) != nil
     }
 
     /// Marker files that exist once this machine is enrolled. The first line may specify the state
@@ -52,13 +52,10 @@ package struct StateLocation: Hashable, Sendable {
             return local.device != above.device
         }
         let usual = isMount ? persistentPath : defaultStatePath
-        if fileSystem.effectiveUser != 0, let userState {
-            let found = try wrapping { () throws(FileSystemError) in
-                try fileSystem.status(of: usual)
-            }
-            if found?.owner != fileSystem.effectiveUser {
-                return StateLocation(path: "\(trimmed(userState))/\(userFolder)")
-            }
+        if fileSystem.effectiveUser != 0, let userState,
+            try fileSystem.lookUp(usual)?.owner != fileSystem.effectiveUser
+        {
+            return StateLocation(path: "\(trimmed(userState))/\(userFolder)")
         }
         return StateLocation(path: usual)
     }
@@ -67,10 +64,7 @@ package struct StateLocation: Hashable, Sendable {
         -> StateLocation?
     {
         for marker in markers {
-            let status = try wrapping { () throws(FileSystemError) in
-                try fileSystem.status(of: marker)
-            }
-            guard let status else { continue }
+            guard let status = try fileSystem.lookUp(marker) else { continue }
             // Fail safe: a marker of any file type prevents creation.
             guard status.kind == .file else {
                 return StateLocation(path: persistentPath, marker: marker)

@@ -84,3 +84,10 @@ func wrapping<Result>(_ body: () throws(FileSystemError) -> Result) throws(Stora
         throw .system(error)
     }
 }
+
+extension FileSystem {
+    /// Calls ``status(of:)``, and converts its error.
+    func lookUp(_ path: String) throws(StorageError) -> FileStatus? {
+        try wrapping { () throws(FileSystemError) in try status(of: path) }
+    }
+}
