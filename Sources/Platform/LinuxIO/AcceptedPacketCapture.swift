@@ -23,9 +23,7 @@ package final class AcceptedPacketCapture: Sendable {
         guard own.withPointer({ bind(opened, $0, $1.pointee) }) == 0,
             other.withPointer({ connect(opened, $0, $1.pointee) }) == 0
         else {
-            let failure = SystemCallError(operation)
-            close(opened)
-            throw failure
+            throw SystemCallError(operation, closing: opened)
         }
         descriptor = opened
     }

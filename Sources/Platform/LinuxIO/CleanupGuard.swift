@@ -40,9 +40,7 @@ package final class CleanupGuard: Sendable {
         for attempt in 0... {
             if flock(opened, LOCK_EX | LOCK_NB) == 0 { break }
             guard errno == EWOULDBLOCK, attempt < timeout * 20 else {
-                let failure = SystemCallError("lock \(path)")
-                close(opened)
-                throw failure
+                throw SystemCallError("lock \(path)", closing: opened)
             }
             usleep(50_000)
         }

@@ -26,9 +26,7 @@ package struct CrashRecord: Hashable, Sendable {
         // Allocate the space now, because the disk may be full at the time of a crash.
         var empty = clinux_trap()
         guard pwrite(file, &empty, size, 0) == size else {
-            let problem = SystemCallError("write the crash record")
-            close(file)
-            throw problem
+            throw SystemCallError("write the crash record", closing: file)
         }
         clinux_watch_traps(file)
         return isWhole ? CrashRecord(found) : nil

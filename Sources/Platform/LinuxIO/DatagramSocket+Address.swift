@@ -29,31 +29,16 @@ struct KernelAddress {
         }
     }
 
-    /// Creates empty storage for the kernel to fill in.
-    init() {
-        length = socklen_t(MemoryLayout<sockaddr_storage>.size)
+    /// Creates empty storage for the kernel to fill in. With a `length` of 0, it is no address.
+    init(length: socklen_t = socklen_t(MemoryLayout<sockaddr_storage>.size)) {
+        self.length = length
     }
 
     /// `nil` for families other than IPv4 and IPv6.
     var socketAddress: SocketAddress? {
-        withUnsafeBytes(of: storage) { bytes in
-            switch Int32(bytes.loadUnaligned(as: sa_family_t.self)) {
-            case AF_INET:
-                let v4 = bytes.loadUnaligned(as: sockaddr_in.self)
-                return SocketAddress(
-                    ip: .v4(UInt32(bigEndian: v4.sin_addr.s_addr)),
-                    port: UInt16(bigEndian: v4.sin_port))
-            case AF_INET6:
-                let v6 = bytes.loadUnaligned(as: sockaddr_in6.self)
-                guard let ip = withUnsafeBytes(of: v6.sin6_addr, { IPAddress(bytes: $0) }) else {
-                    return nil
-                }
-                return SocketAddress(
-                    ip: ip, port: UInt16(bigEndian: v6.sin6_port),
-                    scope: ip.isLinkLocal ? v6.sin6_scope_id : 0)
-            default: return nil
-            }
-        }
+        var address = withUnsafeBytes(of: storage) { SocketAddress(sockaddr: $0) }
+        if address?.ip.isLinkLocal == false { address?.scope = 0 }
+        return address
     }
 
     mutating func withPointer<Result>(
@@ -67,13 +52,30 @@ struct KernelAddress {
 
 extension SocketAddress {
     var family: Int32 { ip.isIPv4 ? AF_INET : AF_INET6 }
+
+    /// Reads a whole `sockaddr_in` or `sockaddr_in6`. Returns `nil` for other families.
+    init?(sockaddr bytes: UnsafeRawBufferPointer) {
+        switch Int32(bytes.loadUnaligned(as: sa_family_t.self)) {
+        case AF_INET:
+            let v4 = bytes.loadUnaligned(as: sockaddr_in.self)
+            self.init(
+                ip: .v4(UInt32(bigEndian: v4.sin_addr.s_addr)),
+                port: UInt16(bigEndian: v4.sin_port))
+        case AF_INET6:
+            let v6 = bytes.loadUnaligned(as: sockaddr_in6.self)
+            guard let ip = withUnsafeBytes(of: v6.sin6_addr, { IPAddress(bytes: $0) }) else {
+                return nil
+            }
+            self.init(ip: ip, port: UInt16(bigEndian: v6.sin6_port), scope: v6.sin6_scope_id)
+        default: return nil
+        }
+    }
 }
 
-/// Sets an option whose value is an `int`.
-func setOption(_ descriptor: Int32, _ level: Int32, _ name: Int32, _ value: Int32) -> Bool {
+/// Sets an option whose value is an `int`. A failure is ignored.
+func setOption(_ descriptor: Int32, _ level: Int32, _ name: Int32, _ value: Int32) {
     var value = value
-    return setsockopt(
-        descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size)) == 0
+    setsockopt(descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size))
 }
 
 /// Marks every packet of a socket (SO_MARK); 0 for none. Needs CAP_NET_ADMIN.
@@ -83,7 +85,7 @@ func setMark(_ firewallMark: UInt32, of descriptor: Int32) {
 
 /// Replaces the mark of an open socket; 0 removes it. Needs CAP_NET_ADMIN.
 package func replaceMark(_ firewallMark: UInt32, of descriptor: Int32) {
-    _ = setOption(descriptor, SOL_SOCKET, SO_MARK, Int32(bitPattern: firewallMark))
+    setOption(descriptor, SOL_SOCKET, SO_MARK, Int32(bitPattern: firewallMark))
 }
 
 /// Returns the local address of a socket.
@@ -91,6 +93,21 @@ func boundAddress(_ descriptor: Int32) -> SocketAddress? {
     var address = KernelAddress()
     guard address.withPointer({ getsockname(descriptor, $0, $1) }) == 0 else { return nil }
     return address.socketAddress
+}
+
+/// Connects a Unix socket. Returns whether it succeeded.
+///
+/// - Parameter path: Shorter than 108 bytes. A leading zero selects the abstract namespace.
+func connectUnix(_ descriptor: Int32, to path: [UInt8]) -> Bool {
+    var address = sockaddr_un()
+    address.sun_family = sa_family_t(AF_UNIX)
+    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
+    let length = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
+    return withUnsafePointer(to: &address) { pointer in
+        pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+            connect(descriptor, $0, length) == 0
+        }
+    }
 }
 
 /// Opens a non-blocking socket and binds it to `address`.
@@ -108,22 +125,20 @@ func openBound(
     let descriptor = socket(address.family, Int32(kind.rawValue) | flags, 0)
     guard descriptor >= 0 else { throw SystemCallError(operation) }
     var target = KernelAddress(address)
-    if kind == SOCK_STREAM || sharesPort { _ = setOption(descriptor, SOL_SOCKET, SO_REUSEADDR, 1) }
-    if sharesPort { _ = setOption(descriptor, SOL_SOCKET, SO_REUSEPORT, 1) }
+    if kind == SOCK_STREAM || sharesPort { setOption(descriptor, SOL_SOCKET, SO_REUSEADDR, 1) }
+    if sharesPort { setOption(descriptor, SOL_SOCKET, SO_REUSEPORT, 1) }
     if address.ip.isIPv4 {
-        _ = setOption(descriptor, Int32(IPPROTO_IP), SocketOption.freebind, 1)
+        setOption(descriptor, Int32(IPPROTO_IP), SocketOption.freebind, 1)
     } else {
-        _ = setOption(descriptor, Int32(IPPROTO_IPV6), SocketOption.v6Only, 1)
-        _ = setOption(descriptor, Int32(IPPROTO_IPV6), SocketOption.v6Freebind, 1)
+        setOption(descriptor, Int32(IPPROTO_IPV6), SocketOption.v6Only, 1)
+        setOption(descriptor, Int32(IPPROTO_IPV6), SocketOption.v6Freebind, 1)
     }
     let isOnDevice =
         device.map {
             setsockopt(descriptor, SOL_SOCKET, SO_BINDTODEVICE, $0, socklen_t($0.utf8.count)) == 0
         } ?? true
     guard isOnDevice, target.withPointer({ bind(descriptor, $0, $1.pointee) }) == 0 else {
-        let failure = SystemCallError(operation)
-        close(descriptor)
-        throw failure
+        throw SystemCallError(operation, closing: descriptor)
     }
     return descriptor
 }

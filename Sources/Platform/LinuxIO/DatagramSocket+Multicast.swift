@@ -7,15 +7,15 @@ extension DatagramSocket {
     package func configureForMulticast() {
         let (ip, ip6) = (Int32(IPPROTO_IP), Int32(IPPROTO_IPV6))
         if localAddress.ip.isIPv4 {
-            _ = setOption(descriptor, ip, SocketOption.timeToLive, 255)
-            _ = setOption(descriptor, ip, SocketOption.multicastTTL, 255)
-            _ = setOption(descriptor, ip, SocketOption.multicastLoop, 1)
-            _ = setOption(descriptor, ip, SocketOption.multicastAll, 0)
+            setOption(descriptor, ip, SocketOption.timeToLive, 255)
+            setOption(descriptor, ip, SocketOption.multicastTTL, 255)
+            setOption(descriptor, ip, SocketOption.multicastLoop, 1)
+            setOption(descriptor, ip, SocketOption.multicastAll, 0)
         } else {
-            _ = setOption(descriptor, ip6, SocketOption.v6Hops, 255)
-            _ = setOption(descriptor, ip6, SocketOption.v6MulticastHops, 255)
-            _ = setOption(descriptor, ip6, SocketOption.v6MulticastLoop, 1)
-            _ = setOption(descriptor, ip6, SocketOption.v6MulticastAll, 0)
+            setOption(descriptor, ip6, SocketOption.v6Hops, 255)
+            setOption(descriptor, ip6, SocketOption.v6MulticastHops, 255)
+            setOption(descriptor, ip6, SocketOption.v6MulticastLoop, 1)
+            setOption(descriptor, ip6, SocketOption.v6MulticastAll, 0)
         }
     }
 

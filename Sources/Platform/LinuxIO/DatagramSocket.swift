@@ -35,12 +35,21 @@ package final class DatagramSocket: Sendable {
             operation: "bind UDP \(address)")
         setMark(firewallMark, of: opened)
         if address.ip.isIPv4 {
-            _ = setOption(opened, Int32(IPPROTO_IP), SocketOption.packetInfo, 1)
+            setOption(opened, Int32(IPPROTO_IP), SocketOption.packetInfo, 1)
         } else {
-            _ = setOption(opened, Int32(IPPROTO_IPV6), SocketOption.v6ReceivePacketInfo, 1)
+            setOption(opened, Int32(IPPROTO_IPV6), SocketOption.v6ReceivePacketInfo, 1)
         }
         descriptor = opened
         localAddress = boundAddress(opened) ?? address
+    }
+
+    /// Opens a connected socket on a random port of `local`, or of the wildcard address.
+    package convenience init(
+        connectingTo peer: SocketAddress, from local: IPAddress? = nil, firewallMark: UInt32 = 0
+    ) throws(SystemCallError) {
+        let ip = local ?? (peer.ip.isIPv4 ? .v4(0) : .v6(0, 0))
+        try self.init(boundTo: SocketAddress(ip: ip, port: 0), firewallMark: firewallMark)
+        try connect(to: peer)
     }
 
     deinit {
@@ -69,22 +78,9 @@ package final class DatagramSocket: Sendable {
         var packetInfo = PacketInfo()
         var received = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: limit) { buffer, count in
-            received = source.withPointer { name, nameLength in
-                packetInfo.withControl { control, controlLength in
-                    var vector = iovec(iov_base: buffer.baseAddress, iov_len: buffer.count)
-                    return withUnsafeMutablePointer(to: &vector) { vector in
-                        var header = msghdr()
-                        header.msg_name = UnsafeMutableRawPointer(name)
-                        header.msg_namelen = nameLength.pointee
-                        header.msg_iov = vector
-                        header.msg_iovlen = 1
-                        header.msg_control = control
-                        header.msg_controllen = controlLength
-                        let result = recvmsg(descriptor, &header, Int32(MSG_DONTWAIT))
-                        controlLength = Int(header.msg_controllen)
-                        return result < 0 ? -Int(errno) : result
-                    }
-                }
+            received = withMessage(UnsafeRawBufferPointer(buffer), &source, &packetInfo) {
+                let result = recvmsg(descriptor, &$0, Int32(MSG_DONTWAIT))
+                return result < 0 ? -Int(errno) : result
             }
             count = max(received, 0)
         }
@@ -110,48 +106,35 @@ package final class DatagramSocket: Sendable {
         _ bytes: [UInt8], to destination: SocketAddress?, from source: IPAddress? = nil,
         interface: UInt32 = 0
     ) -> Bool {
-        var target = destination.map(KernelAddress.init)
-        var info: PacketInfo?
-        if source != nil || interface != 0 {
-            let isIPv4 = localAddress.ip.isIPv4
-            info = PacketInfo(source: source, interface: interface, isIPv4: isIPv4)
+        var target = destination.map { KernelAddress($0) } ?? KernelAddress(length: 0)
+        var info = PacketInfo(source: source, interface: interface, isIPv4: localAddress.ip.isIPv4)
+        let sent = bytes.withUnsafeBytes { buffer in
+            withMessage(buffer, &target, &info) { sendmsg(descriptor, &$0, Int32(MSG_NOSIGNAL)) }
         }
-        return bytes.withUnsafeBytes { buffer in
-            var vector = iovec(
-                iov_base: UnsafeMutableRawPointer(mutating: buffer.baseAddress),
-                iov_len: buffer.count)
-            return withUnsafeMutablePointer(to: &vector) { vector in
-                var header = msghdr()
-                header.msg_iov = vector
-                header.msg_iovlen = 1
-                return withName(&target, &header) { header in
-                    withInfo(&info, &header) { header in
-                        sendmsg(descriptor, &header, Int32(MSG_NOSIGNAL))
-                    }
-                } == buffer.count
+        return sent == bytes.count
+    }
+
+    /// Calls `body` with the header that recvmsg(2) and sendmsg(2) take.
+    private func withMessage(
+        _ buffer: UnsafeRawBufferPointer, _ address: inout KernelAddress, _ info: inout PacketInfo,
+        _ body: (inout msghdr) -> Int
+    ) -> Int {
+        var vector = iovec(
+            iov_base: UnsafeMutableRawPointer(mutating: buffer.baseAddress), iov_len: buffer.count)
+        return address.withPointer { name, nameLength in
+            info.withControl { control, controlLength in
+                withUnsafeMutablePointer(to: &vector) { vector in
+                    var header = msghdr()
+                    header.msg_name = UnsafeMutableRawPointer(name)
+                    header.msg_namelen = nameLength.pointee
+                    header.msg_iov = vector
+                    header.msg_iovlen = 1
+                    header.msg_control = control
+                    header.msg_controllen = controlLength
+                    defer { controlLength = Int(header.msg_controllen) }
+                    return body(&header)
+                }
             }
-        }
-    }
-
-    private func withName(
-        _ target: inout KernelAddress?, _ header: inout msghdr, _ body: (inout msghdr) -> Int
-    ) -> Int {
-        guard var address = target else { return body(&header) }
-        return address.withPointer { name, length in
-            header.msg_name = UnsafeMutableRawPointer(name)
-            header.msg_namelen = length.pointee
-            return body(&header)
-        }
-    }
-
-    private func withInfo(
-        _ info: inout PacketInfo?, _ header: inout msghdr, _ body: (inout msghdr) -> Int
-    ) -> Int {
-        guard var packet = info else { return body(&header) }
-        return packet.withControl { control, length in
-            header.msg_control = control
-            header.msg_controllen = length
-            return body(&header)
         }
     }
 }
@@ -172,7 +155,12 @@ private struct PacketInfo {
 
     init() {}
 
+    /// The message is empty if it would select neither a source nor an interface.
     init(source: IPAddress?, interface: UInt32, isIPv4: Bool) {
+        guard source != nil || interface != 0 else {
+            length = 0
+            return
+        }
         let dataSize = isIPv4 ? PacketInfo.v4Size : PacketInfo.v6Size
         length = isIPv4 ? 32 : 40
         withUnsafeMutableBytes(of: &storage) { bytes in

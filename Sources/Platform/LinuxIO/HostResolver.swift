@@ -30,24 +30,7 @@ package enum HostResolver {
 
     private static func socketAddress(_ entry: addrinfo) -> SocketAddress? {
         guard let raw = entry.ai_addr else { return nil }
-        switch entry.ai_family {
-        case AF_INET:
-            return raw.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { address in
-                SocketAddress(
-                    ip: .v4(UInt32(bigEndian: address.pointee.sin_addr.s_addr)),
-                    port: UInt16(bigEndian: address.pointee.sin_port))
-            }
-        case AF_INET6:
-            return raw.withMemoryRebound(to: sockaddr_in6.self, capacity: 1) { address in
-                let bytes = withUnsafeBytes(of: address.pointee.sin6_addr) { Array($0) }
-                return IPAddress(bytes: bytes).map {
-                    SocketAddress(
-                        ip: $0, port: UInt16(bigEndian: address.pointee.sin6_port),
-                        scope: address.pointee.sin6_scope_id)
-                }
-            }
-        default:
-            return nil
-        }
+        return SocketAddress(
+            sockaddr: UnsafeRawBufferPointer(start: raw, count: Int(entry.ai_addrlen)))
     }
 }

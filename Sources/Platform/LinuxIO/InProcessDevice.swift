@@ -23,8 +23,7 @@ package struct InProcessDevice: Sendable {
             throw SystemCallError("create an in-process interface")
         }
         for end in pair {
-            var size = Int32(InProcessDevice.socketBufferBytes)
-            setsockopt(end, SOL_SOCKET, SO_SNDBUF, &size, socklen_t(MemoryLayout<Int32>.size))
+            setOption(end, SOL_SOCKET, SO_SNDBUF, Int32(InProcessDevice.socketBufferBytes))
         }
         device = TunDevice(
             adopting: pair[0], name: name, offloadsUDP: false, acceptsCoalescedPackets: false)

@@ -31,10 +31,11 @@ extension Netlink {
     /// IPv6 addresses skip duplicate address detection (RFC 4862 section 5.4), which is useless on
     /// a point-to-point interface and would delay binding by seconds.
     package func addAddress(_ address: InterfaceAddress, to index: UInt32) throws(NetlinkError) {
-        let operation = "add address \(address) to interface \(index)"
-        try withAddress(address, index, operation) { object throws(NetlinkError) in
-            let status = rtnl_addr_add(socket, object, NLM_F_CREATE | NLM_F_REPLACE)
-            guard status >= 0 else { throw NetlinkError(operation, status) }
+        let status = withAddress(address, index) {
+            rtnl_addr_add(socket, $0, NLM_F_CREATE | NLM_F_REPLACE)
+        }
+        guard status >= 0 else {
+            throw NetlinkError("add address \(address) to interface \(index)", status)
         }
     }
 
@@ -42,12 +43,9 @@ extension Netlink {
     package func removeAddress(_ address: InterfaceAddress, from index: UInt32)
         throws(NetlinkError)
     {
-        let operation = "remove address \(address) from interface \(index)"
-        try withAddress(address, index, operation) { object throws(NetlinkError) in
-            let status = rtnl_addr_delete(socket, object, 0)
-            guard status >= 0 || status == -Int32(NLE_NOADDR) else {
-                throw NetlinkError(operation, status)
-            }
+        let status = withAddress(address, index) { rtnl_addr_delete(socket, $0, 0) }
+        guard status >= 0 || status == -Int32(NLE_NOADDR) else {
+            throw NetlinkError("remove address \(address) from interface \(index)", status)
         }
     }
 
@@ -59,8 +57,7 @@ extension Netlink {
         defer { nl_cache_free(cache) }
         var found: [UInt32: [InterfaceAddress]] = [:]
         var object = nl_cache_get_first(cache)
-        while let current = object {
-            let address = current
+        while let address = object {
             if let local = IPAddress(nl: rtnl_addr_get_local(address)) {
                 let length = Int(rtnl_addr_get_prefixlen(address))
                 if let entry = InterfaceAddress(local, prefixLength: length) {
@@ -68,17 +65,17 @@ extension Netlink {
                     found[index, default: []].append(entry)
                 }
             }
-            object = nl_cache_get_next(current)
+            object = nl_cache_get_next(address)
         }
         return found.mapValues { $0.sorted() }
     }
 
+    /// Calls `body` with libnl's form of the address, and returns a libnl status.
     private func withAddress(
-        _ address: InterfaceAddress, _ index: UInt32, _ operation: String,
-        _ body: (OpaquePointer) throws(NetlinkError) -> Void
-    ) throws(NetlinkError) {
+        _ address: InterfaceAddress, _ index: UInt32, _ body: (OpaquePointer) -> Int32
+    ) -> Int32 {
         guard let object = rtnl_addr_alloc(), let local = address.ip.makeNetlinkAddress() else {
-            throw NetlinkError(operation, -Int32(NLE_NOMEM))
+            return -Int32(NLE_NOMEM)
         }
         defer {
             rtnl_addr_put(object)
@@ -88,8 +85,7 @@ extension Netlink {
         rtnl_addr_set_ifindex(object, Int32(bitPattern: index))
         if !address.ip.isIPv4 { rtnl_addr_set_flags(object, UInt32(IFA_F_NODAD)) }
         let status = rtnl_addr_set_local(object, local)
-        guard status == 0 else { throw NetlinkError(operation, status) }
-        try body(object)
+        return status == 0 ? body(object) : status
     }
 }
 

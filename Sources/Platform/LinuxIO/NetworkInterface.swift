@@ -52,8 +52,7 @@ extension Netlink {
         defer { nl_cache_free(cache) }
         var found: [NetworkInterface] = []
         var object = nl_cache_get_first(cache)
-        while let current = object {
-            let link = current
+        while let link = object {
             let flags = Int(rtnl_link_get_flags(link))
             let index = UInt32(bitPattern: rtnl_link_get_ifindex(link))
             let has = { (flag: Int) in flags & flag != 0 }
@@ -68,7 +67,7 @@ extension Netlink {
                 addresses: addresses[index] ?? [])
             interface.describe(link)
             found.append(interface)
-            object = nl_cache_get_next(current)
+            object = nl_cache_get_next(link)
         }
         return found.sorted { $0.index < $1.index }
     }

@@ -30,45 +30,32 @@ package final class Doorbell: Sendable {
 
 /// Waits until a descriptor is readable or a boot clock deadline passes.
 package struct Poller: ~Copyable {
-    private let descriptor: Int32
-    private let timer: Int32
+    private let poller: ReadinessPoller
+    private let timer: OwnedDescriptor
     /// The internal token of the timer. It is never returned.
     private static let timerToken = UInt64.max
 
     package init() throws(SystemCallError) {
-        let poller = epoll_create1(Int32(EPOLL_CLOEXEC))
-        guard poller >= 0 else { throw SystemCallError("open an epoll instance") }
+        let poller = try ReadinessPoller()
         let clock = timerfd_create(CLOCK_BOOTTIME, Int32(TFD_NONBLOCK) | Int32(TFD_CLOEXEC))
-        var event = epoll_event()
-        event.events = EPOLLIN.rawValue
-        event.data.u64 = Poller.timerToken
-        guard clock >= 0, epoll_ctl(poller, EPOLL_CTL_ADD, clock, &event) == 0 else {
-            let failure = SystemCallError("open a timer")
-            close(poller)
-            if clock >= 0 { close(clock) }
-            throw failure
+        guard clock >= 0 else { throw SystemCallError("open a timer") }
+        let timer = OwnedDescriptor(clock)
+        do throws(SystemCallError) {
+            try poller.add(clock, .input, token: Poller.timerToken)
+        } catch {
+            throw SystemCallError("open a timer", code: error.code)
         }
-        descriptor = poller
-        timer = clock
-    }
-
-    deinit {
-        close(timer)
-        close(descriptor)
+        self.poller = poller
+        self.timer = timer
     }
 
     /// Polls `watched` for input. ``wait(until:)`` identifies it by `token`.
     package func add(_ watched: Int32, token: UInt64) throws(SystemCallError) {
-        var event = epoll_event()
-        event.events = EPOLLIN.rawValue
-        event.data.u64 = token
-        guard epoll_ctl(descriptor, EPOLL_CTL_ADD, watched, &event) == 0 else {
-            throw SystemCallError("watch descriptor \(watched)")
-        }
+        try poller.add(watched, .input, token: token)
     }
 
     package func remove(_ watched: Int32) {
-        epoll_ctl(descriptor, EPOLL_CTL_DEL, watched, nil)
+        poller.remove(watched)
     }
 
     /// Waits for input or until `deadline`; `nil` waits for input alone.
@@ -83,19 +70,10 @@ package struct Poller: ~Copyable {
             setting.it_value.tv_sec = Int(at / 1_000_000_000)
             setting.it_value.tv_nsec = Int(at % 1_000_000_000)
         }
-        timerfd_settime(timer, Int32(TFD_TIMER_ABSTIME), &setting, nil)
-        var events = [epoll_event](repeating: epoll_event(), count: 16)
-        let count = epoll_wait(descriptor, &events, Int32(events.count), -1)
-        var ready: [UInt64] = []
-        for event in events.prefix(Int(max(count, 0))) {
-            let token = event.data.u64
-            if token == Poller.timerToken {
-                var expirations: UInt64 = 0
-                _ = read(timer, &expirations, 8)
-            } else {
-                ready.append(token)
-            }
-        }
-        return ready
+        timerfd_settime(timer.number, Int32(TFD_TIMER_ABSTIME), &setting, nil)
+        let ready = poller.wait(milliseconds: -1, limit: 16).map(\.token)
+        var expirations: UInt64 = 0
+        if ready.contains(Poller.timerToken) { _ = read(timer.number, &expirations, 8) }
+        return ready.filter { $0 != Poller.timerToken }
     }
 }

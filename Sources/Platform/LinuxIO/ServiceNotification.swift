@@ -48,18 +48,10 @@ package final class ServiceNotification: Sendable {
     private static func connect(to path: String) -> Int32 {
         let descriptor = socket(
             AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        var address = sockaddr_un()
-        address.sun_family = sa_family_t(AF_UNIX)
         var bytes = Array(path.utf8)
         // A leading @ represents the zero byte of the abstract namespace.
         if bytes[0] == UInt8(ascii: "@") { bytes[0] = 0 }
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: bytes) }
-        let length = MemoryLayout<sa_family_t>.size + bytes.count
-        _ = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { target in
-                Glibc.connect(descriptor, target, socklen_t(length))
-            }
-        }
+        _ = connectUnix(descriptor, to: bytes)
         return descriptor
     }
 }

@@ -64,11 +64,11 @@ package struct ReadinessPoller: ~Copyable {
         }
     }
 
-    /// Waits for at most `milliseconds`, forever when negative; at most 64 events at a time.
-    package func wait(milliseconds: Int32) -> [Event] {
-        withUnsafeTemporaryAllocation(of: epoll_event.self, capacity: 64) { room in
+    /// Waits for at most `milliseconds`, forever when negative; at most `limit` events at a time.
+    package func wait(milliseconds: Int32, limit: Int = 64) -> [Event] {
+        withUnsafeTemporaryAllocation(of: epoll_event.self, capacity: limit) { room in
             guard let events = room.baseAddress else { return [] }
-            let count = epoll_wait(descriptor, events, 64, milliseconds)
+            let count = epoll_wait(descriptor, events, Int32(clamping: limit), milliseconds)
             return room.prefix(Int(max(count, 0))).map { event in
                 let flags = event.events
                 return Event(

@@ -8,28 +8,25 @@ extension StreamSocket {
     }
 
     /// Makes closing the socket send an RST instead of a FIN.
-    package func resetOnClose() {
-        var option = linger(l_onoff: 1, l_linger: 0)
-        setsockopt(
-            descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
-    }
+    package func resetOnClose() { setLinger(linger(l_onoff: 1, l_linger: 0)) }
 
     /// Undoes ``resetOnClose()``: closing delivers the remaining bytes and a FIN.
-    package func finishOnClose() {
-        var option = linger(l_onoff: 0, l_linger: 0)
-        setsockopt(
-            descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
+    package func finishOnClose() { setLinger(linger(l_onoff: 0, l_linger: 0)) }
+
+    private func setLinger(_ option: linger) {
+        var option = option
+        setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
 
     /// Enables TCP keepalive with the kernel's default of about two hours (tcp(7)).
     package func keepAlive() {
-        _ = setOption(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
+        setOption(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
     }
 
     /// Probes the peer whenever the connection has been idle for `seconds`.
     package func keepAlive(every seconds: Int32) {
-        _ = setOption(descriptor, Int32(IPPROTO_TCP), TCP_KEEPIDLE, seconds)
-        _ = setOption(descriptor, Int32(IPPROTO_TCP), TCP_KEEPINTVL, seconds)
+        setOption(descriptor, Int32(IPPROTO_TCP), TCP_KEEPIDLE, seconds)
+        setOption(descriptor, Int32(IPPROTO_TCP), TCP_KEEPINTVL, seconds)
         keepAlive()
     }
 

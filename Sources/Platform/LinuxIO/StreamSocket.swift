@@ -19,9 +19,7 @@ package final class StreamListener: Sendable {
             SOCK_STREAM, to: address, device: device, sharesPort: false, operation: operation)
         setMark(firewallMark, of: opened)
         guard listen(opened, backlog) == 0 else {
-            let failure = SystemCallError(operation)
-            close(opened)
-            throw failure
+            throw SystemCallError(operation, closing: opened)
         }
         descriptor = opened
         localAddress = boundAddress(opened) ?? address
@@ -67,19 +65,17 @@ package final class StreamSocket: Sendable {
         var target = KernelAddress(peer)
         let status = target.withPointer { connect(opened, $0, $1.pointee) }
         guard status == 0 || errno == EINPROGRESS else {
-            let failure = SystemCallError("connect TCP to \(peer)")
-            close(opened)
-            throw failure
+            throw SystemCallError("connect TCP to \(peer)", closing: opened)
         }
         descriptor = opened
-        _ = setOption(opened, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
+        setOption(opened, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
     }
 
     fileprivate init(adopting descriptor: Int32) {
         self.descriptor = descriptor
         _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        _ = setOption(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
+        setOption(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
     }
 
     deinit {
@@ -110,11 +106,7 @@ package final class StreamSocket: Sendable {
 
     /// Sends as much of `bytes` as the kernel accepts without blocking.
     package func send(_ bytes: ArraySlice<UInt8>) -> Outcome {
-        bytes.withUnsafeBytes { buffer in
-            let flags = Int32(MSG_DONTWAIT | MSG_NOSIGNAL)
-            let sent = Glibc.send(descriptor, buffer.baseAddress, buffer.count, flags)
-            return StreamSocket.outcome(of: sent)
-        }
+        bytes.withUnsafeBufferPointer { send($0) }
     }
 
     /// Reads available bytes into `room`.

@@ -30,18 +30,11 @@ package final class SystemBus {
             setsockopt(
                 opened, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
         }
-        var address = sockaddr_un()
-        address.sun_family = sa_family_t(AF_UNIX)
         let bytes = Array(path.utf8)
         guard bytes.count < 108 else { throw .protocolViolation }
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: bytes) }
-        let length = socklen_t(MemoryLayout<sockaddr_un>.size)
-        let status = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                connect(opened, $0, length)
-            }
+        guard connectUnix(opened, to: bytes) else {
+            throw .system(SystemCallError("connect to \(path)"))
         }
-        guard status == 0 else { throw .system(SystemCallError("connect to \(path)")) }
         try authenticate()
         _ = try call("org.freedesktop.DBus", "/org/freedesktop/DBus", member: "Hello")
     }
@@ -54,7 +47,7 @@ package final class SystemBus {
         let user = Array("\(geteuid())".utf8).map { String($0, radix: 16) }.joined()
         try send([0] + Array("AUTH EXTERNAL \(user)\r\n".utf8))
         var line: [UInt8] = []
-        while !line.hasSuffix([13, 10]) {
+        while line.suffix(2) != [13, 10] {
             guard line.count < 1024 else { throw .protocolViolation }
             line += try take(1)
         }
@@ -222,9 +215,5 @@ extension [UInt8] {
     fileprivate func littleEndian(at offset: Int) -> UInt32 {
         guard offset + 4 <= count else { return 0 }
         return (0..<4).reduce(0) { $0 | UInt32(self[offset + $1]) << UInt32(8 * $1) }
-    }
-
-    fileprivate func hasSuffix(_ suffix: [UInt8]) -> Bool {
-        count >= suffix.count && Array(self[(count - suffix.count)...]) == suffix
     }
 }

@@ -12,6 +12,12 @@ package struct SystemCallError: Error, Hashable, Sendable, CustomStringConvertib
         self.code = code.magnitude > 0 ? Int32(code.magnitude) : EIO
     }
 
+    /// Records `errno`, and then closes the descriptor that the operation failed on.
+    init(_ operation: String, closing descriptor: Int32) {
+        self.init(operation)
+        close(descriptor)
+    }
+
     package var description: String {
         var buffer = [CChar](repeating: 0, count: 128)
         guard strerror_r(code, &buffer, buffer.count) == 0 else {

@@ -87,9 +87,13 @@ package final class UDPSocket: Sendable {
     package var endpoint: UDPEndpoint { UDPEndpoint(descriptor: descriptor, family: family) }
 
     /// Sends one datagram. Returns whether the kernel accepted it.
+    ///
+    /// - Parameter hops: The hop limit (IP_TTL, IPV6_HOPLIMIT), or `nil` for the default.
     @discardableResult
-    package func send(_ datagram: [UInt8], to destination: SocketAddress) -> Bool {
-        send(datagram, segmentSize: 0, to: destination)
+    package func send(_ datagram: [UInt8], to destination: SocketAddress, hops: UInt8? = nil)
+        -> Bool
+    {
+        send(datagram, segmentSize: 0, to: destination, hops: hops)
     }
 
     /// Sends equal-sized datagrams as one GSO message. Returns whether the kernel accepted it.
@@ -98,16 +102,17 @@ package final class UDPSocket: Sendable {
             Array(datagrams.joined()), segmentSize: datagrams.first?.count ?? 0, to: destination)
     }
 
-    private func send(_ bytes: [UInt8], segmentSize size: Int, to destination: SocketAddress)
-        -> Bool
-    {
+    private func send(
+        _ bytes: [UInt8], segmentSize size: Int, to destination: SocketAddress, hops: UInt8? = nil
+    ) -> Bool {
         bytes.withUnsafeBufferPointer { bytes in
             var message = clinux_outgoing()
             message.bytes = bytes.baseAddress
             message.count = UInt32(truncatingIfNeeded: bytes.count)
             message.segment = UInt32(truncatingIfNeeded: size)
             message.to = clinux_address(destination)
-            return endpoint.send(&message, count: 1) == 1
+            guard let hops else { return endpoint.send(&message, count: 1) == 1 }
+            return clinux_udp_send_short(descriptor, family, &message, Int32(hops)) == 1
         }
     }
 }
@@ -121,11 +126,6 @@ package struct UDPEndpoint: Sendable, BitwiseCopyable {
     /// message.
     package func send(_ messages: UnsafePointer<clinux_outgoing>, count: Int) -> Int {
         Int(clinux_udp_send(descriptor, family, messages, Int32(truncatingIfNeeded: count)))
-    }
-
-    /// Sends one message with the given hop limit.
-    func send(_ message: UnsafePointer<clinux_outgoing>, hops: UInt8) -> Int {
-        Int(clinux_udp_send_short(descriptor, family, message, Int32(hops)))
     }
 
     /// Receives at most 8 messages without blocking. Returns their number or a negative errno.

@@ -13,7 +13,14 @@ package struct WorkerThread: ~Copyable {
     package init(
         name: String, processor: Int? = nil, _ body: @escaping @Sendable () -> Void
     ) throws(SystemCallError) {
-        let start = ThreadStart(name: name, processor: processor, body: body)
+        let start = ThreadStart {
+            clinux_thread_configure(name, Int32(clamping: processor ?? -1))
+            // Only the control thread handles signals.
+            var all = sigset_t()
+            sigfillset(&all)
+            pthread_sigmask(SIG_BLOCK, &all, nil)
+            body()
+        }
         let argument = Unmanaged.passRetained(start)
         var created = pthread_t()
         let status = pthread_create(
@@ -43,22 +50,9 @@ package struct WorkerThread: ~Copyable {
 }
 
 private final class ThreadStart: Sendable {
-    let name: String
-    let processor: Int?
-    let body: @Sendable () -> Void
+    let run: @Sendable () -> Void
 
-    init(name: String, processor: Int?, body: @escaping @Sendable () -> Void) {
-        self.name = name
-        self.processor = processor
-        self.body = body
-    }
-
-    func run() {
-        clinux_thread_configure(name, Int32(clamping: processor ?? -1))
-        // Only the control thread handles signals.
-        var all = sigset_t()
-        sigfillset(&all)
-        pthread_sigmask(SIG_BLOCK, &all, nil)
-        body()
+    init(_ run: @escaping @Sendable () -> Void) {
+        self.run = run
     }
 }

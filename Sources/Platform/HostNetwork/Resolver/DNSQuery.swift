@@ -11,9 +11,7 @@ package enum DNSQuery {
     ) -> DNSMessage? {
         var query = DNSMessage(id: .random(in: 0...(.max)), flags: .recursionDesired)
         query.questions = [question]
-        let own = SocketAddress(ip: server.ip.isIPv4 ? .v4(0) : .v6(0, 0), port: 0)
-        guard let socket = try? DatagramSocket(boundTo: own, firewallMark: firewallMark),
-            (try? socket.connect(to: server)) != nil
+        guard let socket = try? DatagramSocket(connectingTo: server, firewallMark: firewallMark)
         else { return nil }
         for _ in 0..<2 {
             socket.send(query.encoded(), to: nil)
