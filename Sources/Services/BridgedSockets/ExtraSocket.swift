@@ -40,11 +40,7 @@ final class ExtraSocket {
     func send(_ datagram: [UInt8], to remote: SocketAddress, hops: UInt8?) {
         guard contacted.contains(remote.ip) || contacted.count < Self.hostLimit else { return }
         contacted.insert(remote.ip)
-        if let hops {
-            socket.send(datagram, to: remote, hops: hops)
-        } else {
-            socket.send(datagram, to: remote)
-        }
+        socket.send(datagram, to: remote, hops: hops)
     }
 
     /// Whether to accept datagrams from `remote`. Only hosts that were contacted may respond.

@@ -173,9 +173,7 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
         _ socket: StreamSocket, remote: SocketAddress, outboundKind: StreamKind?, tls: TLSSession?,
         request: [UInt8]? = nil
     ) throws(SystemCallError) {
-        let loopback = try DatagramSocket(
-            boundTo: SocketAddress(ip: .streamHost, port: 0))
-        try loopback.connect(to: packetThreads)
+        let loopback = try DatagramSocket(connectingTo: packetThreads, from: .streamHost)
         let stream = BridgedStream(
             socket, loopback: loopback, remote: remote, outboundKind: outboundKind, tls: tls,
             at: SystemClock.boot())
@@ -260,9 +258,7 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
         -> ExtraSocket.Flow?
     {
         guard extra.admits(remote), bridge.hasRoom,
-            let loopback = try? DatagramSocket(
-                boundTo: SocketAddress(ip: .extraSocketHost, port: 0)),
-            (try? loopback.connect(to: packetThreads)) != nil
+            let loopback = try? DatagramSocket(connectingTo: packetThreads, from: .extraSocketHost)
         else { return nil }
         let flow = ExtraSocket.Flow(remote, loopback, at: now)
         guard let token = try? loop.watch(loopback.descriptor, .flowBridge(extra, flow)) else {

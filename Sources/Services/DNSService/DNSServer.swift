@@ -9,7 +9,7 @@ package struct DNSServerConfiguration: Sendable {
     /// Addresses to always listen on, in addition to those passed to ``DNSServer/listen(on:)``.
     package var fixedAddresses: [SocketAddress]
     /// The port on overlay addresses.
-    package var port: UInt16
+    package var port: UInt16 = 53
     package var upstreams: [SocketAddress]
     /// Files in resolv.conf format that override ``upstreams``. The first file that lists a server
     /// other than this one is used, and changes are reloaded.
@@ -21,32 +21,24 @@ package struct DNSServerConfiguration: Sendable {
     package var clients: [IPPrefix]
     /// Whether this machine's containers are also allowed.
     package var servesContainers = false
-    package var cacheCapacity: Int
+    package var cacheCapacity: Int = 10_000
     /// Upstreams for specific suffixes.
-    package var routes: [ResolverRoute]
+    package var routes: [ResolverRoute] = []
     /// Suffixes whose names may resolve to private addresses, in addition to those with a route.
-    package var localSuffixes: [DNSName]
+    package var localSuffixes: [DNSName] = []
     /// The rate limit per source address; 0 means unlimited.
-    package var queriesPerSecond: Int
+    package var queriesPerSecond: Int = 200
     /// Called on the server's thread for every response. Off by default, because queries reveal
     /// user activity.
     package var queryLog: (@Sendable (AnsweredQuery) -> Void)?
 
     package init(
-        fixedAddresses: [SocketAddress] = [], port: UInt16 = 53, upstreams: [SocketAddress] = [],
-        clients: [IPPrefix] = [], cacheCapacity: Int = 10_000, routes: [ResolverRoute] = [],
-        localSuffixes: [DNSName] = [], queriesPerSecond: Int = 200,
-        queryLog: (@Sendable (AnsweredQuery) -> Void)? = nil
+        fixedAddresses: [SocketAddress] = [], upstreams: [SocketAddress] = [],
+        clients: [IPPrefix] = []
     ) {
-        self.routes = routes
-        self.localSuffixes = localSuffixes
-        self.queriesPerSecond = queriesPerSecond
-        self.queryLog = queryLog
         self.fixedAddresses = fixedAddresses
-        self.port = port
         self.upstreams = upstreams
         self.clients = clients
-        self.cacheCapacity = cacheCapacity
     }
 
     /// Without upstreams and routes, which depend on the listeners.
@@ -57,6 +49,8 @@ package struct DNSServerConfiguration: Sendable {
         settings.secureUpstreams = Set(secureUpstreams.keys)
         return settings
     }
+
+    var upstreamFile: UpstreamFile? { upstreamFiles.isEmpty ? nil : UpstreamFile(upstreamFiles) }
 
     var certificateNames: [SocketAddress: String] { secureUpstreams.filter { !$0.value.isEmpty } }
 }
@@ -95,13 +89,7 @@ package final class DNSServer: Sendable {
         self.warn = warn
         mailbox = try DNSServerMailbox()
         state = Mutex(State(thread: nil, configuration: configuration))
-        let resolver = Resolver(table: table, configuration: configuration.resolver)
-        let service = try DNSServerLoop(
-            resolver: resolver, mailbox: mailbox,
-            certificateNames: configuration.certificateNames,
-            upstreamFiles: configuration.upstreamFiles,
-            queryLog: configuration.queryLog)
-        service.warn = warn
+        let service = try DNSServerLoop(configuration, table: table, mailbox: mailbox, warn: warn)
         start(try service.loop.start(service, name: "evpn-names"))
         listen(on: [])
     }

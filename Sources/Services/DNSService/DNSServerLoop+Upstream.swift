@@ -14,9 +14,7 @@ extension DNSServerLoop {
         do throws(SystemCallError) {
             switch transport {
             case .udp:
-                let any: IPAddress = upstream.ip.isIPv4 ? .v4(0) : .v6(0, 0)
-                let socket = try DatagramSocket(boundTo: SocketAddress(ip: any, port: 0))
-                try socket.connect(to: upstream)
+                let socket = try DatagramSocket(connectingTo: upstream)
                 exchanges[exchange] = try loop.watch(
                     socket.descriptor,
                     .upstreamDatagrams(socket, exchange: exchange, upstream: upstream))

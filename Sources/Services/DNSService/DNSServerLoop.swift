@@ -20,7 +20,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     lazy var secureContext = TLSClientContext()
     /// Keeps a repeated failure out of the log.
     var handshakeFailures: [SocketAddress: String] = [:]
-    var warn: @Sendable (String) -> Void = { _ in }
+    let warn: @Sendable (String) -> Void
     private var queryLog: (@Sendable (AnsweredQuery) -> Void)?
     var random = SystemRandom.generator()
     private var listenerTokens: [ObjectIdentifier: [UInt64]] = [:]
@@ -48,14 +48,14 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     private static let maximumConnections = 100
 
     init(
-        resolver: Resolver, mailbox: DNSServerMailbox,
-        certificateNames: [SocketAddress: String], upstreamFiles: [String],
-        queryLog: (@Sendable (AnsweredQuery) -> Void)?
+        _ configuration: DNSServerConfiguration, table: NameTable, mailbox: DNSServerMailbox,
+        warn: @escaping @Sendable (String) -> Void
     ) throws(SystemCallError) {
-        self.queryLog = queryLog
-        self.certificateNames = certificateNames
-        upstreamFile = upstreamFiles.isEmpty ? nil : UpstreamFile(upstreamFiles)
-        self.resolver = resolver
+        resolver = Resolver(table: table, configuration: configuration.resolver)
+        queryLog = configuration.queryLog
+        certificateNames = configuration.certificateNames
+        upstreamFile = configuration.upstreamFile
+        self.warn = warn
         self.mailbox = mailbox
         loop = try EventLoop(mailbox.commands)
     }
@@ -108,8 +108,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
             certificateNames = configuration.certificateNames
             for upstream in secureUpstreams.values { close(upstream) }
         }
-        let files = configuration.upstreamFiles
-        upstreamFile = files.isEmpty ? nil : UpstreamFile(files)
+        upstreamFile = configuration.upstreamFile
         reloadUpstreams()
         if let upstreamFile { resolver.setUpstreams(exit ?? upstreamFile.servers) }
     }

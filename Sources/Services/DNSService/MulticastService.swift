@@ -73,11 +73,10 @@ package final class MulticastService {
         }
         memberships.formIntersection(wanted)
         for membership in wanted.subtracting(memberships) {
-            guard let socket = sockets[membership.family] else { continue }
-            do throws(SystemCallError) {
-                try socket.join(membership.family.group, on: membership.interface)
-                memberships.insert(membership)
-            } catch { continue }
+            guard let socket = sockets[membership.family],
+                (try? socket.join(membership.family.group, on: membership.interface)) != nil
+            else { continue }
+            memberships.insert(membership)
         }
     }
 

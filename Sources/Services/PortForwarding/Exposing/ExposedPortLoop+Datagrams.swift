@@ -27,27 +27,26 @@ extension ExposedPortLoop {
     }
 
     private func flow(_ key: ExposedFlow.Key, _ listener: DatagramSocket) -> ExposedFlow? {
-        if let token = flows[key], case .flow(let flow) = loop.endpoints[token] { return flow }
+        if let flow = flows[key] { return flow }
         guard let port = target(of: key.binding) else { return nil }
         if flows.count >= Self.flowLimit {
             limitLog.report(
                 "exposed ports reached their limit of \(Self.flowLimit) UDP flows; the flow that "
                     + "was idle longest was dropped")
-            evictLongestIdleFlow()
+            if let oldest = flows.values.min(by: { $0.lastUse < $1.lastUse }) { end(oldest) }
         }
         guard let socket = loopbackSocket(isIPv4: true, port: port.target) else { return nil }
         let flow = ExposedFlow(key, listener, socket, target: port.target)
-        flows[key] = try? loop.watch(socket.descriptor, .flow(flow))
+        flow.token = try? loop.watch(socket.descriptor, .flow(flow))
+        if flow.token != nil { flows[key] = flow }
         flowsDue = flowsDue ?? SystemClock.boot() + Self.flowCheckInterval
         return flow
     }
 
     private func loopbackSocket(isIPv4: Bool, port: UInt16) -> DatagramSocket? {
         let loopback: IPAddress = isIPv4 ? .v4(0x7F00_0001) : .v6(0, 1)
-        guard let socket = try? DatagramSocket(boundTo: SocketAddress(ip: loopback, port: 0)),
-            (try? socket.connect(to: SocketAddress(ip: loopback, port: port))) != nil
-        else { return nil }
-        return socket
+        return try? DatagramSocket(
+            connectingTo: SocketAddress(ip: loopback, port: port), from: loopback)
     }
 
     /// Sends a peer's datagram to the local server, and tries the other loopback address if it is
@@ -81,7 +80,7 @@ extension ExposedPortLoop {
     @discardableResult
     private func switchFamily(of flow: ExposedFlow) -> Bool {
         let isIPv4 = !flow.program.localAddress.ip.isIPv4
-        guard let token = flows[flow.key],
+        guard let token = flow.token,
             let socket = loopbackSocket(isIPv4: isIPv4, port: flow.target),
             (try? loop.poller.add(socket.descriptor, .input, token: token)) != nil
         else { return false }
@@ -90,24 +89,12 @@ extension ExposedPortLoop {
     }
 
     func expireIdleFlows(at now: BootInstant) {
-        for token in flows.values {
-            if case .flow(let flow) = loop.endpoints[token], now - flow.lastUse >= Self.flowLifetime
-            {
-                end(flow)
-            }
-        }
+        for flow in flows.values where now - flow.lastUse >= Self.flowLifetime { end(flow) }
         flowsDue = flows.isEmpty ? nil : now + Self.flowCheckInterval
     }
 
-    private func evictLongestIdleFlow() {
-        let present = flows.values.compactMap { token -> ExposedFlow? in
-            if case .flow(let flow) = loop.endpoints[token] { flow } else { nil }
-        }
-        if let oldest = present.min(by: { $0.lastUse < $1.lastUse }) { end(oldest) }
-    }
-
     func end(_ flow: ExposedFlow) {
-        if let token = flows.removeValue(forKey: flow.key) { loop.remove(token) }
+        if let token = flows.removeValue(forKey: flow.key)?.token { loop.remove(token) }
     }
 }
 
@@ -125,6 +112,8 @@ final class ExposedFlow {
     /// The local server's port.
     let target: UInt16
     var lastUse = SystemClock.boot()
+    /// `nil` if the socket could not be polled.
+    var token: UInt64?
 
     init(
         _ key: Key, _ listener: DatagramSocket, _ program: DatagramSocket, target: UInt16

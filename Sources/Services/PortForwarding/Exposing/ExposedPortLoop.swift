@@ -29,7 +29,7 @@ final class ExposedPortLoop: EventLoopService, @unchecked Sendable {
     var streamCount = 0
     /// A reusable relay buffer, which avoids an allocation for each read.
     let chunk = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 65_536)
-    var flows: [ExposedFlow.Key: UInt64] = [:]
+    var flows: [ExposedFlow.Key: ExposedFlow] = [:]
     /// When to check for idle flows.
     var flowsDue: BootInstant?
 
@@ -69,6 +69,8 @@ final class ExposedPortLoop: EventLoopService, @unchecked Sendable {
     func didPauseListener(_ error: SystemCallError) {
         limitLog.report("an exposed port is not accepting connections: \(error)")
     }
+
+    func willStop() { flows = [:] }
 
     func target(of binding: ExposedBinding) -> ExposedPort? { ports[binding.port] }
 

@@ -33,7 +33,6 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     private let limitLog: LimitLog
     private var connections: [UInt64: ProxyConnection] = [:]
     private var names: NameTable?
-    private var servedCount = 0
     /// The buffer for data from an application to the stack.
     private let room = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 65_536)
 
@@ -168,7 +167,8 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     /// Returns whether a new connection fits. At a limit, it replaces the oldest abandoned attempt or
     /// else the oldest stalled one, so that an unresponsive member cannot occupy every slot.
     private func makeRoom(isIncoming: Bool) -> Bool {
-        let isServedLimit = isIncoming && servedCount >= Self.servedLimit
+        let isServedLimit =
+            isIncoming && connections.values.count(where: \.isIncoming) >= Self.servedLimit
         guard isServedLimit || connections.count >= Self.connectionLimit else { return true }
         let now = SystemClock.boot()
         let rivals = connections.values.filter { $0.isIncoming || !isServedLimit }
@@ -209,7 +209,6 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     private func add(_ connection: ProxyConnection) {
         connections[connection.token] = connection
         loop.register(.connection(connection), as: connection.token)
-        if connection.isIncoming { servedCount += 1 }
     }
 
     /// Moves data, then closes the connection or updates what the poller watches for.
@@ -228,7 +227,6 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     private func close(_ connection: ProxyConnection) {
         guard connections.removeValue(forKey: connection.token) != nil else { return }
         loop.remove(connection.token)
-        if connection.isIncoming { servedCount -= 1 }
         connection.close()
     }
 
