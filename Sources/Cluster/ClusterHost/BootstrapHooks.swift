@@ -24,14 +24,8 @@ package struct BootstrapHooks {
         try run("before", role, isFounder)
     }
 
-    /// - Returns: an error message, or `nil` on success.
-    func after(_ role: DatastoreRole, isFounder: Bool) -> String? {
-        do throws(HostFailure) {
-            try run("after", role, isFounder)
-            return nil
-        } catch {
-            return error.description
-        }
+    func after(_ role: DatastoreRole, isFounder: Bool) throws(HostFailure) {
+        try run("after", role, isFounder)
     }
 
     private func run(_ stage: String, _ role: DatastoreRole, _ isFounder: Bool) throws(HostFailure)
@@ -39,10 +33,10 @@ package struct BootstrapHooks {
         let name = "bootstrap.\(stage).\(role == .server ? "server" : "agent")"
         for path in ["\(directory)/\(name)", "\(BootstrapHooks.generatedDirectory)/\(name)"]
         where access(path, X_OK) == 0 {
-            let result = runCommand(
+            try runCommand(
                 [path], environment: ["BOOTSTRAP_ACTION=\(isFounder ? "init" : "join")"],
-                limit: BootstrapHooks.limit, interrupt: interrupt)
-            guard result.succeeded else { throw HostFailure("\(path): \(result.problem)") }
+                limit: BootstrapHooks.limit, interrupt: interrupt
+            ).require(path)
         }
     }
 }

@@ -223,8 +223,7 @@ final class CommandMailbox: Sendable {
 
     /// Waits up to `milliseconds` for an urgent message, and returns whether one is queued.
     func isInterrupted(within milliseconds: Int32) -> Bool {
-        var set = pollfd(fd: interrupt, events: Int16(POLLIN), revents: 0)
-        return poll(&set, 1, milliseconds) > 0
+        isReadable(interrupt, within: milliseconds)
     }
 
     func finish() {

@@ -212,10 +212,11 @@ extension DatastoreHost {
     /// Runs the operator's `after` hook, and records a failure in the file `hook-problem`.
     func runAfterHook(_ role: DatastoreRole, isFounder: Bool = false) {
         let file = paths.directory + "/hook-problem"
-        if let problem = hooks.after(role, isFounder: isFounder) {
-            try? writeFile(file, Array((problem + "\n").utf8))
-        } else {
+        do throws(HostFailure) {
+            try hooks.after(role, isFounder: isFounder)
             removeFile(file)
+        } catch {
+            try? writeFile(file, Array("\(error)\n".utf8))
         }
     }
 

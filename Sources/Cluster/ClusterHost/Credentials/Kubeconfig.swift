@@ -57,7 +57,3 @@ package func isServer(directory: String) -> Bool {
     (try? HostRecord(in: directory))?.phase == .server
 }
 
-extension K3sSettings {
-    /// The admin kubeconfig that K3s writes on a server.
-    package var adminKubeconfig: String { kubeconfig }
-}

@@ -70,11 +70,11 @@ package final class ProgramDriver: DatastoreDriver {
 
     func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
         try makeDirectory(directory)
-        _ = try answer("found", record)
+        try answer("found", record)
     }
 
     func settle(_ record: HostRecord) throws(HostFailure) {
-        _ = try answer("settle", record)
+        try answer("settle", record)
     }
 
     func command(_ record: HostRecord) throws(HostFailure) -> [String] {
@@ -82,7 +82,7 @@ package final class ProgramDriver: DatastoreDriver {
     }
 
     func checkReadiness(_ record: HostRecord) throws(HostFailure) {
-        _ = try answer("ready", record)
+        try answer("ready", record)
     }
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [DatastoreNode] {
@@ -114,22 +114,19 @@ package final class ProgramDriver: DatastoreDriver {
         let file = directory + ".grant"
         try writeFile(file, secret)
         defer { removeFile(file) }
-        let result = call("join", record, ["grant=\(file)"])
-        _ = try output(of: result, "join")
+        try answer("join", record, ["grant=\(file)"])
     }
 
     func remove(_ node: DatastoreNode, _ record: HostRecord) throws(HostFailure) {
-        let result = call(
+        try answer(
             "remove", record,
             ["id=\(String(node.id, radix: 16))", "node=\(node.name)"]
                 + (node.ipv4.map { ["node_ipv4=\($0)"] } ?? []))
-        _ = try output(of: result, "remove")
     }
 
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
         guard fileExists(directory) else { return }
-        let result = call("aside", record, ["generation=\(generation)"])
-        _ = try output(of: result, "aside")
+        try answer("aside", record, ["generation=\(generation)"])
     }
 
     /// Parses one line per machine, `ID NAME IPV4 server|agent voter|learner|- ready|down`, with
@@ -155,14 +152,15 @@ package final class ProgramDriver: DatastoreDriver {
 
     // MARK: - Calls
 
-    private func answer(_ verb: String, _ record: HostRecord?) throws(HostFailure) -> String {
-        try output(of: call(verb, record, []), verb)
+    @discardableResult
+    private func answer(_ verb: String, _ record: HostRecord?, _ more: [String] = []) throws(HostFailure) -> String {
+        try output(of: call(verb, record, more), verb)
     }
 
     /// Returns the command's stdout without the trailing newline.
     private func output(of result: CommandOutput, _ verb: String) throws(HostFailure) -> String {
-        guard result.succeeded else { throw HostFailure("\(name) \(verb): \(result.problem)") }
-        return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output
+        let output = try result.require("\(name) \(verb)")
+        return output.hasSuffix("\n") ? String(output.dropLast()) : output
     }
 
     private func call(_ verb: String, _ record: HostRecord?, _ more: [String]) -> CommandOutput {

@@ -33,6 +33,6 @@ package struct EtcdClientAccess: Codable, Hashable, Sendable {
         certificateFile = absolute(etcd.clientFiles.certificate)
         keyFile = absolute(etcd.clientFiles.key)
         hasOtherLocalEtcd =
-            etcd.isStandalone && answers(.v4(0x7F00_0001), port: UInt16(EtcdPlan.clientPort))
+            etcd.isStandalone && answers(.v4(0x7F00_0001), port: EtcdPlan.clientPort)
     }
 }

@@ -37,8 +37,7 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) 
     // Check versions only before the first start, because the check would slow down restarts.
     guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }
     for program in programs {
-        let result = runCommand(
-            [locateProgram(program) ?? program, "--version"], limit: 10_000, interrupt: -1)
+        let result = runProgram(program, ["--version"], limit: 10_000)
         guard result.succeeded, let version = EtcdVersion(output: result.output),
             !version.hasLearners
         else { continue }

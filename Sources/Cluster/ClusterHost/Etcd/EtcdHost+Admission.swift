@@ -52,7 +52,7 @@ extension EtcdHost {
     {
         let predecessor = admission.predecessor(among: members.map(\.name))
         for member in members where member.name == predecessor {
-            if let address = member.ipv4, !answers(address, port: UInt16(EtcdPlan.clientPort)) {
+            if let address = member.ipv4, !answers(address, port: EtcdPlan.clientPort) {
                 unreachableSince[member.id] = unreachableSince[member.id] ?? bootTime
             } else {
                 unreachableSince[member.id] = nil

@@ -32,7 +32,7 @@ package struct EtcdRestore: DatastoreRestore {
     }
 
     package func serves(_ address: IPAddress) -> Bool {
-        answers(address, port: UInt16(EtcdPlan.clientPort))
+        answers(address, port: EtcdPlan.clientPort)
     }
 
     package var isReady: Bool {
@@ -143,7 +143,7 @@ package struct EtcdRestore: DatastoreRestore {
             throw HostFailure("this machine has no etcd data; specify a snapshot")
         }
         try makeDirectory(workspace.data)
-        try copyDirectory(etcd.dataDirectory + "/member", to: workspace.data)
+        try copyRecursively(etcd.dataDirectory + "/member", to: workspace.data)
         try workspace.query(["snapshot", "save", "current.db"], dropsOtherMembers: true)
         removeScratch(workspace.data)
         try workspace.restore("current.db", as: record, number: number)

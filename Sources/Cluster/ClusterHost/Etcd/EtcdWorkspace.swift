@@ -26,7 +26,7 @@ struct EtcdWorkspace: Sendable {
         }
         let etcdutl = locate("etcdutl")
         if etcdutl == nil {
-            let output = runCommand([etcdctl, "version"], limit: 10_000, interrupt: -1).output
+            let output = runCommand([etcdctl, "version"], limit: 10_000).output
             if let version = EtcdVersion(output: output), (version.major, version.minor) >= (3, 6) {
                 throw HostFailure("etcd \(version.text) needs etcdutl for a restore; install it")
             }
@@ -121,8 +121,4 @@ struct EtcdWorkspace: Sendable {
         return line.map { String($0.prefix(300)) } ?? "no output"
     }
 
-    private func isReadable(_ descriptor: Int32, within milliseconds: Int32) -> Bool {
-        var set = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&set, 1, milliseconds) > 0
-    }
 }

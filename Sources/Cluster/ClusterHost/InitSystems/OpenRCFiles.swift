@@ -95,8 +95,7 @@ struct OpenRCFiles {
             let path = "\(root)\(services)/\(unit)"
             guard isGenerated(path) else { return nil }
             if root.isEmpty, let program = locateProgram("rc-service") {
-                _ = runCommand(
-                    [program, "--ifstarted", unit, "stop"], limit: 90_000, interrupt: -1)
+                _ = runCommand([program, "--ifstarted", unit, "stop"], limit: 90_000)
             }
             removeFile("\(root)/etc/runlevels/default/\(unit)")
             removeFile(path)

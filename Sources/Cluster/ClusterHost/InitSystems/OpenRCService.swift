@@ -66,28 +66,24 @@ package final class OpenRCService: InitSystem {
         case .service: break
         }
         // From here on the service starts at boot, if the gate allows it.
-        let result = run("rc-update", ["add", unit, "default"], limit: 20_000)
-        guard result.succeeded else { throw HostFailure("rc-update add: \(result.problem)") }
+        try runProgram("rc-update", ["add", unit, "default"], limit: 20_000).require("rc-update add")
         // The other role's service would fail at the gate every five seconds.
         let other = OpenRCFiles.otherUnit(unit)
         if fileExists("/etc/runlevels/default/\(other)") {
-            _ = run("rc-update", ["del", other, "default"], limit: 20_000)
+            _ = runProgram("rc-update", ["del", other, "default"], limit: 20_000)
         }
     }
 
     /// Returns when the service has started and passed the gate.
     private func startService(_ unit: String) throws(HostFailure) {
-        let result = run("rc-service", [unit, "start"], limit: 90_000)
-        guard result.succeeded else {
-            throw HostFailure("rc-service \(unit) start: \(result.problem)")
-        }
+        try runProgram("rc-service", [unit, "start"], limit: 90_000).require("rc-service \(unit) start")
         for _ in 0..<100 where !isRunning { usleep(100_000) }
         guard isRunning else { throw HostFailure("the start gate blocked \(unit)") }
     }
 
     private func stopService(_ unit: String) {
         guard isStarted(unit) else { return }
-        _ = run("rc-service", [unit, "stop"], limit: 90_000)
+        _ = runProgram("rc-service", [unit, "stop"], limit: 90_000)
     }
 
     package func extend(to deadline: BootInstant) {
@@ -128,12 +124,9 @@ package final class OpenRCService: InitSystem {
     }
 
     private func isStarted(_ unit: String) -> Bool {
-        run("rc-service", [unit, "status"], limit: 20_000).succeeded
+        runProgram("rc-service", [unit, "status"], limit: 20_000).succeeded
     }
 
-    private func run(_ program: String, _ words: [String], limit: Int) -> CommandOutput {
-        runCommand([locateProgram(program) ?? program] + words, limit: limit, interrupt: -1)
-    }
 }
 
 /// Whether OpenRC runs this machine and has the service, or the service of the other role.

@@ -188,25 +188,19 @@ package final class SupervisedService: InitSystem {
     }
 
     private func waitForEnd(milliseconds: Int32) -> Bool {
-        var set = pollfd(fd: watch, events: Int16(POLLIN), revents: 0)
-        return watch >= 0 && poll(&set, 1, milliseconds) > 0
+        watch >= 0 && isReadable(watch, within: milliseconds)
     }
 
     private func send(_ kind: Int, _ number: UInt64) {
         guard control >= 0 else { return }
-        var message = [UInt8(truncatingIfNeeded: kind)]
-        for shift in stride(from: UInt64(0), to: 64, by: 8) {
-            message.append(UInt8(truncatingIfNeeded: number >> shift))
-        }
-        _ = Glibc.send(control, message, message.count, Int32(MSG_NOSIGNAL))
+        sendControlMessage(UInt8(truncatingIfNeeded: kind), number, to: control)
     }
 
     /// Waits up to five seconds for a message of this type from the supervisor, and skips others.
     private func expect(_ kind: Int) -> Bool {
         let end = cprocess_boot_time() + 5_000_000_000
         while cprocess_boot_time() < end {
-            var set = pollfd(fd: control, events: Int16(POLLIN), revents: 0)
-            guard poll(&set, 1, 500) > 0 else { continue }
+            guard isReadable(control, within: 500) else { continue }
             var message = [UInt8](repeating: 0, count: 9)
             let count = cprocess_receive(control, &message, message.count, 0)
             if count <= 0 { return false }

@@ -16,7 +16,7 @@ enum SystemdScope {
             "--property=Delegate=yes", "--property=TasksMax=infinity", "--property=Before=\(unit)",
             "--",
         ]
-        guard runCommand(prefix + ["true"], limit: 3_000, interrupt: -1).succeeded else {
+        guard runCommand(prefix + ["true"], limit: 3_000).succeeded else {
             return command
         }
         // Later versions of systemd-run expand variables in the arguments.

@@ -135,7 +135,9 @@ package final class SystemdService: InitSystem {
             text += "RuntimeMaxSec=\(left + passed.active)\n"
         }
         guard let unit else { return }
-        try install("\(places.transient)/\(unit).service.d", "91-edgevpn-bound.conf", text)
+        let dropIns = "\(places.transient)/\(unit).service.d"
+        try makeDirectories(dropIns)
+        try writeFile(dropIns + "/91-edgevpn-bound.conf", Array(text.utf8))
     }
 
     /// The seconds that the unit has spent in its current startup step, or active. Each is 0 in any
@@ -219,12 +221,12 @@ package final class SystemdService: InitSystem {
     /// Returns the unit's last messages, oldest first.
     private func journal(lines: Int) -> [Substring] {
         // Newest first, because long output is cut at its end.
-        let journal = runCommand(
+        let journal = runProgram(
+            places.journalctl,
             [
-                locateProgram(places.journalctl) ?? places.journalctl, "--unit", serviceName,
-                "--boot",
-                "--lines=\(lines)", "--reverse", "--output=cat", "--quiet", "--no-pager",
-            ], limit: 20_000, interrupt: -1)
+                "--unit", serviceName, "--boot", "--lines=\(lines)", "--reverse", "--output=cat",
+                "--quiet", "--no-pager",
+            ], limit: 20_000)
         return journal.output.split(separator: "\n").reversed()
     }
 
@@ -242,24 +244,13 @@ package final class SystemdService: InitSystem {
     }
 
     private func systemctl(_ words: [String]) throws(HostFailure) {
-        let result = run(words, limit: 90_000)
-        guard result.succeeded else {
-            throw HostFailure("systemctl \(words[0]): \(result.problem)")
-        }
+        try run(words, limit: 90_000).require("systemctl \(words[0])")
     }
 
     private func run(_ words: [String], limit: Int) -> CommandOutput {
-        runCommand(
-            [locateProgram(places.systemctl) ?? places.systemctl] + words, limit: limit,
-            interrupt: -1)
+        runProgram(places.systemctl, words, limit: limit)
     }
 
-    private func install(
-        _ place: String, _ name: String, _ text: String
-    ) throws(HostFailure) {
-        try makeDirectories(place)
-        try writeFile("\(place)/\(name)", Array(text.utf8))
-    }
 
     private func removeBindingDropIn() {
         for unit in ["k3s", "k3s-agent"] {
@@ -278,7 +269,7 @@ package func systemdHasUnit(unit: String) -> Bool {
     guard fileExists("/run/systemd/system"), let program = locateProgram("systemctl") else {
         return false
     }
-    return runCommand([program, "cat", unit + ".service"], limit: 10_000, interrupt: -1).succeeded
+    return runCommand([program, "cat", unit + ".service"], limit: 10_000).succeeded
 }
 
 /// Returns this process's unit, based on its cgroups. Returns `nil` in a user session or user

@@ -188,12 +188,11 @@ final class K0sDriver: DatastoreDriver {
     func grant(
         _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole
     ) throws(HostFailure) -> [UInt8]? {
-        let result = run([
-            "token", "create", "--data-dir", data, "--expiry", "1h", "--role",
+        let output = try run([
+"token", "create", "--data-dir", data, "--expiry", "1h", "--role",
             role == .server ? "controller" : "worker",
-        ])
-        guard result.succeeded else { throw HostFailure("token create: \(result.problem)") }
-        let token = result.output.split(whereSeparator: \.isNewline).last.map { Array($0.utf8) }
+        ]).require("token create")
+let token = output.split(whereSeparator: \.isNewline).last.map { Array($0.utf8) }
         guard let token, token.count <= DatastoreGrant.secretLimit else {
             throw HostFailure("token create: the token is empty or too long")
         }
@@ -260,8 +259,6 @@ final class K0sDriver: DatastoreDriver {
     }
 
     private func run(_ words: [String]) -> CommandOutput {
-        runCommand(
-            [locateProgram(settings.program) ?? settings.program] + words, limit: K0sDriver.limit,
-            interrupt: interrupt)
+        runProgram(settings.program, words, limit: K0sDriver.limit, interrupt: interrupt)
     }
 }

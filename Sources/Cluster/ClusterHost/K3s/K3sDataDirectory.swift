@@ -29,13 +29,7 @@ package struct K3sDataDirectory {
                 try move(directory, to: staging)
             }
             try moveBack(from: staging, to: directory, except: patterns)
-            var target = directory + suffix
-            var number = 2
-            while fileExists(target) {
-                target = directory + suffix + "-\(number)"
-                number += 1
-            }
-            try move(staging, to: target)
+            try move(staging, to: unusedPath(directory + suffix))
         }
         // K3s skips the archives that this file lists as imported, but containerd is empty now
         // (pkg/agent/containerd/watcher.go). An empty file keeps the cache enabled.
@@ -58,10 +52,7 @@ package struct K3sDataDirectory {
                 try moveBack(from: old, to: new, except: inner)
             } else if rename(old, new) != 0 {
                 // A mount point cannot be renamed, and neither can a file on another file system.
-                let copy = runCommand(
-                    [locateProgram("cp") ?? "/bin/cp", "-a", old, target], limit: 600_000,
-                    interrupt: -1)
-                guard copy.succeeded else { throw HostFailure("copy \(old): \(copy.problem)") }
+                try copyRecursively(old, to: target)
             }
         }
     }

@@ -26,12 +26,9 @@ extension Datastore {
         }
         datastore.k3s = { K3sSettings($0) }
         datastore.etcd = { setup, _ in K3sSettings(setup).etcd(interrupt: -1) }
-        datastore.servesLAN = { setup in
-            let files = (try? K3sSettings(setup).operatorFiles()) ?? []
-            return K3sPlan.items(of: "tls-san", inFiles: files.map(\.text)) != nil
-        }
+        datastore.servesLAN = { K3sSettings($0).operatorItems(of: "tls-san") != nil }
         datastore.restore = { K3sRestore(k3s: K3sSettings($0), directory: $1) }
-        datastore.adminKubeconfig = { K3sSettings($0).kubeconfig }
+        datastore.adminKubeconfig = { K3sSettings($0).adminKubeconfig }
         return datastore
     }()
 }
@@ -66,7 +63,7 @@ final class K3sDriver: DatastoreDriver {
         self.directory = directory
         self.interrupt = interrupt
         serverToken = K3sServerToken(k3s: k3s, directory: directory)
-        joinLock = KubernetesJoinLock(K3sDriver.control(k3s, .server, interrupt))
+        joinLock = KubernetesJoinLock(k3s.api(.server, interrupt: interrupt))
     }
 
     private var secretFile: String { serverToken.file }
@@ -107,12 +104,9 @@ final class K3sDriver: DatastoreDriver {
     /// Detects removal by the agent's token, which is deleted when the machine is removed from the
     /// cluster.
     func agentLossReason(_ record: HostRecord) -> String? {
-        guard let text = try? readText(agentSecretFile),
-            let token = K3sBootstrapToken(text.prefix { !$0.isWhitespace }),
+        guard let text = try? readWord(agentSecretFile), let token = K3sBootstrapToken(text),
             fileExists(k3s.agentCAFile),
-            let server = record.endpoints.first(where: {
-                answers($0, port: UInt16(K3sPlan.apiPort))
-            })
+            let server = record.endpoints.first(where: { answers($0, port: K3sPlan.apiPort) })
         else { return nil }
         let isRefused = control(.agent).isRefused(
             token, by: server, authority: k3s.agentCAFile)
@@ -211,7 +205,7 @@ final class K3sDriver: DatastoreDriver {
 
     /// Returns the first server that responds, and its CA certificates, unverified.
     func fetchServerCA(_ servers: [IPAddress]) -> (IPAddress, [UInt8])? {
-        for server in servers where answers(server, port: UInt16(K3sPlan.apiPort)) {
+        for server in servers where answers(server, port: K3sPlan.apiPort) {
             if let shown = K3sSupervisor(address: server, interrupt: interrupt).authority() {
                 return (server, shown)
             }
@@ -253,8 +247,7 @@ final class K3sDriver: DatastoreDriver {
         dropIn.isFounding = record.phase == .founding
         if !dropIn.isFounding {
             let others = servers.filter { $0 != record.address }
-            let server =
-                others.first { answers($0, port: UInt16(K3sPlan.apiPort)) } ?? others.first
+            let server = others.first { answers($0, port: K3sPlan.apiPort) } ?? others.first
             dropIn.server = K3sPlan.serverURL(server ?? record.address)
         }
         dropIn.names = k3s.apiNames(record.address).filter { $0 != record.dnsName }
@@ -262,7 +255,7 @@ final class K3sDriver: DatastoreDriver {
             dropIn.dataDirectory = k3s.dataDirectory
         }
         if k3s.configDirectory != K3sSettings.defaultConfigDirectory {
-            dropIn.kubeconfig = k3s.kubeconfig
+            dropIn.kubeconfig = k3s.adminKubeconfig
         }
         let cluster = clusterConfig
         dropIn.isDualStack = cluster.usesIPv6
@@ -387,10 +380,8 @@ final class K3sDriver: DatastoreDriver {
         return K3sSecrets(agent: shared, server: server).encoded
     }
 
-    /// Reads the secret from a token file. In a full token, the secret is the last part.
     private func secret(in path: String) throws(HostFailure) -> String {
-        let text = String(try readText(path).prefix { !$0.isWhitespace })
-        let secret = K3sToken(text)?.secret ?? text
+        let secret = try K3sServerToken.readSecret(in: path)
         guard secret.utf8.count <= K3sSecrets.secretLimit else {
             throw HostFailure("\(path) contains no token; copy the file from another server")
         }
@@ -404,7 +395,7 @@ final class K3sDriver: DatastoreDriver {
     }
 
     func acceptsConnections(_ node: DatastoreNode) -> Bool {
-        node.ipv4.map { answers($0, port: UInt16(K3sPlan.apiPort)) } ?? true
+        node.ipv4.map { answers($0, port: K3sPlan.apiPort) } ?? true
     }
 
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool {
@@ -413,14 +404,7 @@ final class K3sDriver: DatastoreDriver {
     }
 
     func control(_ role: DatastoreRole) -> KubernetesClient {
-        K3sDriver.control(k3s, role, interrupt)
+        k3s.api(role, interrupt: interrupt)
     }
 
-    private static func control(
-        _ k3s: K3sSettings, _ role: DatastoreRole, _ interrupt: Int32
-    ) -> KubernetesClient {
-        KubernetesClient(
-            kubeconfig: role == .server ? k3s.kubeconfig : k3s.agentKubeconfig,
-            interrupt: interrupt)
-    }
 }

@@ -21,8 +21,7 @@ package struct K3sRestore: DatastoreRestore {
     private var database: String { databases + "/etcd" }
 
     package func serversSecret() throws(HostFailure) -> [UInt8] {
-        let text = String(try readText(directory + "/server-token").prefix { !$0.isWhitespace })
-        let secret = Array((K3sToken(text)?.secret ?? text).utf8)
+        let secret = Array(try K3sServerToken.readSecret(in: directory + "/server-token").utf8)
         guard !secret.isEmpty else { throw HostFailure("the server token is empty") }
         return secret
     }
@@ -51,17 +50,11 @@ package struct K3sRestore: DatastoreRestore {
     }
 
     package func serves(_ address: IPAddress) -> Bool {
-        answers(address, port: UInt16(K3sPlan.apiPort)) || answers(address, port: 2379)
+        answers(address, port: K3sPlan.apiPort) || answers(address, port: 2379)
     }
 
     package var isReady: Bool {
-        let control = KubernetesClient(kubeconfig: k3s.kubeconfig, interrupt: -1)
-        do throws(HostFailure) {
-            try control.checkReadiness()
-            return true
-        } catch {
-            return false
-        }
+        (try? k3s.api(.server, interrupt: -1).checkReadiness()) != nil
     }
 
     // MARK: - Reset
@@ -97,7 +90,7 @@ package struct K3sRestore: DatastoreRestore {
         guard !fileExists(copy) else { return }
         let draft = copy + ".new"
         removeScratch(draft)
-        try copyDirectory(database, to: draft)
+        try copyRecursively(database, to: draft)
         guard rename(draft, copy) == 0 else {
             throw HostFailure("rename \(draft): \(errnoText(errno))")
         }
@@ -122,7 +115,7 @@ package struct K3sRestore: DatastoreRestore {
         } else {
             try requestRaftSnapshot(from: program)
         }
-        let result = runCommand(words, limit: K3sRestore.resetLimit, interrupt: -1)
+        let result = runCommand(words, limit: K3sRestore.resetLimit)
         guard !result.succeeded else { return }
         let text = (try? readFile(log, limit: 64 << 20)).map {
             String(decoding: $0.suffix(4_000), as: UTF8.self)
@@ -141,7 +134,7 @@ package struct K3sRestore: DatastoreRestore {
         // Releases before November 2021 lack the option. Captured output would be truncated.
         let script = "case $(\"$0\" server --help) in *--etcd-arg*) ;; *) exit 1 ;; esac"
         let words = [locateProgram("sh") ?? "/bin/sh", "-c", script, program]
-        guard runCommand(words, limit: 60_000, interrupt: -1).succeeded else { return }
+        guard runCommand(words, limit: 60_000).succeeded else { return }
         // Any cluster of several servers has more entries than this.
         try writeFile(
             resetDirectory + "/config.yaml.d/zzz-edgevpn-reset.yaml",
@@ -155,8 +148,7 @@ package struct K3sRestore: DatastoreRestore {
         let text = fileExists(k3s.mainConfiguration) ? try readText(k3s.mainConfiguration) : ""
         try writeFile(main, Array(K3sPlan.withoutServer(text).utf8))
         try makeDirectory(main + ".d")
-        for name in directoryEntries(k3s.dropInDirectory)
-        where name.hasSuffix(".yaml") || name.hasSuffix(".yml") {
+        for name in k3s.dropInNames {
             let text = try readText(k3s.dropInDirectory + "/" + name)
             try writeFile(main + ".d/" + name, Array(K3sPlan.withoutServer(text).utf8))
         }

@@ -75,10 +75,14 @@ final class K3sServerToken {
         rotated.map { creationRevisions(of: [$0], in: snapshot).isEmpty } ?? false
     }
 
+    /// Reads the secret from a token file. In a full token, the secret is the last part.
+    static func readSecret(in path: String) throws(HostFailure) -> String {
+        let text = try readWord(path)
+        return K3sToken(text)?.secret ?? text
+    }
+
     private func secret(in path: String) -> String? {
-        guard let text = try? String(readText(path).prefix { !$0.isWhitespace }) else { return nil }
-        let secret = K3sToken(text)?.secret ?? text
-        return isValid(secret) ? secret : nil
+        (try? Self.readSecret(in: path)).flatMap { isValid($0) ? $0 : nil }
     }
 
     /// A secret becomes a line in a file and a field in a join grant.

@@ -62,7 +62,8 @@ package struct K3sSettings: Sendable {
     /// Whether a node has configured this K3s.
     package var isManaged: Bool { fileExists(dropIn) }
     var mainConfiguration: String { configDirectory + "/config.yaml" }
-    var kubeconfig: String { configDirectory + "/k3s.yaml" }
+    /// The admin kubeconfig that K3s writes on a server.
+    package var adminKubeconfig: String { configDirectory + "/k3s.yaml" }
     var agentKubeconfig: String { dataDirectory + "/agent/kubelet.kubeconfig" }
     /// An agent's copy of the server CA.
     var agentCAFile: String { dataDirectory + "/agent/server-ca.crt" }
@@ -79,6 +80,15 @@ package struct K3sSettings: Sendable {
     var serverToken: String { serverDirectory + "/token" }
     var agentToken: String { serverDirectory + "/agent-token" }
 
+    /// The drop-ins in the order in which K3s reads them.
+    var dropInNames: [String] {
+        directoryEntries(dropInDirectory).filter { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") }
+    }
+
+    func api(_ role: DatastoreRole, interrupt: Int32) -> KubernetesClient {
+        KubernetesClient(kubeconfig: role == .server ? adminKubeconfig : agentKubeconfig, interrupt: interrupt)
+    }
+
     func etcd(interrupt: Int32) -> LocalEtcd {
         let tls = serverDirectory + "/tls/etcd"
         return LocalEtcd(
@@ -92,13 +102,17 @@ package struct K3sSettings: Sendable {
     package var foreignFiles: [String] {
         guard !fileExists(dropIn) else { return [] }
         var configured = self
-        let texts = (try? operatorFiles().map(\.text)) ?? []
-        if let directory = K3sPlan.items(of: "data-dir", inFiles: texts)?.first {
+        if let directory = operatorItems(of: "data-dir")?.first {
             configured.dataDirectory = directory
         }
         return [self, configured]
             .flatMap { [$0.writeAheadLog, $0.sqlite, $0.serverToken, $0.agentKubeconfig] }
             .filter(fileExists)
+    }
+
+    /// Returns the values of `key` in the operator's files; `nil` if they lack it or cannot be read.
+    func operatorItems(of key: String) -> [String]? {
+        K3sPlan.items(of: key, inFiles: (try? operatorFiles().map(\.text)) ?? [])
     }
 
     /// A configuration file that the node does not write.
@@ -117,8 +131,7 @@ package struct K3sSettings: Sendable {
             files.append(OperatorFile(path: mainConfiguration, text: text, overridesDropIn: false))
         }
         let own = [K3sPlan.dropInName, K3sAgentSettings.lateDropInName]
-        for name in directoryEntries(dropInDirectory)
-        where !own.contains(name) && (name.hasSuffix(".yaml") || name.hasSuffix(".yml")) {
+        for name in dropInNames where !own.contains(name) {
             let path = dropInDirectory + "/" + name
             files.append(
                 OperatorFile(

@@ -15,7 +15,6 @@ import Synchronization
 package struct K3sUpgrade: Sendable {
     private let k3s: K3sSettings
     private let directory: String
-    private let upkeep: DatastoreMaintenance
     private let inputPolicy: InputFilePolicy?
 
     private static let stagingPrefix = ".k3s-upgrade-"
@@ -26,16 +25,14 @@ package struct K3sUpgrade: Sendable {
         self.inputPolicy = inputPolicy
         self.k3s = k3s
         self.directory = directory
-        upkeep = DatastoreMaintenance(k3s: k3s, directory: directory)
     }
 
     /// The installed binary, with symbolic links resolved.
     private func program() throws(HostFailure) -> String {
-        guard let path = locateProgram(k3s.program), let real = realpath(path, nil) else {
+        guard let path = locateProgram(k3s.program).flatMap(SystemFile.realPath) else {
             throw HostFailure("\(k3s.program) is not installed")
         }
-        defer { free(real) }
-        return String(cString: real)
+        return path
     }
 
     /// Checks that the file can replace K3s on this machine, and changes nothing.
@@ -50,7 +47,7 @@ package struct K3sUpgrade: Sendable {
 
     /// The version that is installed.
     package func installed() throws(HostFailure) -> K3sVersion {
-        guard let version = upkeep.version(of: try program()) else {
+        guard let version = DatastoreMaintenance.version(of: try program()) else {
             throw HostFailure("\(k3s.program) does not report its version")
         }
         return version
@@ -59,9 +56,7 @@ package struct K3sUpgrade: Sendable {
     /// Reads this machine's Node. K3s' kubelet reports the same version as `k3s --version`.
     func kubeletStatus() throws(HostFailure) -> KubeletStatus {
         let record = try HostRecord(in: directory)
-        let control = KubernetesClient(
-            kubeconfig: record.role == .server ? k3s.kubeconfig : k3s.agentKubeconfig, interrupt: -1
-        )
+        let control = k3s.api(record.role, interrupt: -1)
         guard let node = try control.get(.nodes, record.name, as: KubernetesNode.self) else {
             throw HostFailure("the Node \(record.name) does not exist")
         }
@@ -104,7 +99,7 @@ package struct K3sUpgrade: Sendable {
                 throw HostFailure(
                     "\(path) differs from the file on the machine that started the upgrade")
             }
-            guard let version = upkeep.version(of: copy) else {
+            guard let version = DatastoreMaintenance.version(of: copy) else {
                 throw HostFailure("\(path) is not a K3s binary for this machine")
             }
             try body(copy)
@@ -146,8 +141,6 @@ extension ClusterExecutor {
     /// Stops the datastore gracefully. The coordinator restarts it within seconds.
     package func restart(reason: String) {
         yieldLeadership()
-        execute(.stop(reason: reason))
-        drainQueue()
-        report(.exited(reason: reason))
+        stop(reason: reason)
     }
 }

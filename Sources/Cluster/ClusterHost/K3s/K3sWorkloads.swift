@@ -44,8 +44,7 @@ private func clusterNetworks(inSubnetFile text: String) -> [IPPrefix] {
 extension K3sSettings {
     /// The kubelet's `root-dir`.
     fileprivate var kubeletDirectory: String {
-        let texts = (try? operatorFiles().map(\.text)) ?? []
-        let chosen = (K3sPlan.items(of: "kubelet-arg", inFiles: texts) ?? [])
+        let chosen = (operatorItems(of: "kubelet-arg") ?? [])
             .map { $0.drop { $0 == "-" } }.last { $0.hasPrefix("root-dir=/") }
         return chosen.map { String($0.drop { $0 != "/" }) } ?? "/var/lib/kubelet"
     }

@@ -85,9 +85,6 @@ package struct Containerd {
 
     private static func run(_ program: String, _ arguments: String...) throws(HostFailure) -> String
     {
-        let result = runCommand(
-            [locateProgram(program) ?? program] + arguments, limit: 60_000, interrupt: -1)
-        guard result.succeeded else { throw HostFailure("\(program) failed: \(result.problem)") }
-        return result.output
+        try runProgram(program, arguments, limit: 60_000).require("\(program) failed")
     }
 }

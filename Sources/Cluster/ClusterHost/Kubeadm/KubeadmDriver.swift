@@ -15,8 +15,8 @@ final class KubeadmDriver: DatastoreDriver {
     let coreDNS: CoreDNSZone?
 
     /// These ports speak plain HTTP, so probing them leaves no TLS errors in the logs.
-    private static let kubeletHealthPort: UInt16 = 10248
-    private static let etcdMetricsPort: UInt16 = 2381
+    private static let kubeletHealthPort: Int = 10248
+    private static let etcdMetricsPort: Int = 2381
     private static let loopback: IPAddress = .v4(0x7F00_0001)
 
     private let kubeadm: KubeadmSetup
@@ -206,7 +206,7 @@ final class KubeadmDriver: DatastoreDriver {
     }
 
     func acceptsConnections(_ node: DatastoreNode) -> Bool {
-        node.ipv4.map { answers($0, port: UInt16(K3sPlan.apiPort)) } ?? true
+        node.ipv4.map { answers($0, port: K3sPlan.apiPort) } ?? true
     }
 
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool {

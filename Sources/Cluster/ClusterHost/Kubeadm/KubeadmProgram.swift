@@ -20,8 +20,8 @@ package struct KubeadmProgram {
     /// - Returns: the standard output.
     @discardableResult
     func run(_ arguments: [String], limit: Duration = .seconds(30)) throws(HostFailure) -> String {
-        let result = runCommand(
-            [locateProgram("kubeadm") ?? "kubeadm"] + arguments,
+        let result = runProgram(
+"kubeadm", arguments,
             limit: max(1_000, Int(limit / .milliseconds(1))), interrupt: interrupt)
         guard result.succeeded else {
             let command = arguments.prefix { !$0.hasPrefix("-") }.joined(separator: " ")

@@ -1,7 +1,6 @@
 import CProcess
 import ClusterPlan
 import Cryptography
-import Glibc
 import MeshBase
 import NetAddress
 
@@ -196,7 +195,6 @@ struct KubeadmSetup {
         throws(HostFailure)
     {
         let etcd = EtcdClient(KubeadmFiles.etcdClient, interrupt: interrupt)
-        var events = pollfd(fd: interrupt, events: Int16(POLLIN), revents: 0)
         while true {
             do throws(HostFailure) {
                 guard let server = record.reachableServer(port: EtcdPlan.clientPort) else {
@@ -208,7 +206,7 @@ struct KubeadmSetup {
                 }
                 break
             } catch {
-                guard now < deadline, poll(&events, 1, 1_000) <= 0 else { throw error }
+                guard now < deadline, !isReadable(interrupt, within: 1_000) else { throw error }
             }
         }
         try writeInitFile(record, to: initFile)
@@ -258,6 +256,6 @@ struct KubeadmSetup {
 extension HostRecord {
     /// Another server that accepts connections on `port`.
     func reachableServer(port: Int) -> IPAddress? {
-        endpoints.first { $0 != address && answers($0, port: UInt16(port)) }
+        endpoints.first { $0 != address && answers($0, port: port) }
     }
 }

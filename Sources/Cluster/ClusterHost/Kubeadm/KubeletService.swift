@@ -73,7 +73,8 @@ final class KubeletService: InitSystem {
     var isRunning: Bool {
         if let child { return child.isRunning }
         guard fileExists(Self.permit) else { return false }
-        let shown = run(["show", "--property=ActiveState,Job", Self.unit]).output
+        let shown = runProgram(
+"systemctl", ["show", "--property=ActiveState,Job", Self.unit], limit: 90_000).output
         let lines = Set(shown.split(separator: "\n"))
         return lines.isDisjoint(with: ["ActiveState=inactive", "ActiveState=failed"])
             || !lines.contains("Job=")
@@ -88,15 +89,7 @@ final class KubeletService: InitSystem {
     func forget() { child?.forget() }
 
     private func systemctl(_ arguments: String...) throws(HostFailure) {
-        let result = run(arguments)
-        guard result.succeeded else {
-            throw HostFailure("systemctl \(arguments[0]): \(result.problem)")
-        }
-    }
-
-    private func run(_ arguments: [String]) -> CommandOutput {
-        runCommand(
-            [locateProgram("systemctl") ?? "systemctl"] + arguments, limit: 90_000, interrupt: -1)
+        try runProgram("systemctl", arguments, limit: 90_000).require("systemctl \(arguments[0])")
     }
 }
 

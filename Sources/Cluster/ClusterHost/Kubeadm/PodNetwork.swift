@@ -38,7 +38,7 @@ package struct PodNetwork: Hashable, Sendable {
     /// Reads the cluster's pod subnet from the executor's directory.
     static func subnet(in directory: String) throws(HostFailure) -> IPPrefix {
         let file = directory + "/pod-subnet"
-        guard let subnet = IPPrefix(String(try readText(file).prefix { !$0.isWhitespace })) else {
+        guard let subnet = IPPrefix(try readWord(file)) else {
             throw HostFailure("\(file) is damaged; copy it from another machine")
         }
         return subnet
@@ -57,10 +57,7 @@ package struct PodNetwork: Hashable, Sendable {
         let mtuText = try readText("/sys/class/net/\(interface)/mtu").prefix(while: \.isNumber)
         let script = directory + "/pods.nft"
         try updateFile(script, Array(ruleset.utf8))
-        let loaded = Self.nft(["-f", script])
-        guard loaded.succeeded else {
-            throw HostFailure("cannot masquerade pod traffic: nft failed: \(loaded.problem)")
-        }
+        try Self.nft(["-f", script]).require("cannot masquerade pod traffic: nft failed")
         try updateFile(Self.configurationFile, Array(configuration(mtu: String(mtuText)).utf8))
         try setRoutes(on: interface)
     }
@@ -104,7 +101,7 @@ package struct PodNetwork: Hashable, Sendable {
     }
 
     private static func nft(_ arguments: [String]) -> CommandOutput {
-        runCommand([locateProgram("nft") ?? "nft"] + arguments, limit: 10_000, interrupt: -1)
+        runProgram("nft", arguments, limit: 10_000)
     }
 
     private func setRoutes(on interface: String) throws(HostFailure) {

@@ -12,7 +12,7 @@ package struct DatastoreMaintenance: Sendable {
     private let store: SnapshotStore?
 
     /// - Parameter k3s: `nil` for other datastores.
-    init(k3s: K3sSettings?, directory: String, store: SnapshotStore? = nil) {
+    init(k3s: K3sSettings?, directory: String, store: SnapshotStore?) {
         self.k3s = k3s
         self.directory = directory
         self.store = store
@@ -50,7 +50,7 @@ package struct DatastoreMaintenance: Sendable {
                 }
             }
         }
-        report.version = version(of: k3s.program)?.text ?? ""
+        report.version = Self.version(of: k3s.program)?.text ?? ""
         report.lacksImages = lacksImages(k3s)
         return report
     }
@@ -67,9 +67,7 @@ package struct DatastoreMaintenance: Sendable {
     }
 
     private func setting(_ key: String, of k3s: K3sSettings) -> String? {
-        let dropIns = directoryEntries(k3s.dropInDirectory)
-            .filter { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") }
-            .map { k3s.dropInDirectory + "/" + $0 }
+        let dropIns = k3s.dropInNames.map { k3s.dropInDirectory + "/" + $0 }
         return K3sPlan.value(
             of: key, inFiles: ([k3s.mainConfiguration] + dropIns).compactMap { try? readText($0) })
     }
@@ -82,9 +80,9 @@ package struct DatastoreMaintenance: Sendable {
     }
 
     /// - Parameter program: a path, or a name in the standard directories.
-    package func version(of program: String) -> K3sVersion? {
+    static func version(of program: String) -> K3sVersion? {
         guard let path = locateProgram(program) else { return nil }
-        let result = runCommand([path, "--version"], limit: 20_000, interrupt: -1)
+        let result = runCommand([path, "--version"], limit: 20_000)
         return result.succeeded ? K3sVersion(output: result.output) : nil
     }
 

@@ -64,10 +64,8 @@ extension ClusterExecutor {
     /// exited.
     package func pause(_ pause: DatastorePause) throws(HostFailure) {
         try pause.store(in: directory)
-        execute(.stop(reason: pause.reason))
-        drainQueue()
         // The coordinator then attempts a restart, which fails with the reason for the pause.
-        report(.exited(reason: pause.reason))
+        stop(reason: pause.reason)
     }
 
     /// Allows the datastore to start again with its current data.
@@ -75,10 +73,12 @@ extension ClusterExecutor {
         DatastorePause.remove(from: directory)
     }
 
-    /// Waits until all queued commands have finished.
-    func drainQueue() {
+    /// Stops the datastore after all queued commands have finished, and reports that as an exit.
+    func stop(reason: String) {
+        execute(.stop(reason: reason))
         let drained = DispatchSemaphore(value: 0)
         post { drained.signal() }
         drained.wait()
+        report(.exited(reason: reason))
     }
 }

@@ -80,15 +80,9 @@ extension DatastoreRestore {
     /// Deletes a directory of temporary files, if it exists.
     func removeScratch(_ path: String) {
         guard fileExists(path) else { return }
-        _ = runCommand(
-            [locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000, interrupt: -1)
+        _ = runCommand([locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000)
     }
 
-    func copyDirectory(_ path: String, to target: String) throws(HostFailure) {
-        let result = runCommand(
-            [locateProgram("cp") ?? "/bin/cp", "-a", path, target], limit: 600_000, interrupt: -1)
-        guard result.succeeded else { throw HostFailure("copy \(path): \(result.problem)") }
-    }
 }
 
 extension HostRecord {

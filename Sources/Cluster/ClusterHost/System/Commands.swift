@@ -13,6 +13,13 @@ extension CommandOutput {
         let lines = errors.split(separator: "\n").filter { !$0.hasPrefix("{") }
         return lines.last.map { String($0.prefix(200)) } ?? "exited with status \(status)"
     }
+
+    /// Returns the standard output, or throws the problem of a command that failed.
+    @discardableResult
+    func require(_ step: String) throws(HostFailure) -> String {
+        guard succeeded else { throw HostFailure("\(step): \(problem)") }
+        return output
+    }
 }
 
 /// Enough for a driver program to list 4,096 agents of at most 160 bytes each.
@@ -24,7 +31,7 @@ private let outputLimit = 1 << 20
 ///   - limit: the timeout in milliseconds.
 ///   - interrupt: a descriptor that kills the command when it becomes readable.
 func runCommand(
-    _ arguments: [String], environment: [String] = [], limit: Int, interrupt: Int32
+    _ arguments: [String], environment: [String] = [], limit: Int, interrupt: Int32 = -1
 ) -> CommandOutput {
     do throws(SystemCallError) {
         return try ChildCommand.capture(
@@ -33,6 +40,22 @@ func runCommand(
     } catch {
         return CommandOutput(status: 127, errors: "cannot \(error)")
     }
+}
+
+/// The same for a program that is given by its path, or by its name in the standard directories.
+func runProgram(_ name: String, _ arguments: [String], limit: Int, interrupt: Int32 = -1) -> CommandOutput {
+    runCommand([locateProgram(name) ?? name] + arguments, limit: limit, interrupt: interrupt)
+}
+
+func copyRecursively(_ path: String, to target: String) throws(HostFailure) {
+    try runCommand([locateProgram("cp") ?? "/bin/cp", "-a", path, target], limit: 600_000)
+        .require("copy \(path)")
+}
+
+/// Sends a type and a little-endian number to a supervisor or a watchdog.
+func sendControlMessage(_ kind: UInt8, _ number: UInt64, to socket: Int32) {
+    let message = [kind] + withUnsafeBytes(of: number.littleEndian) { Array($0) }
+    _ = send(socket, message, message.count, Int32(MSG_NOSIGNAL))
 }
 
 /// Runs the supervisor loop in the process that ``SupervisedService`` started, and returns the

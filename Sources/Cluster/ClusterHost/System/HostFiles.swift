@@ -75,6 +75,11 @@ func readText(_ path: String) throws(HostFailure) -> String {
     String(decoding: try readFile(path), as: UTF8.self)
 }
 
+/// Returns a file's text up to the first white space.
+func readWord(_ path: String) throws(HostFailure) -> String {
+    String(try readText(path).prefix { !$0.isWhitespace })
+}
+
 func fileExists(_ path: String) -> Bool {
     access(path, F_OK) == 0
 }
@@ -113,44 +118,21 @@ func makeDirectories(_ path: String) throws(HostFailure) {
 
 /// Returns the sorted names in a directory, or none if it cannot be read.
 package func directoryEntries(_ path: String) -> [String] {
-    guard let handle = opendir(path) else { return [] }
-    defer { closedir(handle) }
-    var names: [String] = []
-    while let entry = readdir(handle) {
-        let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-            pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-        }
-        if name != ".", name != ".." { names.append(name) }
-    }
-    return names.sorted()
+    SystemFile.names(in: path).sorted()
 }
 
 /// Whether `address` accepts a TCP connection within a second.
-func answers(_ address: IPAddress, port: UInt16) -> Bool {
-    guard address.isIPv4 else { return false }
-    let descriptor = socket(
-        AF_INET,
-        Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
-            | Int32(SOCK_NONBLOCK.rawValue), 0)
-    guard descriptor >= 0 else { return false }
-    defer { close(descriptor) }
-    var target = sockaddr_in()
-    target.sin_family = sa_family_t(AF_INET)
-    target.sin_port = port.bigEndian
-    target.sin_addr.s_addr = address.bytes.reversed().reduce(0) { $0 << 8 | UInt32($1) }
-    let status = withUnsafePointer(to: &target) { pointer in
-        pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-            connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-        }
-    }
-    if status == 0 { return true }
-    guard errno == EINPROGRESS else { return false }
-    var set = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-    guard poll(&set, 1, 1000) > 0 else { return false }
-    var problem: Int32 = 0
-    var size = socklen_t(MemoryLayout<Int32>.size)
-    getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &problem, &size)
-    return problem == 0
+func answers(_ address: IPAddress, port: Int) -> Bool {
+    let target = SocketAddress(ip: address, port: UInt16(port))
+    guard address.isIPv4, let socket = try? StreamSocket(connectingTo: target) else { return false }
+    var set = pollfd(fd: socket.descriptor, events: Int16(POLLOUT), revents: 0)
+    return poll(&set, 1, 1000) > 0 && socket.pendingError == 0
+}
+
+/// Whether `descriptor` becomes readable in time. A signal ends the wait early.
+func isReadable(_ descriptor: Int32, within milliseconds: Int32) -> Bool {
+    var set = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+    return poll(&set, 1, milliseconds) > 0
 }
 
 /// Renames `path` by appending `suffix`, plus a number if that name is taken.
@@ -159,13 +141,19 @@ func answers(_ address: IPAddress, port: UInt16) -> Bool {
 @discardableResult
 package func moveAside(_ path: String, suffix: String) throws(HostFailure) -> String? {
     guard fileExists(path) else { return nil }
-    var target = path + suffix
+    let target = unusedPath(path + suffix)
+    try move(path, to: target)
+    return target
+}
+
+/// Returns `path`, plus a number if that name is taken.
+func unusedPath(_ path: String) -> String {
+    var target = path
     var number = 2
     while fileExists(target) {
-        target = path + suffix + "-\(number)"
+        target = path + "-\(number)"
         number += 1
     }
-    try move(path, to: target)
     return target
 }
 

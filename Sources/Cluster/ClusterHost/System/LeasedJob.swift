@@ -72,12 +72,8 @@ package final class LeasedJob {
     package func kill() { sendMessage("K", 0) }
 
     private func sendMessage(_ kind: Unicode.Scalar, _ number: UInt64) {
-        var message: [UInt8] = [UInt8(ascii: kind)]
-        for shift in stride(from: 0, to: 64, by: 8) {
-            message.append(UInt8(truncatingIfNeeded: number >> UInt64(shift)))
-        }
         // Ignore errors: if the watchdog is gone, so is the job.
-        _ = send(control, message, message.count, Int32(MSG_NOSIGNAL))
+        sendControlMessage(UInt8(ascii: kind), number, to: control)
     }
 }
 

@@ -1,5 +1,6 @@
 import CProcess
 import Glibc
+import LinuxIO
 
 /// The processes of the pods that one containerd started on this machine.
 ///
@@ -29,9 +30,9 @@ struct ContainerProcesses {
     func networkNamespaces() -> Set<String> {
         let all = Self.processes()
         let used = descendants(of: shims(among: all), among: all).compactMap {
-            Self.link("/proc/\($0.id)/ns/net")
+            SystemFile.linkTarget("/proc/\($0.id)/ns/net")
         }
-        return Set(used).filter { $0 != Self.link("/proc/self/ns/net") }
+        return Set(used).filter { $0 != SystemFile.linkTarget("/proc/self/ns/net") }
     }
 
     /// Stops the containers, and then their shims.
@@ -65,11 +66,11 @@ struct ContainerProcesses {
     /// The same socket path in another mount namespace belongs to another containerd, such as that
     /// of a cluster inside a container.
     private func shims(among all: [Process]) -> [Process] {
-        guard let own = Self.link("/proc/self/ns/mnt") else { return [] }
+        guard let own = SystemFile.linkTarget("/proc/self/ns/mnt") else { return [] }
         return all.filter { process in
             // Reading the arguments of an arbitrary process can block, so check the name first.
             guard (try? readText("/proc/\(process.id)/comm"))?.hasPrefix("containerd-shim") == true,
-                Self.link("/proc/\(process.id)/ns/mnt") == own,
+                SystemFile.linkTarget("/proc/\(process.id)/ns/mnt") == own,
                 let line = try? readText("/proc/\(process.id)/cmdline")
             else { return false }
             let words = line.split(separator: "\0").map(String.init)
@@ -105,10 +106,4 @@ struct ContainerProcesses {
         }
     }
 
-    private static func link(_ path: String) -> String? {
-        var buffer = [CChar](repeating: 0, count: 64)
-        let count = readlink(path, &buffer, 64)
-        guard count > 0 else { return nil }
-        return String(decoding: buffer.prefix(count).map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
 }

@@ -1,5 +1,6 @@
 import CProcess
 import Glibc
+import LinuxIO
 import Synchronization
 
 /// The mounts of stopped pods: volumes, root file systems and network namespaces.
@@ -53,11 +54,7 @@ struct WorkloadMounts: Sendable {
     }
 
     private func podMounts() -> [Mount] {
-        let prefixes = roots.compactMap { root -> String? in
-            guard let resolved = realpath(root, nil) else { return nil }
-            defer { free(resolved) }
-            return String(cString: resolved) + "/"
-        }
+        let prefixes = roots.compactMap(SystemFile.realPath).map { $0 + "/" }
         let table = (try? readFile("/proc/self/mountinfo", limit: 16 << 20)) ?? []
         return table.split(separator: UInt8(ascii: "\n")).compactMap { line in
             let fields = line.split(separator: UInt8(ascii: " ")).dropFirst(3).prefix(2)

@@ -6,39 +6,28 @@ import NetAddress
 /// What a kubelet leaves behind when it stops: running containers, their mounts and their network.
 /// Kubernetes keeps these on purpose, so that pods survive a restart. They must go when the machine
 /// leaves its cluster.
-package struct Workloads: Sendable {
+struct Workloads: Sendable {
     /// The socket of the kubelet's containerd, as containerd's configuration spells it.
-    package var containerdSocket: String
+    var containerdSocket: String
     /// Everything that is mounted below these directories is unmounted.
-    package var mountRoots: [String]
+    var mountRoots: [String]
     /// The network interfaces to remove. The ports of a bridge are removed with it.
-    package var devices: [String]
+    var devices: [String]
     /// The name of the pods' CNI network.
-    package var cniNetwork: String
+    var cniNetwork: String
     /// The mesh interface, and the networks whose routes through it are removed.
-    package var interface: String
-    package var podNetworks: [IPPrefix]
+    var interface: String
+    var podNetworks: [IPPrefix]
     /// Directories with iptables, for a distribution that brings its own.
-    package var toolDirectories: [String] = []
+    var toolDirectories: [String] = []
 
-    package init(
-        containerdSocket: String, mountRoots: [String], devices: [String], cniNetwork: String,
-        interface: String, podNetworks: [IPPrefix]
-    ) {
-        self.containerdSocket = containerdSocket
-        self.mountRoots = mountRoots
-        self.devices = devices
-        self.cniNetwork = cniNetwork
-        self.interface = interface
-        self.podNetworks = podNetworks
-    }
 
     /// Stops the containers, unmounts their volumes and removes their network. Deletes no file of any
     /// volume. Stop the kubelet first. Calling it again is harmless.
     ///
     /// - Returns: a message for each step that failed; the other steps are still done.
     @discardableResult
-    package func stop() -> [String] {
+    func stop() -> [String] {
         let containers = ContainerProcesses(socket: containerdSocket)
         let namespaces = containers.networkNamespaces()
         var problems = containers.terminate()
@@ -78,8 +67,7 @@ package struct Workloads: Sendable {
         // kube-proxy's own table in its nftables mode; usually there is none.
         if let nft = tool("nft") {
             for family in ["ip", "ip6"] {
-                _ = runCommand(
-                    [nft, "delete", "table", family, "kube-proxy"], limit: 30_000, interrupt: -1)
+                _ = runCommand([nft, "delete", "table", family, "kube-proxy"], limit: 30_000)
             }
         }
         var problems: [String] = []
@@ -103,13 +91,11 @@ package struct Workloads: Sendable {
         try writeFile(file, [])
         defer { removeFile(file) }
         // It fails where the kernel lacks this backend, which then holds no rules.
-        guard runCommand([save, "-f", file], limit: 60_000, interrupt: -1).succeeded else { return }
+        guard runCommand([save, "-f", file], limit: 60_000).succeeded else { return }
         let saved = String(decoding: try readFile(file, limit: 32 << 20), as: UTF8.self)
         guard let script = PodFirewall.removal(from: saved, network: cniNetwork) else { return }
         try writeFile(file, Array(script.utf8))
-        let result = runCommand(
-            [restore, "--wait", "--noflush", file], limit: 60_000, interrupt: -1)
-        guard result.succeeded else { throw HostFailure("\(restore): \(result.problem)") }
+        try runCommand([restore, "--wait", "--noflush", file], limit: 60_000).require(restore)
     }
 
     private func tool(_ name: String) -> String? {
