@@ -9,7 +9,7 @@ extension ClusterExecutor {
         let paths = HostPaths(directory: settings.directory)
         guard fileExists(paths.record) else { return }
         if isProcessOfAnotherMachine(paths.process) { removeFile(paths.process) }
-        let generation = (try? HostRecord(parsing: try readText(paths.record)))?.cluster.generation
+        let generation = (try? HostRecord(in: paths.directory))?.cluster.generation
         let (reports, continuation) = AsyncStream<HostReport>.makeStream()
         let executor = ClusterExecutor(settings: settings) { continuation.yield($0) }
         executor.execute(.setAside(generation: generation ?? 0, reason: "this machine is a copy"))

@@ -27,16 +27,25 @@ protocol DatastoreHost: AnyObject {
     var lastPostponement: String { get set }
 
     func inspect() throws(HostFailure) -> LocalDatastore
+    /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
     func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant)
-    func release(_ cluster: ClusterIdentity)
-    /// Moves the data of `generation` to a backup location. The service is stopped.
+        throws(HostFailure)
+    /// Stores the founder's record once READY is certified. From then on, an empty data directory
+    /// must never bootstrap a new cluster.
+    func settleFounder(_ record: HostRecord) throws(HostFailure)
+    /// Moves the data outside the executor's directory to a backup location. The service is stopped.
     func setDataAside(generation: UInt32) throws(HostFailure)
     func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8]
-    func admit(_ admission: Admission) -> HostReport
-    func startJoined(_ delivery: GrantDelivery)
-    func startAgent(_ delivery: GrantDelivery)
+    /// - Throws: why the join is postponed.
+    func admit(_ admission: Admission) throws(HostFailure) -> HostReport
+    /// Verifies a grant, and stores its credentials and this machine's record.
+    func accept(_ delivery: GrantDelivery, role: DatastoreRole) throws(HostFailure)
+    /// Starts the datastore for the first time after a grant.
+    func startJoined(_ role: DatastoreRole)
+    /// Starts or adopts the datastore of a machine that has joined or is joining.
+    ///
     /// - Parameter servers: the machines that advertise themselves as ready servers.
-    func restartExisting(servers: [IPAddress])
+    func resume(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure)
     func probe(servers: [IPAddress], site: String?)
     /// Removes a member that never became a voter. Does nothing if it has become one since.
     func evict(_ memberID: UInt64)
@@ -55,6 +64,7 @@ protocol DatastoreHost: AnyObject {
 }
 
 extension DatastoreHost {
+    func setDataAside(generation: UInt32) throws(HostFailure) {}
     func moveLeader(_ move: LeaderMove) {}
     func shareSecret(with recipients: [SecretRecipient]) {}
     func acceptSecret(_ sealed: [UInt8]) {}
@@ -82,7 +92,12 @@ extension DatastoreHost {
             case .inspect:
                 report(.inspected(fileExists(leftMarker) ? .retired : try inspect()))
             case .found(let identity, let generation, let deadline):
-                found(identity, generation: generation, deadline: deadline)
+                do throws(HostFailure) {
+                    try found(identity, generation: generation, deadline: deadline)
+                } catch {
+                    service.stop()
+                    report(.foundingFailed(generation: generation, reason: error.description))
+                }
             case .extendDeadline(let deadline): service.extend(to: deadline)
             case .release(let cluster): release(cluster)
             case .stop: stopDatastore()
@@ -91,11 +106,15 @@ extension DatastoreHost {
                 report(.asideSet)
             case .makeRequest(let identity): report(.requestMade(try makeRequest(identity)))
             case .admit(let admission):
-                let outcome = admit(admission)
-                if case .admitted = outcome { lastPostponement = "" }
-                report(outcome)
-            case .startJoined(let delivery): startJoined(delivery)
-            case .startAgent(let delivery): startAgent(delivery)
+                do throws(HostFailure) {
+                    let outcome = try admit(admission)
+                    if case .admitted = outcome { lastPostponement = "" }
+                    report(outcome)
+                } catch {
+                    report(postpone(admission, because: error))
+                }
+            case .startJoined(let delivery): join(delivery, .server)
+            case .startAgent(let delivery): join(delivery, .agent)
             case .restartExisting(let servers):
                 guard rollback.isProven(by: recentOutput) else {
                     return restartExisting(servers: servers)
@@ -109,7 +128,9 @@ extension DatastoreHost {
                 }
                 stopDatastore()
                 report(.exited(reason: RollbackDetector.reason))
-            case .evict(let memberID): evict(memberID)
+            case .evict(let memberID):
+                evict(memberID)
+                report(.evicted(memberID: memberID))
             case .expel(let leaver, let nonce, let reason):
                 try expel(leaver, reason: reason)
                 report(.expelled(leaver.node, nonce: nonce))
@@ -130,13 +151,64 @@ extension DatastoreHost {
         }
     }
 
+    /// Called once READY is certified. The record is written before the release: if the daemon dies
+    /// in between, the datastore stops, and the next run restarts it as a certified member.
+    private func release(_ cluster: ClusterIdentity) {
+        do throws(HostFailure) {
+            var record = try loadRecord()
+            guard record.cluster == cluster else {
+                throw HostFailure("the cluster on this machine is not the certified cluster")
+            }
+            record.phase = .server
+            try settleFounder(record)
+            if service.isRunning { try service.release() }
+            runAfterHook(.server, isFounder: true)
+        } catch {
+            end(because: error.description)
+        }
+    }
+
+    private func join(_ delivery: GrantDelivery, _ role: DatastoreRole) {
+        do throws(HostFailure) {
+            try hooks.before(role)
+        } catch {
+            return report(.startFailed(.transient, reason: error.description))
+        }
+        do throws(HostFailure) {
+            try accept(delivery, role: role)
+        } catch {
+            return report(.startFailed(.badGrant, reason: error.description))
+        }
+        startJoined(role)
+    }
+
+    /// Resumes from the phase in the record.
+    func restartExisting(servers: [IPAddress]) {
+        do throws(HostFailure) {
+            let record = try loadRecord()
+            guard record.phase != .founding else {
+                throw HostFailure("the bootstrap of this datastore is not certified")
+            }
+            try resume(record, servers: servers)
+        } catch {
+            report(.startFailed(.transient, reason: error.description))
+        }
+    }
+
+    /// Stops the datastore and reports that as an exit.
+    func end(because reason: String) {
+        isExpectedToRun = false
+        service.stop()
+        report(.exited(reason: reason))
+    }
+
     /// Handles a supervisor's exit, and reports it if it was unexpected.
     private func handleExit(of id: pid_t) {
         guard service.processID == id, !service.isRunning else { return }
         service.forget()
         guard isExpectedToRun else { return }
         isExpectedToRun = false
-        report(.exited(reason: "\(serviceName) exited: \(lastLogLine())"))
+        report(.exited(reason: exitMessage))
     }
 
     /// Stops the datastore, renames its data, and logs the new location.
@@ -145,6 +217,7 @@ extension DatastoreHost {
         let parent = paths.directory.parentPath
         let before = Set(directoryEntries(parent))
         try setDataAside(generation: generation)
+        try moveAside(paths.directory, suffix: ".fenced-g\(generation)")
         guard
             let name = directoryEntries(parent).first(where: {
                 !before.contains($0) && $0.contains(".fenced-g")
@@ -168,7 +241,7 @@ extension DatastoreHost {
             lastPostponement = cause.description
             settings.inform("postponed the join of \(admission.joiner.name): \(cause)")
         }
-        return .postponed(joiner: admission.joiner.node, nonce: admission.nonce, reason)
+        return admission.postponed(reason)
     }
 
     /// Looks for voters that no successful probe has listed. A server that fails right after its
@@ -191,17 +264,17 @@ extension DatastoreHost {
     private var leftMarker: String { settings.directory + ".left" }
 
     func loadRecord() throws(HostFailure) -> HostRecord {
-        try HostRecord(parsing: try readText(paths.record))
+        try HostRecord(in: paths.directory)
     }
 
     func store(_ record: HostRecord) throws(HostFailure) {
-        try writeFile(paths.record, Array(record.text.utf8))
+        try record.store(in: paths.directory)
     }
 
     var bootTime: BootInstant { BootInstant(nanoseconds: cprocess_boot_time()) }
 
-    /// The line of the datastore's output that explains its last exit.
-    func lastLogLine() -> String { service.exitCause(logFile: paths.log) }
+    /// The message for a service that has exited.
+    var exitMessage: String { "\(serviceName) exited: \(service.exitCause(logFile: paths.log))" }
 
     func recentOutput() -> String { readLogLines(paths.log) }
 
@@ -235,13 +308,48 @@ extension DatastoreHost {
         if !isMember, !mailbox.isInterrupted(within: 0) { service.stop() }
     }
 
-    /// Applies queued deadline renewals to a starting service, and returns the current deadline.
-    func applyDeadlineRenewals(_ deadline: BootInstant) -> BootInstant {
+    /// Repeats `check` until it passes, and applies queued deadline renewals meanwhile.
+    ///
+    /// - Parameter timeout: returns the error message, given why the last check failed.
+    /// - Throws: if the datastore exits, `deadline` passes or an urgent command arrives.
+    func waitForStart(
+        until deadline: BootInstant, everyMilliseconds interval: Int32,
+        timeout: (String) -> String, check: () throws(HostFailure) -> Void
+    ) throws(HostFailure) {
         var deadline = deadline
-        for renewed in mailbox.takeDeadlines() {
-            service.extend(to: renewed)
-            deadline = renewed
+        var problem = "no response"
+        var progress = StartProgress(self)
+        while true {
+            for renewed in mailbox.takeDeadlines() {
+                service.extend(to: renewed)
+                deadline = renewed
+            }
+            guard service.isRunning else { throw HostFailure(exitMessage) }
+            guard bootTime < deadline else { throw HostFailure(timeout(problem)) }
+            do throws(HostFailure) {
+                return try check()
+            } catch {
+                problem = error.description
+            }
+            progress.note(problem)
+            if mailbox.isInterrupted(within: interval) { throw HostFailure("interrupted") }
         }
-        return deadline
+    }
+
+    /// A failed check is often only a symptom, such as a refused connection.
+    func explain(_ problem: String) -> String {
+        let output = service.latestOutput(logFile: paths.log)
+        return DatastoreLog.latestProblem(in: output).map { "\(problem); its log has: \($0)" }
+            ?? problem
+    }
+}
+
+extension Admission {
+    func postponed(_ reason: PostponeReason) -> HostReport {
+        .postponed(joiner: joiner.node, nonce: nonce, reason)
+    }
+
+    func refused(_ reason: JoinRejectionReason) -> HostReport {
+        .refused(joiner: joiner.node, nonce: nonce, reason)
     }
 }

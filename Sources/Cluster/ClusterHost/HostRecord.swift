@@ -88,21 +88,36 @@ struct HostRecord: Equatable {
         self.settings = settings
     }
 
-    init(parsing text: String) throws(HostFailure) {
+    func store(in directory: String) throws(HostFailure) {
+        try writeFile(HostPaths(directory: directory).record, Array(text.utf8))
+    }
+
+    /// Reads the record of a server of the certified cluster.
+    init(serverIn directory: String) throws(HostFailure) {
+        guard let record = try? HostRecord(in: directory), record.phase == .server else {
+            throw HostFailure("this machine is not a server of the cluster")
+        }
+        self = record
+    }
+
+    /// - Parameter directory: `state-dir/cluster`.
+    init(in directory: String) throws(HostFailure) {
+        let text = try readText(HostPaths(directory: directory).record)
         var fields: [Substring: Substring] = [:]
         for line in text.split(separator: "\n") {
             guard let equals = line.firstIndex(of: "=") else { continue }
             fields[line[..<equals]] = line[line.index(after: equals)...]
         }
+        func hash(_ key: Substring) -> Bytes32? {
+            fields[key].flatMap { [UInt8](hex: $0) }.flatMap { Bytes32($0) }
+        }
         let endpoints = (fields["endpoints"] ?? "").split(separator: ",")
             .map { IPAddress(String($0)) }
-        let certified = fields["settings"].flatMap { [UInt8](hex: $0) }.flatMap { Bytes32($0) }
+        let certified = hash("settings")
         guard fields["version"] == "1", certified != nil || fields["settings"] == nil,
             let phase = fields["phase"].flatMap({ Phase(rawValue: String($0)) }),
             let generation = fields["generation"].flatMap({ UInt32($0) }),
-            let authority = fields["authority"].flatMap({ [UInt8](hex: $0) })
-                .flatMap({ Bytes32($0) }),
-            let node = fields["node"].flatMap({ [UInt8](hex: $0) }).flatMap({ Bytes32($0) }),
+            let authority = hash("authority"), let node = hash("node"),
             let name = fields["name"], !name.isEmpty,
             let address = fields["address"].flatMap({ IPAddress(String($0)) }),
             let memberID = fields["member"].flatMap({ UInt64($0, radix: 16) }),
@@ -119,6 +134,6 @@ struct HostRecord: Equatable {
         self.memberID = memberID
         self.endpoints = endpoints.compactMap { $0 }
         settings = certified
-        renewed = fields["renewed"].flatMap { [UInt8](hex: $0) }.flatMap { Bytes32($0) }
+        renewed = hash("renewed")
     }
 }

@@ -15,15 +15,8 @@ struct StartProgress {
     mutating func note(_ problem: String) {
         guard host.bootTime >= nextReport else { return }
         nextReport = host.bootTime + host.settings.progressInterval
-        let reason = explain(problem)
+        let reason = host.explain(problem)
         host.settings.inform("\(host.serviceName) is still starting: \(reason)")
         host.report(.stillStarting(reason: reason))
-    }
-
-    /// A failed check is often only a symptom, such as a refused connection.
-    func explain(_ problem: String) -> String {
-        let output = host.service.latestOutput(logFile: host.paths.log)
-        return DatastoreLog.latestProblem(in: output).map { "\(problem); its log has: \($0)" }
-            ?? problem
     }
 }

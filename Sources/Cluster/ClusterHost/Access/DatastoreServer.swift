@@ -34,7 +34,7 @@ package struct DatastoreServer: Sendable {
             let reason = "a name or a path contains characters that are not allowed"
             // A command has no other way to fail.
             if case .execute(.admit(let join)) = request {
-                executor.report(.refused(joiner: join.joiner.node, nonce: join.nonce, .badRequest))
+                executor.report(join.refused(.badRequest))
             } else if case .execute = request {
                 executor.report(.failed(reason: reason))
             }

@@ -66,9 +66,7 @@ package struct LocalEtcd: Sendable {
     ///
     /// - Parameter leaving: `nil` for this server.
     func moveLeadership(from leaving: IPAddress?, _ settings: ClusterExecutor.Settings) {
-        guard let record = try? HostRecord(in: settings.directory), record.phase == .server else {
-            return
-        }
+        guard let record = try? HostRecord(serverIn: settings.directory) else { return }
         do throws(HostFailure) {
             let leader = try moveLeadership(from: leaving ?? record.address, own: record.address)
             if let leader { settings.inform("moved etcd's leadership to \(leader.name)") }

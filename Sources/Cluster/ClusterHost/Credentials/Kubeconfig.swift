@@ -56,4 +56,3 @@ package func serverKubeconfig(
 package func isServer(directory: String) -> Bool {
     (try? HostRecord(in: directory))?.phase == .server
 }
-

@@ -9,11 +9,8 @@ import NetAddress
 /// and IPv4 addresses of ready servers, and a secret with a two-byte length prefix. The driver
 /// defines the secret; for K3s it is ``K3sSecrets``.
 struct DatastoreGrant {
-    var role: DatastoreRole
-    /// The nonce of the join request.
-    var nonce: [UInt8]
-    var node: NodeID
-    var cluster: ClusterIdentity
+    var header: GrantHeader
+    var caHash: Bytes32
     var endpoints: [IPAddress]
     /// Opaque outside the driver.
     var secret: [UInt8]
@@ -22,30 +19,14 @@ struct DatastoreGrant {
     /// In bytes. A k0s join token has about 2,000, and a grant is sent in at most eight fragments.
     static let secretLimit = 4096
 
-    init(role: DatastoreRole, admission: Admission, endpoints: [IPAddress], secret: [UInt8]) {
-        self.role = role
-        nonce = admission.nonce
-        node = admission.joiner.node
-        cluster = admission.cluster
-        self.endpoints = endpoints
-        self.secret = secret
-    }
-
-    /// - Returns: `nil` if the recipient's key is invalid.
-    func sealed(to recipient: StaticPublicKey) -> [UInt8]? {
+    /// Secret.
+    var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 256 + secret.count)
-        writer.write(DatastoreGrant.version)
-        writer.write(role.rawValue)
-        writer.write(raw: nonce)
-        writer.write(node)
-        writer.write(cluster.generation)
-        writer.write(cluster.caHash)
-        writer.write(UInt8(endpoints.count))
-        for endpoint in endpoints { writer.write(raw: endpoint.bytes) }
+        header.write(version: DatastoreGrant.version, to: &writer)
+        writer.write(caHash)
+        writer.write(grantEndpoints: endpoints)
         writer.write(long: secret)
-        var bytes = writer.bytes
-        defer { zeroize(&bytes) }
-        return SealedBox.seal(bytes, to: recipient)
+        return writer.bytes
     }
 
     /// Opens a grant and checks that it is for this machine, this request and the certified
@@ -54,35 +35,94 @@ struct DatastoreGrant {
         _ delivery: GrantDelivery, role: DatastoreRole, with key: StaticPrivateKey
     ) throws(HostFailure) -> DatastoreGrant {
         let grant = try delivery.unseal(with: key) { bytes throws(DecodingFailure) in
-            try DatastoreGrant(decoding: bytes)
+            var reader = ByteReader(bytes)
+            let grant = DatastoreGrant(
+                header: try GrantHeader(from: &reader, version: version),
+                caHash: try reader.readBytes32(), endpoints: try reader.readGrantEndpoints(),
+                secret: try reader.readLongBytes(limit: secretLimit))
+            try reader.finish()
+            return grant
         }
-        guard grant.role == role, grant.nonce == delivery.nonce,
-            grant.node == delivery.identity.node
-        else { throw HostFailure("the join grant is for a different request") }
-        guard grant.cluster == delivery.cluster else {
+        guard grant.header.isFor(delivery, role: role) else {
+            throw HostFailure("the join grant is for a different request")
+        }
+        guard grant.header.generation == delivery.cluster.generation,
+            grant.caHash == delivery.cluster.caHash
+        else {
             throw HostFailure("the join grant is not for the certified cluster")
         }
         guard !grant.endpoints.isEmpty else { throw HostFailure("the join grant lists no server") }
         return grant
     }
+}
 
-    private init(decoding bytes: [UInt8]) throws(DecodingFailure) {
-        var reader = ByteReader(bytes)
-        guard try reader.readByte() == DatastoreGrant.version else { throw .field("version") }
+/// The fields with which a ``DatastoreGrant`` and a ``JoinGrant`` start, after their version.
+struct GrantHeader {
+    let role: DatastoreRole
+    /// The nonce of the join request.
+    private let nonce: [UInt8]
+    private let node: NodeID
+    let generation: UInt32
+
+    init(_ admission: Admission, role: DatastoreRole) {
+        self.role = role
+        nonce = admission.nonce
+        node = admission.joiner.node
+        generation = admission.cluster.generation
+    }
+
+    init(from reader: inout ByteReader, version: UInt8) throws(DecodingFailure) {
+        guard try reader.readByte() == version else { throw .field("version") }
         guard let role = DatastoreRole(rawValue: try reader.readByte()) else {
             throw .field("role")
         }
         self.role = role
         nonce = try reader.readBytes(JoinMessage.nonceCount)
         node = try reader.readNodeID()
-        let generation = try reader.readUInt32()
-        cluster = ClusterIdentity(generation: generation, caHash: try reader.readBytes32())
-        let count = Int(try reader.readByte())
+        generation = try reader.readUInt32()
+    }
+
+    func write(version: UInt8, to writer: inout ByteWriter) {
+        writer.write(version)
+        writer.write(role.rawValue)
+        writer.write(raw: nonce)
+        writer.write(node)
+        writer.write(generation)
+    }
+
+    /// Whether the grant is for this machine and this request. The caller checks the cluster.
+    func isFor(_ delivery: GrantDelivery, role: DatastoreRole) -> Bool {
+        self.role == role && nonce == delivery.nonce && node == delivery.identity.node
+    }
+}
+
+extension ByteWriter {
+    mutating func write(grantEndpoints endpoints: [IPAddress]) {
+        write(UInt8(endpoints.count))
+        for endpoint in endpoints { write(raw: endpoint.bytes) }
+    }
+}
+
+extension ByteReader {
+    mutating func readGrantEndpoints() throws(DecodingFailure) -> [IPAddress] {
+        let count = Int(try readByte())
         guard count <= EtcdPlan.memberLimit else { throw .field("endpoints") }
-        endpoints = []
-        for _ in 0..<count { endpoints.append(.v4(try reader.readUInt32())) }
-        secret = try reader.readLongBytes(limit: DatastoreGrant.secretLimit)
-        try reader.finish()
+        var endpoints: [IPAddress] = []
+        for _ in 0..<count { endpoints.append(.v4(try readUInt32())) }
+        return endpoints
+    }
+}
+
+extension Admission {
+    /// Seals an encoded grant to the joiner's key, and zeroes the plaintext.
+    func admitted(as role: DatastoreRole, grant: consuming [UInt8]) throws(HostFailure)
+        -> HostReport
+    {
+        defer { zeroize(&grant) }
+        guard let sealed = SealedBox.seal(grant, to: joinerKey) else {
+            throw HostFailure("cannot encrypt the join grant for the joining node's key")
+        }
+        return .admitted(joiner: joiner.node, nonce: nonce, role: role, sealed: sealed)
     }
 }
 

@@ -8,61 +8,52 @@ extension DriverHost {
     /// means that the cluster is being changed concurrently.
     private static let roundLimit = 6
 
-    func admit(_ admission: Admission) -> HostReport {
-        let joiner = admission.joiner.node
-        let nonce = admission.nonce
-        let postponed = { (reason: PostponeReason) in
-            HostReport.postponed(joiner: joiner, nonce: nonce, reason)
-        }
+    func admit(_ admission: Admission) throws(HostFailure) -> HostReport {
         guard admission.request == Array(driver.kind.utf8) else {
-            return .refused(joiner: joiner, nonce: nonce, .badRequest)
+            return admission.refused(.badRequest)
         }
-        do throws(HostFailure) {
-            let record = try loadRecord()
-            guard record.phase == .server, record.cluster == admission.cluster else {
-                return postponed(.notServing)
-            }
-            guard try computeCAHash(record) == record.cluster.caHash,
-                try hasCertifiedSettings(record)
-            else {
-                let cause = HostFailure("this server's CA or settings are not the certified ones")
-                return postpone(admission, .notServing, because: cause)
-            }
-            if let reason = driver.refusal(of: admission.joiner) {
-                return .refused(joiner: joiner, nonce: nonce, reason)
-            }
-            for _ in 0..<DriverHost.roundLimit {
-                var nodes = try driver.nodes(record)
-                let admission = checkPredecessor(of: admission, in: &nodes)
-                let step = MembershipPlan.admissionStep(
-                    admission, nodes: nodes,
-                    reservation: try driver.joinLock.holder(nodes.filter { !$0.isLeaving }))
-                switch step {
-                case .postpone(let reason): return postponed(reason)
-                case .refuse(let reason):
-                    return .refused(joiner: joiner, nonce: nonce, reason)
-                case .confirm(let memberID):
-                    return .mustConfirm(joiner: joiner, nonce: nonce, memberID: memberID)
-                case .remove(let name):
-                    guard let node = nodes.first(where: { $0.name == name }) else { continue }
-                    let reason = admission.removalReason(name: node.name, ipv4: node.ipv4)
-                    try remove(node, record, reason: reason)
-                case .reserve:
-                    guard try driver.joinLock.take(for: admission.joiner.name) else {
-                        return postponed(.anotherJoining)
-                    }
-                case .grantServer:
-                    guard nodes.allSatisfy({ !$0.isLearner || $0.isLeaving })
-                    else { return postponed(.anotherJoining) }
-                    return try grant(admission, .server, record, nodes)
-                case .grantAgent:
-                    return try grant(admission, .agent, record, nodes)
+        let record = try loadRecord()
+        guard record.phase == .server, record.cluster == admission.cluster else {
+            return admission.postponed(.notServing)
+        }
+        guard try computeCAHash(record) == record.cluster.caHash,
+            try hasCertifiedSettings(record)
+        else {
+            let cause = HostFailure("this server's CA or settings are not the certified ones")
+            return postpone(admission, .notServing, because: cause)
+        }
+        if let reason = driver.refusal(of: admission.joiner) {
+            return admission.refused(reason)
+        }
+        for _ in 0..<DriverHost.roundLimit {
+            var nodes = try driver.nodes(record)
+            let admission = checkPredecessor(of: admission, in: &nodes)
+            let step = MembershipPlan.admissionStep(
+                admission, nodes: nodes,
+                reservation: try driver.joinLock.holder(nodes.filter { !$0.isLeaving }))
+            switch step {
+            case .postpone(let reason): return admission.postponed(reason)
+            case .refuse(let reason): return admission.refused(reason)
+            case .confirm(let memberID):
+                return .mustConfirm(
+                    joiner: admission.joiner.node, nonce: admission.nonce, memberID: memberID)
+            case .remove(let name):
+                guard let node = nodes.first(where: { $0.name == name }) else { continue }
+                let reason = admission.removalReason(name: node.name, ipv4: node.ipv4)
+                try remove(node, record, reason: reason)
+            case .reserve:
+                guard try driver.joinLock.take(for: admission.joiner.name) else {
+                    return admission.postponed(.anotherJoining)
                 }
+            case .grantServer:
+                guard nodes.allSatisfy({ !$0.isLearner || $0.isLeaving })
+                else { return admission.postponed(.anotherJoining) }
+                return try grant(admission, .server, record, nodes)
+            case .grantAgent:
+                return try grant(admission, .agent, record, nodes)
             }
-            return postponed(.busy)
-        } catch {
-            return postpone(admission, because: error)
         }
+        return admission.postponed(.busy)
     }
 
     /// Whether the settings that this server would put in a grant are the certified ones.
@@ -101,14 +92,11 @@ extension DriverHost {
             $0.isVoter && $0.isReady && !$0.isLeaving && $0.ipv4 != record.address
         }.compactMap(\.ipv4).sorted()
         let grant = DatastoreGrant(
-            role: role, admission: admission,
+            header: GrantHeader(admission, role: role),
+            caHash: admission.cluster.caHash,
             endpoints: Array(([record.address] + others).prefix(EtcdPlan.memberLimit)),
             secret: secret)
-        guard let sealed = grant.sealed(to: admission.joinerKey) else {
-            throw HostFailure("cannot encrypt the join grant for the joining node's key")
-        }
-        return .admitted(
-            joiner: admission.joiner.node, nonce: admission.nonce, role: role, sealed: sealed)
+        return try admission.admitted(as: role, grant: grant.encoded)
     }
 
     func expel(_ identity: HostIdentity, reason: String) throws(HostFailure) {
@@ -155,6 +143,5 @@ extension DriverHost {
             try? driver.joinLock.release(from: node.name)
             try? remove(node, record, reason: "it did not become a voting member in time")
         }
-        report(.evicted(memberID: memberID))
     }
 }

@@ -7,64 +7,37 @@ extension DriverHost {
     /// Does not cover a site-wide cold start, where a quorum depends on other servers.
     private static let healthLimit = Duration.seconds(20)
 
-    func startJoined(_ delivery: GrantDelivery) {
-        join(delivery, .server)
+    func accept(_ delivery: GrantDelivery, role: DatastoreRole) throws(HostFailure) {
+        var grant = try DatastoreGrant.open(delivery, role: role, with: settings.privateKey)
+        defer { zeroize(&grant.secret) }
+        guard try !driver.holdsData(), !isForeign else {
+            throw HostFailure("found \(driver.name) data that does not belong to this mesh")
+        }
+        try makeDirectory(paths.directory)
+        let record = HostRecord(
+            phase: role == .server ? .joining : .agent, cluster: delivery.cluster,
+            identity: delivery.identity, endpoints: grant.endpoints,
+            settings: role == .server ? delivery.facts.settings : nil)
+        try driver.prepareJoin(record, secret: grant.secret)
+        try store(record)
     }
 
-    func startAgent(_ delivery: GrantDelivery) {
-        join(delivery, .agent)
-    }
-
-    private func join(_ delivery: GrantDelivery, _ role: DatastoreRole) {
-        do throws(HostFailure) {
-            try hooks.before(role)
-        } catch {
-            return report(.startFailed(.transient, reason: error.description))
-        }
-        do throws(HostFailure) {
-            var grant = try DatastoreGrant.open(delivery, role: role, with: settings.privateKey)
-            defer { zeroize(&grant.secret) }
-            guard try !driver.holdsData(), !isForeign else {
-                throw HostFailure("found \(driver.name) data that does not belong to this mesh")
-            }
-            try makeDirectory(paths.directory)
-            let record = HostRecord(
-                phase: role == .server ? .joining : .agent, cluster: delivery.cluster,
-                identity: delivery.identity, endpoints: grant.endpoints,
-                settings: role == .server ? delivery.facts.settings : nil)
-            try driver.prepareJoin(record, secret: grant.secret)
-            try store(record)
-        } catch {
-            return report(.startFailed(.badGrant, reason: error.description))
-        }
+    func startJoined(_ role: DatastoreRole) {
         isAfterHookDue = true
         restartExisting(servers: [])
     }
 
-    /// Resumes from the phase in the record.
-    func restartExisting(servers: [IPAddress]) {
-        do throws(HostFailure) {
-            let record = try loadRecord()
-            switch record.phase {
-            case .founding: throw HostFailure("the bootstrap of this datastore is not certified")
-            case .joining: try run(record, isNew: true, servers: servers)
-            case .server:
-                if let loss = try driver.memberLossReason(record) {
-                    service.stop()
-                    let isRemoved = driver.removal(record) != nil
-                    return report(.startFailed(isRemoved ? .removed : .dataLost, reason: loss))
-                }
-                try run(record, isNew: false, servers: servers)
-            case .agent:
-                if let loss = driver.agentLossReason(record) {
-                    service.stop()
-                    return report(.startFailed(.removed, reason: loss))
-                }
-                try run(record, isNew: false, servers: servers)
-            }
-        } catch {
-            report(.startFailed(.transient, reason: error.description))
+    func resume(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
+        if record.phase == .server, let loss = try driver.memberLossReason(record) {
+            service.stop()
+            let isRemoved = driver.removal(record) != nil
+            return report(.startFailed(isRemoved ? .removed : .dataLost, reason: loss))
         }
+        if record.phase == .agent, let loss = driver.agentLossReason(record) {
+            service.stop()
+            return report(.startFailed(.removed, reason: loss))
+        }
+        try run(record, isNew: record.phase == .joining, servers: servers)
     }
 
     private func run(
@@ -143,6 +116,7 @@ extension DriverHost {
                 return report(.exited(reason: exitMessage))
             }
             driver.maintainHost(record)
+            // The next start detects the removal and rejoins.
             if let loss = driver.removal(record) { return end(because: loss) }
             try driver.checkHealth(record)
             if record.role == .server, try computeCAHash(record) != record.cluster.caHash {
@@ -192,14 +166,6 @@ extension DriverHost {
         try updateFile(
             paths.directory + "/" + PodNetworkFile.name,
             Array(PodNetworkFile.text(node.podNetworks).utf8))
-    }
-
-    /// Stops a datastore that was removed from the cluster. The next start detects the removal and
-    /// rejoins.
-    private func end(because loss: String) {
-        isExpectedToRun = false
-        service.stop()
-        report(.exited(reason: loss))
     }
 }
 

@@ -51,9 +51,6 @@ final class DriverHost: DatastoreHost {
 
     var isForeign: Bool { !fileExists(paths.record) && driver.isForeign }
 
-    /// The message for a service that has exited.
-    var exitMessage: String { "\(driver.name) exited: \(service.exitCause(logFile: paths.log))" }
-
     func recentOutput() -> String {
         (try? loadRecord()).flatMap(driver.etcdOutput) ?? readLogLines(paths.log)
     }
@@ -89,14 +86,12 @@ final class DriverHost: DatastoreHost {
     }
 
     func setDataAside(generation: UInt32) throws(HostFailure) {
-        if !isForeign {
-            let record = try? loadRecord()
-            for problem in driver.stopWorkloads(record) {
-                log("cleaning up after pods: \(problem)")
-            }
-            try driver.setDataAside(record, generation: generation)
+        guard !isForeign else { return }
+        let record = try? loadRecord()
+        for problem in driver.stopWorkloads(record) {
+            log("cleaning up after pods: \(problem)")
         }
-        try moveAside(paths.directory, suffix: ".fenced-g\(generation)")
+        try driver.setDataAside(record, generation: generation)
     }
 
     func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8] {
@@ -106,42 +101,38 @@ final class DriverHost: DatastoreHost {
 
     // MARK: - Bootstrap
 
-    /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
-    func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant) {
-        do throws(HostFailure) {
-            if driver.caDependsOnClock,
-                let problem = clockProblem(now: cprocess_wall_time(), built: buildTime)
-            {
-                throw HostFailure(problem)
-            }
-            var record = try foundingRecord(identity, generation: generation)
-            guard bootTime < deadline else { throw HostFailure("the deadline has passed") }
-            if !service.isRunning {
-                try hooks.before(.server, isFounder: true)
-                try driver.prepareFounding(record, identity)
-                // Keep the hash from an earlier attempt, which may already have been proposed.
-                if record.settings == nil {
-                    record.settings = try driver.settingsHash()
-                    try store(record)
-                }
-                try driver.configure(record, servers: [])
-                try start(record, deadline: deadline, isBound: true, until: deadline)
-            }
-            try driver.completeStart(record, until: deadline)
-            try waitUntilReady(record, until: deadline)
-            service.extend(to: deadline)
-            let cluster = ClusterIdentity(
-                generation: generation, caHash: try computeCAHash(record))
-            if record.cluster != cluster {
-                record.cluster = cluster
+    func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant)
+        throws(HostFailure)
+    {
+        if driver.caDependsOnClock,
+            let problem = clockProblem(now: cprocess_wall_time(), built: buildTime)
+        {
+            throw HostFailure(problem)
+        }
+        var record = try foundingRecord(identity, generation: generation)
+        guard bootTime < deadline else { throw HostFailure("the deadline has passed") }
+        if !service.isRunning {
+            try hooks.before(.server, isFounder: true)
+            try driver.prepareFounding(record, identity)
+            // Keep the hash from an earlier attempt, which may already have been proposed.
+            if record.settings == nil {
+                record.settings = try driver.settingsHash()
                 try store(record)
             }
-            isExpectedToRun = true
-            report(.founded(cluster, facts: GenesisFacts(settings: record.settings)))
-        } catch {
-            service.stop()
-            report(.foundingFailed(generation: generation, reason: error.description))
+            try driver.configure(record, servers: [])
+            try start(record, deadline: deadline, isBound: true, until: deadline)
         }
+        try driver.completeStart(record, until: deadline)
+        try waitUntilReady(record, until: deadline)
+        service.extend(to: deadline)
+        let cluster = ClusterIdentity(
+            generation: generation, caHash: try computeCAHash(record))
+        if record.cluster != cluster {
+            record.cluster = cluster
+            try store(record)
+        }
+        isExpectedToRun = true
+        report(.founded(cluster, facts: GenesisFacts(settings: record.settings)))
     }
 
     /// Returns the record of an earlier attempt, or creates one. The CA hash is zero until the CA
@@ -167,23 +158,10 @@ final class DriverHost: DatastoreHost {
         return record
     }
 
-    func release(_ cluster: ClusterIdentity) {
-        do throws(HostFailure) {
-            var record = try loadRecord()
-            guard record.cluster == cluster else {
-                throw HostFailure("the cluster on this machine is not the certified cluster")
-            }
-            record.phase = .server
-            try driver.settle(record)
-            try store(record)
-            permit.withdraw()
-            if service.isRunning { try service.release() }
-            runAfterHook(.server, isFounder: true)
-        } catch {
-            isExpectedToRun = false
-            service.stop()
-            report(.exited(reason: error.description))
-        }
+    func settleFounder(_ record: HostRecord) throws(HostFailure) {
+        try driver.settle(record)
+        try store(record)
+        permit.withdraw()
     }
 
     // MARK: - Process
@@ -215,32 +193,18 @@ final class DriverHost: DatastoreHost {
         try service.release()
     }
 
-    /// - Throws: if the datastore exits, `deadline` passes or an urgent command arrives.
     func waitUntilReady(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
-        var deadline = deadline
-        var problem = "no response"
-        var progress = StartProgress(self)
-        while true {
-            deadline = applyDeadlineRenewals(deadline)
-            guard service.isRunning else { throw HostFailure(exitMessage) }
-            guard bootTime < deadline else {
-                throw HostFailure("\(driver.name) is not ready: \(progress.explain(problem))")
+        try waitForStart(until: deadline, everyMilliseconds: 500) { problem in
+            "\(driver.name) is not ready: \(explain(problem))"
+        } check: { () throws(HostFailure) in
+            try driver.checkReadiness(record)
+            let own = try driver.nodes(record).first {
+                driver.isOwn($0, record) && $0.isRegistered && !$0.isLeaving
             }
-            do throws(HostFailure) {
-                try driver.checkReadiness(record)
-                let own = try driver.nodes(record).first {
-                    driver.isOwn($0, record) && $0.isRegistered && !$0.isLeaving
-                }
-                if let own, record.role == .agent || own.isVoter { return }
-                problem =
-                    own == nil
-                    ? "the datastore does not list this machine"
-                    : "this machine is not a voting member"
-            } catch {
-                problem = error.description
+            guard let own else { throw HostFailure("the datastore does not list this machine") }
+            guard record.role == .agent || own.isVoter else {
+                throw HostFailure("this machine is not a voting member")
             }
-            progress.note(problem)
-            if mailbox.isInterrupted(within: 500) { throw HostFailure("interrupted") }
         }
     }
 }

@@ -153,7 +153,9 @@ package final class ProgramDriver: DatastoreDriver {
     // MARK: - Calls
 
     @discardableResult
-    private func answer(_ verb: String, _ record: HostRecord?, _ more: [String] = []) throws(HostFailure) -> String {
+    private func answer(_ verb: String, _ record: HostRecord?, _ more: [String] = [])
+        throws(HostFailure) -> String
+    {
         try output(of: call(verb, record, more), verb)
     }
 

@@ -13,7 +13,7 @@ import NetAddress
 package func updateEtcdCertificate(
     in directory: String, node: NodeID, ipv6: IPAddress, dnsName: String
 ) throws(HostFailure) -> Bool {
-    guard let record = try? HostRecord(in: directory), record.phase == .server, record.node == node
+    guard let record = try? HostRecord(serverIn: directory), record.node == node
     else { return false }
     let paths = HostPaths(directory: directory)
     let current = try certificateDER(try readText(paths.certificate))

@@ -8,42 +8,35 @@ extension EtcdHost {
     /// being changed concurrently.
     private static let roundLimit = 5
 
-    func admit(_ admission: Admission) -> HostReport {
-        let joiner = admission.joiner.node
-        let nonce = admission.nonce
+    func admit(_ admission: Admission) throws(HostFailure) -> HostReport {
         guard let request = SigningRequest(der: admission.request) else {
-            return .refused(joiner: joiner, nonce: nonce, .badRequest)
+            return admission.refused(.badRequest)
         }
-        do throws(HostFailure) {
-            let record = try loadRecord()
-            guard record.phase == .server, record.cluster == admission.cluster else {
-                return .postponed(joiner: joiner, nonce: nonce, .notServing)
-            }
-            let endpoint = [record.address]
-            for _ in 0..<EtcdHost.roundLimit {
-                let members = try control.members(at: endpoint)
-                let step = EtcdPlan.admissionStep(
-                    admission, members: members, silence: silence(members, admission))
-                switch step {
-                case .postpone(let reason):
-                    return .postponed(joiner: joiner, nonce: nonce, reason)
-                case .refuse(let reason):
-                    return .refused(joiner: joiner, nonce: nonce, reason)
-                case .confirm(let memberID):
-                    return .mustConfirm(joiner: joiner, nonce: nonce, memberID: memberID)
-                case .grantAgent: return try grant(admission, request, .agent, members, server: nil)
-                case .remove(let memberID):
-                    guard let member = members.first(where: { $0.id == memberID }) else { continue }
-                    let reason = admission.removalReason(name: member.name, ipv4: member.ipv4)
-                    try remove(member.id, named: member.name, at: endpoint, reason: reason)
-                case .addLearner:
-                    return try addServer(admission, request, members, at: endpoint)
-                }
-            }
-            return .postponed(joiner: joiner, nonce: nonce, .busy)
-        } catch {
-            return postpone(admission, because: error)
+        let record = try loadRecord()
+        guard record.phase == .server, record.cluster == admission.cluster else {
+            return admission.postponed(.notServing)
         }
+        let endpoint = [record.address]
+        for _ in 0..<EtcdHost.roundLimit {
+            let members = try control.members(at: endpoint)
+            let step = EtcdPlan.admissionStep(
+                admission, members: members, silence: silence(members, admission))
+            switch step {
+            case .postpone(let reason): return admission.postponed(reason)
+            case .refuse(let reason): return admission.refused(reason)
+            case .confirm(let memberID):
+                return .mustConfirm(
+                    joiner: admission.joiner.node, nonce: admission.nonce, memberID: memberID)
+            case .grantAgent: return try grant(admission, request, .agent, members, server: nil)
+            case .remove(let memberID):
+                guard let member = members.first(where: { $0.id == memberID }) else { continue }
+                let reason = admission.removalReason(name: member.name, ipv4: member.ipv4)
+                try remove(member.id, named: member.name, at: endpoint, reason: reason)
+            case .addLearner:
+                return try addServer(admission, request, members, at: endpoint)
+            }
+        }
+        return admission.postponed(.busy)
     }
 
     /// Returns how long this server has seen members with the joiner's hostname be unreachable.
@@ -69,18 +62,15 @@ extension EtcdHost {
         at endpoint: [IPAddress]
     ) throws(HostFailure) -> HostReport {
         let joiner = admission.joiner
-        let postponed = { (reason: PostponeReason) in
-            HostReport.postponed(joiner: joiner.node, nonce: admission.nonce, reason)
-        }
         guard let addition = try control.addLearner(joiner.name, address: joiner.ipv4, at: endpoint)
-        else { return postponed(.anotherJoining) }
+        else { return admission.postponed(.anotherJoining) }
         // The response lists the membership as of this change. If two servers admit concurrently,
         // only the later one sees too many members, and it undoes its addition.
         guard addition.peers.count <= admission.serverLimit else {
             try remove(
                 addition.id, named: joiner.name, at: endpoint,
                 reason: "it was just added, but another machine got the last server slot")
-            return postponed(.anotherJoining)
+            return admission.postponed(.anotherJoining)
         }
         // Any client with an etcd certificate can give a member any URL.
         guard let initialCluster = InitialCluster(parsing: addition.peers.joined(separator: ","))
@@ -105,18 +95,14 @@ extension EtcdHost {
         _ admission: Admission, _ request: SigningRequest, _ role: DatastoreRole,
         _ members: [DatastoreMember], server: JoinGrant.Server?
     ) throws(HostFailure) -> HostReport {
-        let authority = try loadCA()
+        let authority = try CertificateAuthority(paths)
         let certificate = try authority.issue(
             for: admission.joiner, request: request, role: role)
         let endpoints = members.filter { $0.isStarted && !$0.isLearner }.compactMap { $0.ipv4 }
         let grant = JoinGrant(
-            role: role, admission: admission, authority: authority.der,
+            header: GrantHeader(admission, role: role), authority: authority.der,
             certificate: certificate, endpoints: endpoints, server: server)
-        guard let sealed = grant.sealed(to: admission.joinerKey) else {
-            throw HostFailure("cannot encrypt the join grant for the joining node's key")
-        }
-        return .admitted(
-            joiner: admission.joiner.node, nonce: admission.nonce, role: role, sealed: sealed)
+        return try admission.admitted(as: role, grant: grant.encoded)
     }
 
     func expel(_ identity: HostIdentity, reason: String) throws(HostFailure) {
@@ -149,7 +135,6 @@ extension EtcdHost {
                 member.id, named: member.name, at: endpoint,
                 reason: "it did not become a voting member in time")
         }
-        report(.evicted(memberID: memberID))
     }
 
     /// Removes a member, which may be gone already, and logs the removal.

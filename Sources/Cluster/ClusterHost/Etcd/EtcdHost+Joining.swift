@@ -11,16 +11,18 @@ extension EtcdHost {
     /// after this time still counts as running.
     private static let healthLimit = Duration.seconds(15)
 
-    /// Joins as a learner first. A learner that fails to start is harmless, but a voter that fails
-    /// to start breaks a quorum of two.
-    func startJoined(_ delivery: GrantDelivery) {
-        do throws(HostFailure) {
-            try hooks.before(.server)
-        } catch {
-            return report(.startFailed(.transient, reason: error.description))
-        }
-        do throws(HostFailure) {
-            let grant = try open(delivery, role: .server)
+    /// A server joins as a learner first. A learner that fails to start is harmless, but a voter that
+    /// fails to start breaks a quorum of two.
+    func accept(_ delivery: GrantDelivery, role: DatastoreRole) throws(HostFailure) {
+        let grant = try JoinGrant.open(delivery, role: role, with: settings.privateKey)
+        guard !grant.endpoints.isEmpty else { throw HostFailure("the join grant lists no member") }
+        try hostKey().check(
+            certificate: grant.certificate, authority: grant.authority,
+            identity: delivery.identity)
+        var record = HostRecord(
+            phase: .agent, cluster: delivery.cluster, identity: delivery.identity,
+            endpoints: grant.endpoints)
+        if role == .server {
             guard let server = grant.server else {
                 throw HostFailure("the join grant is malformed")
             }
@@ -29,79 +31,35 @@ extension EtcdHost {
             if let aside = try moveAside(paths.data, suffix: ".old") {
                 log("moved the data of an unfinished join to \(aside)")
             }
-            try storeCA(grant.authority, key: authority.rawKey)
-            try writeFile(paths.certificate, Array(certificatePEM(grant.certificate).utf8))
-            let identity = delivery.identity
-            try writeConfiguration(
-                name: identity.name, address: identity.ipv4,
-                initialCluster: server.initialCluster, isNew: false, cluster: delivery.cluster)
-            try store(
-                HostRecord(
-                    phase: .joining, cluster: delivery.cluster, identity: identity,
-                    memberID: server.memberID, endpoints: grant.endpoints))
-        } catch {
-            return report(.startFailed(.badGrant, reason: error.description))
+            try storeCA(authority)
+            record.phase = .joining
+            record.memberID = server.memberID
+        } else {
+            try writeFile(paths.caCertificate, Array(certificatePEM(grant.authority).utf8))
         }
+        try writeFile(paths.certificate, Array(certificatePEM(grant.certificate).utf8))
+        if let server = grant.server {
+            try writeConfiguration(record, peers: server.initialCluster)
+        }
+        try store(record)
+    }
+
+    func startJoined(_ role: DatastoreRole) {
         restartExisting(servers: [])
-        if isExpectedToRun { runAfterHook(.server) }
+        if role == .agent || isExpectedToRun { runAfterHook(role) }
     }
 
-    func startAgent(_ delivery: GrantDelivery) {
-        do throws(HostFailure) {
-            try hooks.before(.agent)
-        } catch {
-            return report(.startFailed(.transient, reason: error.description))
+    func resume(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
+        guard record.phase == .agent else {
+            return try runMember(record, isNew: record.phase == .joining)
         }
-        do throws(HostFailure) {
-            let grant = try open(delivery, role: .agent)
-            try writeFile(
-                paths.caCertificate, Array(certificatePEM(grant.authority).utf8))
-            try writeFile(paths.certificate, Array(certificatePEM(grant.certificate).utf8))
-            try store(
-                HostRecord(
-                    phase: .agent, cluster: delivery.cluster, identity: delivery.identity,
-                    endpoints: grant.endpoints))
-        } catch {
-            return report(.startFailed(.badGrant, reason: error.description))
-        }
-        restartExisting(servers: [])
-        runAfterHook(.agent)
-    }
-
-    private func open(_ delivery: GrantDelivery, role: DatastoreRole)
-        throws(HostFailure) -> JoinGrant
-    {
-        let grant = try JoinGrant.open(delivery, role: role, with: settings.privateKey)
-        guard !grant.endpoints.isEmpty else { throw HostFailure("the join grant lists no member") }
-        try hostKey().check(
-            certificate: grant.certificate, authority: grant.authority,
-            identity: delivery.identity)
-        return grant
-    }
-
-    /// Resumes from the phase in the record.
-    func restartExisting(servers: [IPAddress]) {
-        do throws(HostFailure) {
-            let record = try loadRecord()
-            switch record.phase {
-            case .agent:
-                // Every recorded server may have been replaced while this machine was off.
-                let others = servers.filter { !record.endpoints.contains($0) }
-                let endpoints = record.endpoints + others.prefix(EtcdPlan.memberLimit)
-                try control.registerAgent(record.node, name: record.name, at: endpoints)
-                if endpoints != record.endpoints {
-                    var updated = record
-                    updated.endpoints = endpoints
-                    try store(updated)
-                }
-                report(.running(record.cluster, .agent))
-            case .joining: try runMember(record, isNew: true)
-            case .server: try runMember(record, isNew: false)
-            case .founding: throw HostFailure("the bootstrap of this datastore is not certified")
-            }
-        } catch {
-            report(.startFailed(.transient, reason: error.description))
-        }
+        // Every recorded server may have been replaced while this machine was off.
+        let others = servers.filter { !record.endpoints.contains($0) }
+        var updated = record
+        updated.endpoints += others.prefix(EtcdPlan.memberLimit)
+        try control.registerAgent(record.node, name: record.name, at: updated.endpoints)
+        if updated != record { try store(updated) }
+        report(.running(record.cluster, .agent))
     }
 
     private func runMember(_ record: HostRecord, isNew: Bool) throws(HostFailure) {
@@ -158,7 +116,7 @@ extension EtcdHost {
         var progress = StartProgress(self)
         let others = record.endpoints.filter { $0 != record.address }
         while true {
-            guard service.isRunning else { throw HostFailure("etcd exited: \(lastLogLine())") }
+            guard service.isRunning else { throw HostFailure(exitMessage) }
             let problem: String
             switch Result(catching: { try control.promote(record.memberID, at: others) }) {
             case .success(nil): return

@@ -43,10 +43,6 @@ final class EtcdHost: DatastoreHost {
 
     func isBound(_ record: HostRecord) -> Bool { record.phase != .server }
 
-    func setDataAside(generation: UInt32) throws(HostFailure) {
-        try moveAside(paths.directory, suffix: ".fenced-g\(generation)")
-    }
-
     func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8] {
         try hostKey().request(for: identity)
     }
@@ -76,10 +72,6 @@ final class EtcdHost: DatastoreHost {
         return key
     }
 
-    func loadCA() throws(HostFailure) -> CertificateAuthority {
-        try CertificateAuthority(paths)
-    }
-
     /// Starts etcd from its configuration file, bound to the daemon.
     func startService(deadline: BootInstant? = nil) throws(HostFailure) {
         guard let program = locateProgram(settings.etcdProgram) else {
@@ -96,37 +88,25 @@ final class EtcdHost: DatastoreHost {
                 logFile: paths.log, deadline: deadline))
     }
 
-    func writeConfiguration(
-        name: String, address: IPAddress, initialCluster: InitialCluster, isNew: Bool,
-        cluster: ClusterIdentity
-    ) throws(HostFailure) {
+    /// - Parameter peers: `nil` for the founder, which starts alone.
+    func writeConfiguration(_ record: HostRecord, peers: InitialCluster? = nil) throws(HostFailure)
+    {
         let configuration = EtcdPlan.Configuration(
-            name: name, address: address, dataDirectory: paths.data,
+            name: record.name, address: record.address, dataDirectory: paths.data,
             authorityFile: paths.caCertificate, certificateFile: paths.certificate,
-            keyFile: paths.key, initialCluster: initialCluster, isNewCluster: isNew,
-            clusterToken: "\(settings.clusterToken)-g\(cluster.generation)")
+            keyFile: paths.key,
+            initialCluster: peers ?? InitialCluster(name: record.name, address: record.address),
+            isNewCluster: record.phase == .founding,
+            clusterToken: "\(settings.clusterToken)-g\(record.cluster.generation)")
         try writeFile(paths.configuration, Array(configuration.text.utf8))
     }
 
     /// Waits until etcd serves a quorum read.
-    ///
-    /// - Throws: if etcd exits, `deadline` passes or an urgent command arrives.
     func waitForHealth(at address: IPAddress, until deadline: BootInstant) throws(HostFailure) {
-        var deadline = deadline
-        var problem = "no response"
-        var progress = StartProgress(self)
-        while true {
-            deadline = applyDeadlineRenewals(deadline)
-            guard service.isRunning else { throw HostFailure("etcd exited: \(lastLogLine())") }
-            guard bootTime < deadline else { throw HostFailure("etcd is not healthy: \(problem)") }
-            do throws(HostFailure) {
-                _ = try control.agents(at: [address])
-                return
-            } catch {
-                problem = error.description
-            }
-            progress.note(problem)
-            if mailbox.isInterrupted(within: 300) { throw HostFailure("interrupted") }
+        try waitForStart(until: deadline, everyMilliseconds: 300) { problem in
+            "etcd is not healthy: \(problem)"
+        } check: { () throws(HostFailure) in
+            _ = try control.agents(at: [address])
         }
     }
 }

@@ -36,13 +36,13 @@ package struct EtcdRestore: DatastoreRestore {
     }
 
     package var isReady: Bool {
-        (try? serverRecord()).map(etcd.isReady) ?? false
+        (try? HostRecord(serverIn: directory)).map(etcd.isReady) ?? false
     }
 
     // MARK: - Preflight checks
 
     package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
-        let record = try serverRecord()
+        let record = try HostRecord(serverIn: directory)
         if let snapshot {
             try etcd.verify(SnapshotFile(path: snapshot), record, allowsForeign: allowsForeign)
         } else if !hasData, !fileExists(undoFile) {
@@ -70,7 +70,7 @@ package struct EtcdRestore: DatastoreRestore {
 
     package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
         try undo()
-        let record = try serverRecord()
+        let record = try HostRecord(serverIn: directory)
         try makeDirectory(resetDirectory)
         try inWorkspace { workspace throws(HostFailure) in
             if let snapshot {
@@ -96,10 +96,10 @@ package struct EtcdRestore: DatastoreRestore {
 
     package func commit() throws(HostFailure) {
         guard fileExists(undoFile) else { return }
-        var record = try serverRecord()
+        var record = try HostRecord(serverIn: directory)
         record.memberID = 0
         record.endpoints = [record.address]
-        try writeFile(HostPaths(directory: directory).record, Array(record.text.utf8))
+        try record.store(in: directory)
         removeScratch(resetDirectory)
     }
 

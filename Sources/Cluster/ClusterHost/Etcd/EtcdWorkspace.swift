@@ -120,5 +120,4 @@ struct EtcdWorkspace: Sendable {
         let line = lines.first { line in marks.contains { line.hasPrefix($0) } } ?? lines.last
         return line.map { String($0.prefix(300)) } ?? "no output"
     }
-
 }

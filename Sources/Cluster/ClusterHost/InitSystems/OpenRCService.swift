@@ -66,7 +66,8 @@ package final class OpenRCService: InitSystem {
         case .service: break
         }
         // From here on the service starts at boot, if the gate allows it.
-        try runProgram("rc-update", ["add", unit, "default"], limit: 20_000).require("rc-update add")
+        try runProgram("rc-update", ["add", unit, "default"], limit: 20_000).require(
+            "rc-update add")
         // The other role's service would fail at the gate every five seconds.
         let other = OpenRCFiles.otherUnit(unit)
         if fileExists("/etc/runlevels/default/\(other)") {
@@ -76,7 +77,8 @@ package final class OpenRCService: InitSystem {
 
     /// Returns when the service has started and passed the gate.
     private func startService(_ unit: String) throws(HostFailure) {
-        try runProgram("rc-service", [unit, "start"], limit: 90_000).require("rc-service \(unit) start")
+        try runProgram("rc-service", [unit, "start"], limit: 90_000).require(
+            "rc-service \(unit) start")
         for _ in 0..<100 where !isRunning { usleep(100_000) }
         guard isRunning else { throw HostFailure("the start gate blocked \(unit)") }
     }
@@ -126,7 +128,6 @@ package final class OpenRCService: InitSystem {
     private func isStarted(_ unit: String) -> Bool {
         runProgram("rc-service", [unit, "status"], limit: 20_000).succeeded
     }
-
 }
 
 /// Whether OpenRC runs this machine and has the service, or the service of the other role.

@@ -251,7 +251,6 @@ package final class SystemdService: InitSystem {
         runProgram(places.systemctl, words, limit: limit)
     }
 
-
     private func removeBindingDropIn() {
         for unit in ["k3s", "k3s-agent"] {
             removeFile("\(places.transient)/\(unit).service.d/91-edgevpn-bound.conf")
@@ -261,7 +260,6 @@ package final class SystemdService: InitSystem {
     private func commandLine(_ words: [String]) -> String {
         words.map(\.unitQuoted).joined(separator: " ")
     }
-
 }
 
 /// Whether this machine runs systemd and has the unit.

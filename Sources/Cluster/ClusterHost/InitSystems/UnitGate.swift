@@ -33,8 +33,9 @@ package enum UnitGate {
                         + "bootstrap")
                 : .refused("this machine has not been assigned a role yet")
         }
-        guard let text = try? readText(paths.record), let record = try? HostRecord(parsing: text)
-        else { return .refused("cannot read \(paths.record)") }
+        guard let record = try? HostRecord(in: directory) else {
+            return .refused("cannot read \(paths.record)")
+        }
         if let pause = DatastorePause(in: directory) { return .refused(pause.reason) }
         if role == .agent {
             return record.phase == .agent

@@ -189,10 +189,10 @@ final class K0sDriver: DatastoreDriver {
         _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole
     ) throws(HostFailure) -> [UInt8]? {
         let output = try run([
-"token", "create", "--data-dir", data, "--expiry", "1h", "--role",
+            "token", "create", "--data-dir", data, "--expiry", "1h", "--role",
             role == .server ? "controller" : "worker",
         ]).require("token create")
-let token = output.split(whereSeparator: \.isNewline).last.map { Array($0.utf8) }
+        let token = output.split(whereSeparator: \.isNewline).last.map { Array($0.utf8) }
         guard let token, token.count <= DatastoreGrant.secretLimit else {
             throw HostFailure("token create: the token is empty or too long")
         }

@@ -406,5 +406,4 @@ final class K3sDriver: DatastoreDriver {
     func control(_ role: DatastoreRole) -> KubernetesClient {
         k3s.api(role, interrupt: interrupt)
     }
-
 }

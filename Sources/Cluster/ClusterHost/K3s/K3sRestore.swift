@@ -30,7 +30,7 @@ package struct K3sRestore: DatastoreRestore {
 
     /// A snapshot of another cluster is never accepted: it has another CA and needs another token.
     package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
-        let record = try serverRecord()
+        let record = try HostRecord(serverIn: directory)
         let kept = resetDirectory + "/authority"
         let authority = try readFile(fileExists(kept) ? kept : k3s.authority)
         guard K3sServerCA(authority).hash(record) == record.cluster.caHash else {

@@ -86,7 +86,8 @@ package struct K3sSettings: Sendable {
     }
 
     func api(_ role: DatastoreRole, interrupt: Int32) -> KubernetesClient {
-        KubernetesClient(kubeconfig: role == .server ? adminKubeconfig : agentKubeconfig, interrupt: interrupt)
+        KubernetesClient(
+            kubeconfig: role == .server ? adminKubeconfig : agentKubeconfig, interrupt: interrupt)
     }
 
     func etcd(interrupt: Int32) -> LocalEtcd {

@@ -16,7 +16,8 @@ extension KubernetesClient {
         -> K3sBootstrapToken?
     {
         func createToken(_ options: [String]) -> CommandOutput {
-            runProgram(k3s.program, ["token", "create"] + options, limit: 15_000, interrupt: interrupt)
+            runProgram(
+                k3s.program, ["token", "create"] + options, limit: 15_000, interrupt: interrupt)
         }
         let help = createToken(["--help"])
         guard help.hasEnded else { throw HostFailure("\(k3s.program): \(help.problem)") }

@@ -21,7 +21,7 @@ package struct KubeadmProgram {
     @discardableResult
     func run(_ arguments: [String], limit: Duration = .seconds(30)) throws(HostFailure) -> String {
         let result = runProgram(
-"kubeadm", arguments,
+            "kubeadm", arguments,
             limit: max(1_000, Int(limit / .milliseconds(1))), interrupt: interrupt)
         guard result.succeeded else {
             let command = arguments.prefix { !$0.hasPrefix("-") }.joined(separator: " ")

@@ -74,7 +74,8 @@ final class KubeletService: InitSystem {
         if let child { return child.isRunning }
         guard fileExists(Self.permit) else { return false }
         let shown = runProgram(
-"systemctl", ["show", "--property=ActiveState,Job", Self.unit], limit: 90_000).output
+            "systemctl", ["show", "--property=ActiveState,Job", Self.unit], limit: 90_000
+        ).output
         let lines = Set(shown.split(separator: "\n"))
         return lines.isDisjoint(with: ["ActiveState=inactive", "ActiveState=failed"])
             || !lines.contains("Job=")

@@ -55,17 +55,10 @@ extension DatastoreRestore {
     }
 
     /// The certified cluster that this machine is a server of; `nil` when it is not a server.
-    package var cluster: ClusterIdentity? { (try? serverRecord())?.cluster }
+    package var cluster: ClusterIdentity? { (try? HostRecord(serverIn: directory))?.cluster }
 
     /// The addresses of the servers when the datastore was last observed.
     package var servers: [IPAddress] { (try? HostRecord(in: directory))?.endpoints ?? [] }
-
-    func serverRecord() throws(HostFailure) -> HostRecord {
-        guard let record = try? HostRecord(in: directory), record.phase == .server else {
-            throw HostFailure("this machine is not a server of the cluster")
-        }
-        return record
-    }
 
     /// Proves to the other servers that an order comes from a server.
     package func proof(
@@ -81,13 +74,5 @@ extension DatastoreRestore {
     func removeScratch(_ path: String) {
         guard fileExists(path) else { return }
         _ = runCommand([locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000)
-    }
-
-}
-
-extension HostRecord {
-    /// - Parameter directory: `state-dir/cluster`.
-    init(in directory: String) throws(HostFailure) {
-        try self.init(parsing: try readText(HostPaths(directory: directory).record))
     }
 }

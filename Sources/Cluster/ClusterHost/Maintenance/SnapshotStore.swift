@@ -42,7 +42,7 @@ struct SnapshotStore {
     ///
     /// - Parameter now: seconds since 1970.
     func saveIfDue(at now: UInt64) throws(HostFailure) {
-        guard (try? HostRecord(in: directory))?.phase == .server,
+        guard isServer(directory: directory),
             SnapshotRetention.isDue(newest: scheduled.map(\.time).max(), at: now)
         else { return }
         try save(as: "\(Self.scheduledPrefix)\(now).db")
@@ -59,10 +59,7 @@ struct SnapshotStore {
 
     @discardableResult
     func save(as name: String) throws(HostFailure) -> StoredSnapshot {
-        guard let record = try? HostRecord(in: directory), record.phase == .server else {
-            throw HostFailure("this machine is not a server of the cluster")
-        }
-        let address = etcd.clientAddress(record.address)
+        let address = etcd.clientAddress(try HostRecord(serverIn: directory).address)
         try makeDirectory(path)
         try Self.lock.withLock { _ throws(HostFailure) in
             removeDrafts()

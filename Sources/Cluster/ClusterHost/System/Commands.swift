@@ -43,7 +43,9 @@ func runCommand(
 }
 
 /// The same for a program that is given by its path, or by its name in the standard directories.
-func runProgram(_ name: String, _ arguments: [String], limit: Int, interrupt: Int32 = -1) -> CommandOutput {
+func runProgram(_ name: String, _ arguments: [String], limit: Int, interrupt: Int32 = -1)
+    -> CommandOutput
+{
     runCommand([locateProgram(name) ?? name] + arguments, limit: limit, interrupt: interrupt)
 }
 

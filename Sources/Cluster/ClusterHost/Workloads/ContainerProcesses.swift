@@ -105,5 +105,4 @@ struct ContainerProcesses {
             return Process(id: id, parent: parent, startTime: startTime)
         }
     }
-
 }

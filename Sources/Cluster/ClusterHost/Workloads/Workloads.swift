@@ -21,7 +21,6 @@ struct Workloads: Sendable {
     /// Directories with iptables, for a distribution that brings its own.
     var toolDirectories: [String] = []
 
-
     /// Stops the containers, unmounts their volumes and removes their network. Deletes no file of any
     /// volume. Stop the kubelet first. Calling it again is harmless.
     ///
