@@ -23,8 +23,7 @@ struct SystemdTests {
             places.transient = scratch.path + "/run"
             service = SystemdService(
                 places: places,
-                gate: ["/bin/true", "cluster", "may-start", "--state-dir", "/a b/100%"],
-                interrupt: -1)
+                gate: ["/bin/true", "cluster", "may-start", "--state-dir", "/a b/100%"])
             run(["/bin/mkdir", etc, transient])
             write(
                 scratch.path + "/systemctl",

@@ -1,6 +1,6 @@
-import CProcess
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 import NetAddress
 
@@ -271,7 +271,7 @@ extension DatastoreHost {
         try record.store(in: paths.directory)
     }
 
-    var bootTime: BootInstant { BootInstant(nanoseconds: cprocess_boot_time()) }
+    var bootTime: BootInstant { SystemClock.boot() }
 
     /// The message for a service that has exited.
     var exitMessage: String { "\(serviceName) exited: \(service.exitCause(logFile: paths.log))" }

@@ -1,4 +1,3 @@
-import CProcess
 import ClusterPlan
 import Glibc
 import LinuxIO
@@ -37,16 +36,14 @@ package final class SystemdService: InitSystem {
     private let places: SystemPaths
     /// What ExecCondition= runs, without the role.
     private let gate: [String]
-    private let interrupt: Int32
     /// The installed unit that runs K3s.
     private var unit: String?
     /// How often systemd had restarted the unit when this node started or adopted it.
     private var knownRestarts = 0
 
-    package init(places: SystemPaths, gate: [String], interrupt: Int32) {
+    package init(places: SystemPaths, gate: [String]) {
         self.places = places
         self.gate = gate
-        self.interrupt = interrupt
     }
 
     package func installStartGates(of units: [String]) throws(HostFailure) {
@@ -128,7 +125,7 @@ package final class SystemdService: InitSystem {
         }
         var text = "[Unit]\nBindsTo=\(daemon)\nAfter=\(daemon)\n"
         if let deadline {
-            let now = BootInstant(nanoseconds: cprocess_boot_time())
+            let now = SystemClock.boot()
             let left = max(1, Int((deadline - now) / .seconds(1)))
             let passed = secondsInState
             text += "[Service]\nTimeoutStartSec=\(left + passed.starting)\n"

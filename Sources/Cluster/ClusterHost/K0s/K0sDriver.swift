@@ -108,7 +108,7 @@ final class K0sDriver: DatastoreDriver {
     }
 
     func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
-        try configure(record)
+        try configure(record, servers: [])
     }
 
     func settle(_ record: HostRecord) throws(HostFailure) {
@@ -117,7 +117,20 @@ final class K0sDriver: DatastoreDriver {
 
     /// Rewrites a controller's configuration for each start, because its names may have changed.
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
-        if record.role == .server { try configure(record) }
+        guard record.role == .server else { return }
+        if let network = K0sConfiguration.networks.first(where: { $0.contains(record.address) }) {
+            throw HostFailure(
+                "the mesh address \(record.address) is in \(network), which k0s uses itself; "
+                    + "create a token with another IPv4 range")
+        }
+        let own = ["\(record.address)", "\(record.ipv6)", record.dnsName]
+        let names = own + settings.apiNames(record.address).filter { !own.contains($0) }
+        let text = K0sConfiguration(
+            address: record.address, name: record.name, certificateNames: names
+        ).text
+        if let known = try? readText(configuration), known == text { return }
+        try makeDirectory(directory)
+        try writeFile(configuration, Array(text.utf8))
     }
 
     /// A controller bootstraps without a token, joins with one, and resumes if it has data.
@@ -202,7 +215,7 @@ final class K0sDriver: DatastoreDriver {
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
         try makeDirectory(directory)
         try writeFile(tokenFile, secret)
-        if record.role == .server { try configure(record) }
+        try configure(record, servers: [])
     }
 
     func remove(_ node: DatastoreNode, _ record: HostRecord) throws(HostFailure) {
@@ -240,22 +253,6 @@ final class K0sDriver: DatastoreDriver {
         for name in others + last {
             try moveAside("\(data)/\(name)", suffix: "\(mark)\(generation)")
         }
-    }
-
-    private func configure(_ record: HostRecord) throws(HostFailure) {
-        if let network = K0sConfiguration.networks.first(where: { $0.contains(record.address) }) {
-            throw HostFailure(
-                "the mesh address \(record.address) is in \(network), which k0s uses itself; "
-                    + "create a token with another IPv4 range")
-        }
-        let own = ["\(record.address)", "\(record.ipv6)", record.dnsName]
-        let names = own + settings.apiNames(record.address).filter { !own.contains($0) }
-        let text = K0sConfiguration(
-            address: record.address, name: record.name, certificateNames: names
-        ).text
-        if let known = try? readText(configuration), known == text { return }
-        try makeDirectory(directory)
-        try writeFile(configuration, Array(text.utf8))
     }
 
     private func run(_ words: [String]) -> CommandOutput {

@@ -77,7 +77,7 @@ final class K3sDriver: DatastoreDriver {
     func unit(_ role: DatastoreRole) -> String { role == .server ? "k3s" : "k3s-agent" }
 
     func service(child: SupervisedService) -> any InitSystem {
-        k3s.service(child: child, directory: directory, interrupt: interrupt)
+        k3s.service(child: child, directory: directory)
     }
 
     // MARK: - Data

@@ -1,6 +1,6 @@
-import CProcess
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// The server token in the file that K3s starts with, which must follow `k3s token rotate`.
@@ -49,7 +49,7 @@ final class K3sServerToken {
         guard let current = secret(in: file) else { return false }
         let candidates = Set(received + [secret(in: k3s.serverToken)].compactMap { $0 })
             .subtracting([current])
-        let now = BootInstant(nanoseconds: cprocess_boot_time())
+        let now = SystemClock.boot()
         let last = retry?.candidates == candidates ? retry : nil
         guard !candidates.isEmpty, isStarting || last.map({ $0.at <= now }) ?? true else {
             return false

@@ -161,9 +161,7 @@ extension K3sSettings.ProcessManager {
 
 extension K3sSettings {
     /// Returns the init system that manages the K3s process.
-    func service(
-        child: SupervisedService, directory: String, interrupt: Int32
-    ) -> any InitSystem {
+    func service(child: SupervisedService, directory: String) -> any InitSystem {
         switch processManager {
         case .supervise: return child
         case .openrc: return OpenRCService(gate: gate, directory: directory, child: child)
@@ -173,7 +171,7 @@ extension K3sSettings {
             let groups = (try? readText("/proc/self/cgroup")) ?? ""
             return SystemdService(
                 places: SystemdService.SystemPaths(daemonUnit: ownUnit(controlGroups: groups)),
-                gate: gate, interrupt: interrupt)
+                gate: gate)
         }
     }
 }

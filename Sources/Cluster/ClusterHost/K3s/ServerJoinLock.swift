@@ -1,5 +1,5 @@
-import CProcess
 import ClusterPlan
+import LinuxIO
 import MeshBase
 
 /// A lock that lets only one server join the datastore at a time.
@@ -18,8 +18,6 @@ protocol ServerJoinLock: AnyObject {
 /// Longer than a joiner's own timeout.
 private let joinLockTimeout = Duration.seconds(200)
 
-private func bootTime() -> BootInstant { BootInstant(nanoseconds: cprocess_boot_time()) }
-
 /// A join lock in this machine's memory. This is enough for a datastore that accepts one learner at
 /// a time and lists it as soon as it is granted.
 final class LocalJoinLock: ServerJoinLock {
@@ -28,12 +26,12 @@ final class LocalJoinLock: ServerJoinLock {
     func holder(_ nodes: [DatastoreNode]) -> String? {
         guard let current = held else { return nil }
         let isVoting = nodes.contains { $0.name == current.name && $0.isVoter }
-        if isVoting || bootTime() - current.since > joinLockTimeout { held = nil }
+        if isVoting || SystemClock.boot() - current.since > joinLockTimeout { held = nil }
         return held?.name
     }
 
     func take(for name: String) -> Bool {
-        held = (name, bootTime())
+        held = (name, SystemClock.boot())
         return true
     }
 
@@ -59,9 +57,9 @@ final class KubernetesJoinLock: ServerJoinLock {
             seen = nil
             return nil
         }
-        if seen?.id != held.id { seen = (held.id, bootTime()) }
+        if seen?.id != held.id { seen = (held.id, SystemClock.boot()) }
         let isVoting = nodes.contains { $0.name == held.name && $0.isVoter }
-        let isOld = seen.map { bootTime() - $0.since > joinLockTimeout } ?? false
+        let isOld = seen.map { SystemClock.boot() - $0.since > joinLockTimeout } ?? false
         guard isVoting || isOld else { return held.name }
         try control.releaseReservation()
         seen = nil

@@ -1,6 +1,6 @@
-import CProcess
 import ClusterPlan
 import Cryptography
+import LinuxIO
 import MeshBase
 import NetAddress
 
@@ -250,7 +250,7 @@ struct KubeadmSetup {
         }
     }
 
-    private var now: BootInstant { BootInstant(nanoseconds: cprocess_boot_time()) }
+    private var now: BootInstant { SystemClock.boot() }
 }
 
 extension HostRecord {
