@@ -41,7 +41,7 @@ struct TroubleshootingTests {
         try expectTable(under: "Finding codes", toList: codes)
     }
 
-    /// Evaluates the `code` argument of a `FindingModel`.
+    /// Evaluates the `code` argument of a `Finding`.
     private func code(for expression: String) throws -> String {
         guard expression == "FirewallReport.key" else { return expression.filter { $0 != "\"" } }
         return try capture(

@@ -57,7 +57,7 @@ import Testing
         world.run(until: world.now + .seconds(150))
         #expect(world.serverIndexes == [0, 1, 2], "no server moves without the command")
         let report = world.placement(on: 4)
-        #expect(report.findings.map(\.issue) == [.criticalSite("a")])
+        #expect(report.issues == [.criticalSite("a")])
         try world.beginMove(report.moves.map { ("\($0.from)", "\($0.to)") }, on: commander)
         try world.finishMove(on: commander)
         #expect(world.serverIndexes == [0, 3, 4])
@@ -72,7 +72,7 @@ import Testing
         try world.require("the agent is a server", within: 60) { $0.serverIndexes.count == 4 }
         world.crash(0, downTime: .seconds(5))
         world.run(until: world.now + .seconds(90))
-        #expect(world.placement(on: 2).findings.map(\.issue) == [.extraServer])
+        #expect(world.placement(on: 2).issues == [.extraServer])
         #expect(world.placement(on: 2).moves.map(\.from) == [try world.id(of: 1)])
         for commander in [2, 0] {
             try world.beginMove([("n1", "n3")], on: commander)
@@ -128,7 +128,7 @@ import Testing
         world.run(until: world.now + .seconds(140))
         #expect(Set(world.placement(on: 1).sites.values).count == 4)
         #expect(
-            world.placement(on: 1).findings.map(\.issue) == [.criticalRelay(try world.id(of: 0))])
+            world.placement(on: 1).issues == [.criticalRelay(try world.id(of: 0))])
         try world.require("the second relay counts", within: 120) {
             $0.placement(on: 1).findings.isEmpty
         }

@@ -1,4 +1,5 @@
 import ClusterPlan
+import MeshBase
 import MeshNode
 
 /// The status of the cluster bootstrap and the datastore, as shown by `status` and `cluster
@@ -66,7 +67,7 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     package var certificateExpiryUnixSeconds: UInt64?
     package var caExpiryUnixSeconds: UInt64?
     /// The cluster's problems, most severe first; absent if there are none.
-    package var findings: [FindingModel]?
+    package var findings: [Finding]?
 
     /// Whether the cluster is available and this machine has joined it. A failed server does not
     /// matter while the others have a quorum.
@@ -89,28 +90,6 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     }
 }
 
-/// A diagnostic about the cluster.
-package struct FindingModel: Codable, Hashable, Sendable {
-    package enum Level: String, Codable, Hashable, Sendable, CaseIterable {
-        /// No action is needed now.
-        case note
-        /// Something is broken, but the cluster is still available.
-        case problem
-        /// The cluster is unavailable, or this machine is not part of it.
-        case outage
-    }
-
-    /// A machine-readable code, such as `quorum-lost` or `server-down`.
-    package var code: String
-    package var level: Level
-    /// The affected node's ID; absent if the finding is not about a single node.
-    package var machine: String?
-    /// The affected node's hostname.
-    package var hostname: String?
-    package var text: String
-    package var fix: String
-}
-
 extension RunningNode {
     /// Returns the cluster section of `status`, including the nodes' snapshot and firewall reports.
     func clusterModel(_ status: NodeStatus) async -> ClusterModel {
@@ -120,9 +99,10 @@ extension RunningNode {
         model.certificateExpiryUnixSeconds =
             upkeep.machines.compactMap(\.certificateExpiryUnixSeconds).min()
         model.caExpiryUnixSeconds = upkeep.machines.compactMap(\.caExpiryUnixSeconds).min()
-        let findings =
-            await firewallFindings(status) + (model.findings ?? [])
-            + upkeep.findings.map(FindingModel.init)
+        let notes = upkeep.findings.map {
+            Finding(code: "upkeep", level: .note, text: $0.problem, fix: $0.remedy)
+        }
+        let findings = await firewallFindings(status) + (model.findings ?? []) + notes
         model.findings = findings.isEmpty ? nil : findings
         model.health = model.derivedHealth
         return model
@@ -155,8 +135,7 @@ extension ClusterModel {
             leaseVoters = status.leaseVoters.sorted().map { "\($0)" }
         }
         if !status.placement.sites.isEmpty { sites = SiteModel.list(status.placement) }
-        let notes = status.placement.findings.map(FindingModel.init)
-        let all = cluster.findings.map(FindingModel.init) + notes
+        let all = cluster.findings.map(Finding.init) + status.placement.findings
         if !all.isEmpty { findings = all }
     }
 
@@ -166,33 +145,5 @@ extension ClusterModel {
             let worst = cluster.findings.first, worst.level > .note
         else { return cluster.reason }
         return cluster.reason.isEmpty ? worst.text : "\(worst.text); \(cluster.reason)"
-    }
-}
-
-extension FindingModel {
-    init(_ finding: ClusterFinding) {
-        code = finding.code
-        level =
-            switch finding.level {
-            case .note: .note
-            case .problem: .problem
-            case .outage: .outage
-            }
-        machine = finding.machine.map { "\($0)" }
-        hostname = finding.name.isEmpty ? nil : finding.name
-        text = finding.text
-        fix = finding.remedy
-    }
-
-    init(_ finding: PlacementReport.Finding) {
-        code = finding.code
-        level = .note
-        text = finding.text
-        fix = finding.remedy
-    }
-
-    /// Creates a note about maintenance that is due soon.
-    init(_ finding: UpkeepFindingModel) {
-        self.init(code: "upkeep", level: .note, text: finding.problem, fix: finding.remedy)
     }
 }

@@ -19,7 +19,7 @@ package struct UpkeepModel: Codable, Hashable, Sendable {
     /// Sorted by host name.
     package var machines: [MachineUpkeepModel] = []
     /// Current and upcoming problems, with their fixes.
-    package var findings: [UpkeepFindingModel] = []
+    package var findings: [UpkeepFinding] = []
 }
 
 package struct MachineUpkeepModel: Codable, Hashable, Sendable {
@@ -44,11 +44,6 @@ package struct MachineUpkeepModel: Codable, Hashable, Sendable {
     }
 }
 
-package struct UpkeepFindingModel: Codable, Hashable, Sendable {
-    package var problem: String
-    package var remedy: String
-}
-
 extension NodeRuntime {
     /// Collects the maintenance reports of the datastore's machines.
     func upkeep() async -> UpkeepModel {
@@ -61,17 +56,16 @@ extension NodeRuntime {
             guard let report = try? MaintenanceReport(decoding: entry.value) else { continue }
             let name = status.names[entry.owner] ?? entry.owner.short
             model.machines.append(MachineUpkeepModel(report, hostname: name, at: now))
-            for finding in report.findings(at: now, host: name) {
-                let shown = UpkeepFindingModel(problem: finding.problem, remedy: finding.remedy)
-                // All servers share one CA, so they report the same finding.
-                if !model.findings.contains(shown) { model.findings.append(shown) }
+            // All servers share one CA, so they report the same finding.
+            for finding in report.findings(at: now, host: name)
+            where !model.findings.contains(finding) {
+                model.findings.append(finding)
             }
         }
         model.machines.sort { $0.hostname < $1.hostname }
         let versions = model.machines.map { ($0.hostname, $0.version ?? "") }
         if let finding = MaintenanceReport.versionFinding(versions) {
-            model.findings.append(
-                UpkeepFindingModel(problem: finding.problem, remedy: finding.remedy))
+            model.findings.append(finding)
         }
         return model
     }

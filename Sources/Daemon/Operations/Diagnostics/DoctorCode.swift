@@ -3,7 +3,7 @@ import MeshNode
 
 /// The stable identifier of a finding. Scripts depend on the raw values, so they never change.
 ///
-/// The cluster's own findings keep the codes of ``FindingModel``.
+/// The cluster's own findings keep the codes of ``Finding``.
 package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case nodeUnreachable = "node-unreachable"
     case nodeForbidden = "node-forbidden"

@@ -17,7 +17,7 @@ package struct DoctorFinding: Codable, Hashable, Sendable {
         case good, note, problem
     }
 
-    /// A ``DoctorCode``, or the code of a ``FindingModel``. A later release may add codes.
+    /// A ``DoctorCode``, or the code of a ``Finding``. A later release may add codes.
     package var code: String
     package var section: String
     package var level: Level

@@ -1,3 +1,4 @@
+import MeshBase
 import ClusterHost
 import ClusterPlan
 import Configuration
@@ -22,7 +23,7 @@ package actor FirewallService: Service {
     private var openings: [OpeningPolicy] = [.defaultDeny, .possibleDrop]
 
     /// The finding for this machine's `status`.
-    fileprivate nonisolated let finding = Mutex<FindingModel?>(nil)
+    fileprivate nonisolated let finding = Mutex<Finding?>(nil)
 
     /// Firewalls rarely change, but an operator who fixes one needs quick feedback.
     private static let interval = Duration.seconds(60)
@@ -90,13 +91,13 @@ package actor FirewallService: Service {
 
     /// Updates the finding and logs any change.
     private func report(_ dropped: [ServicePort]) async {
-        var found: FindingModel?
+        var found: Finding?
         if !dropped.isEmpty {
             let remedies = try? await runBlocking { [interface, runtime] in
                 runtime.privileges.firewallRemedies(interface: interface)
             }
             let hostname = runtime.options.hostname
-            found = FindingModel(
+            found = Finding(
                 code: FirewallReport.key, level: .problem, hostname: hostname,
                 text: text(dropped, of: hostname),
                 fix: FirewallService.remedy(remedies, interface: interface))
@@ -137,15 +138,15 @@ package actor FirewallService: Service {
 
 extension RunningNode {
     /// Returns the firewall findings of all live nodes, this node first.
-    func firewallFindings(_ status: NodeStatus) async -> [FindingModel] {
+    func firewallFindings(_ status: NodeStatus) async -> [Finding] {
         let present = Set(status.peers.filter { $0.state == .alive }.map(\.id))
         let others = await runtime.clusterFacts(FirewallReport.key).compactMap {
-            entry -> FindingModel? in
+            entry -> Finding? in
             guard present.contains(entry.owner),
                 let report = try? FirewallReport(decoding: entry.value), !report.dropped.isEmpty
             else { return nil }
             let name = status.names[entry.owner] ?? entry.owner.short
-            return FindingModel(
+            return Finding(
                 code: FirewallReport.key, level: .problem, machine: "\(entry.owner)",
                 hostname: name, text: text(report.dropped, of: name),
                 fix: "run `edgevpn-swift doctor` on \(name) to see the missing rule")

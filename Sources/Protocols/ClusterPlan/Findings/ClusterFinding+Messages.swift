@@ -1,3 +1,5 @@
+import MeshBase
+
 /// All user-facing text for findings is generated here.
 extension ClusterFinding {
     /// A stable, machine-readable identifier.
@@ -195,5 +197,14 @@ extension JoinObstacle {
             "stop that datastore, move its data elsewhere, and restart the node on \(location)"
         case .alarm, .other: "run `edgevpn-swift cluster explain` on \(location) for the next step"
         }
+    }
+}
+
+extension Finding {
+    package init(_ finding: ClusterFinding) {
+        self.init(
+            code: finding.code, level: finding.level, machine: finding.machine?.description,
+            hostname: finding.name.isEmpty ? nil : finding.name, text: finding.text,
+            fix: finding.remedy)
     }
 }

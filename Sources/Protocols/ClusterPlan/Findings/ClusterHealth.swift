@@ -3,16 +3,6 @@ import MeshBase
 /// A cluster health issue to report to the operator. Code inspects ``issue``; the text is derived
 /// from it.
 package struct ClusterFinding: Hashable, Sendable {
-    package enum Level: Int, Hashable, Sendable, Comparable {
-        /// Informational: no action is needed now.
-        case note
-        /// A component has failed, but the cluster still works.
-        case problem
-        /// The cluster is down, or this machine is not part of it.
-        case outage
-
-        package static func < (left: Level, right: Level) -> Bool { left.rawValue < right.rawValue }
-    }
 
     package enum Issue: Hashable, Sendable {
         /// The responsive servers are not a majority of the voters.
@@ -67,7 +57,7 @@ package struct ClusterFinding: Hashable, Sendable {
 }
 
 extension ClusterFinding {
-    package var level: Level {
+    package var level: Finding.Level {
         switch issue {
         case .quorumLost, .revoked, .foundingFails, .starting, .notListed, .leaving: .outage
         case .serverFails, .agentFails, .joinFails: isOwn ? .outage : .problem

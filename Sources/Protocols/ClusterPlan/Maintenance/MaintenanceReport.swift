@@ -66,8 +66,9 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
     }
 }
 
-/// A condition that will cause a failure unless an operator acts.
-package struct MaintenanceFinding: Hashable, Sendable {
+/// A condition that will cause a failure unless an operator acts. The API publishes it under this
+/// name, with these fields.
+package struct UpkeepFinding: Codable, Hashable, Sendable {
     /// One sentence without a final period.
     package var problem: String
     package var remedy: String
@@ -77,7 +78,7 @@ extension MaintenanceReport {
     /// - Parameters:
     ///   - now: seconds since 1970 by this machine's clock.
     ///   - host: the machine's name.
-    package func findings(at now: UInt64, host: String) -> [MaintenanceFinding] {
+    package func findings(at now: UInt64, host: String) -> [UpkeepFinding] {
         [
             snapshotFinding(now, host), certificateFinding(now, host), caExpiryFinding(now, host),
             imagesFinding(host),
@@ -87,30 +88,30 @@ extension MaintenanceReport {
     /// Returns a finding if the machines run different K3s versions.
     package static func versionFinding(
         _ versions: [(host: String, version: String)]
-    ) -> MaintenanceFinding? {
+    ) -> UpkeepFinding? {
         let hosts = Dictionary(grouping: versions.filter { !$0.version.isEmpty }, by: \.version)
         guard hosts.count > 1 else { return nil }
         let groups = hosts.keys.sorted().map { version in
             "\(version) on \((hosts[version] ?? []).map(\.host).sorted().joined(separator: ", "))"
         }
-        return MaintenanceFinding(
+        return UpkeepFinding(
             problem: "K3s versions differ: \(groups.joined(separator: " and "))",
             remedy: "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
                 + "machines")
     }
 
-    private func imagesFinding(_ host: String) -> MaintenanceFinding? {
+    private func imagesFinding(_ host: String) -> UpkeepFinding? {
         guard lacksImages else { return nil }
-        return MaintenanceFinding(
+        return UpkeepFinding(
             problem: "K3s on \(host) has no container images and cannot pull any",
             remedy: "without Internet access, run `edgevpn-swift install --k3s-images FILE` there "
                 + "with the images for its K3s version, and restart K3s")
     }
 
-    private func snapshotFinding(_ now: UInt64, _ host: String) -> MaintenanceFinding? {
+    private func snapshotFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
         guard let since else { return nil }
         guard takesSnapshots else {
-            return MaintenanceFinding(
+            return UpkeepFinding(
                 problem: "datastore snapshots are disabled on \(host)",
                 remedy: "remove `etcd-disable-snapshots` from the K3s configuration there")
         }
@@ -121,23 +122,23 @@ extension MaintenanceReport {
         let age = newestSnapshot.map {
             "is \(MaintenanceReport.words(now > $0 ? now - $0 : 0)) old"
         }
-        return MaintenanceFinding(
+        return UpkeepFinding(
             problem: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
             remedy: "search the datastore log there for `snapshot`, and check for a full disk")
     }
 
-    private func certificateFinding(_ now: UInt64, _ host: String) -> MaintenanceFinding? {
+    private func certificateFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
         guard let end = certificateExpiry, end < now + MaintenanceReport.notice else { return nil }
-        return MaintenanceFinding(
+        return UpkeepFinding(
             problem: end <= now
                 ? "K3s certificates on \(host) have expired"
                 : "K3s certificates on \(host) expire in \(MaintenanceReport.words(end - now))",
             remedy: "restart K3s there to renew them")
     }
 
-    private func caExpiryFinding(_ now: UInt64, _ host: String) -> MaintenanceFinding? {
+    private func caExpiryFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
         guard let end = caExpiry, end < now + MaintenanceReport.notice else { return nil }
-        return MaintenanceFinding(
+        return UpkeepFinding(
             problem: end <= now
                 ? "the cluster CA has expired"
                 : "the cluster CA expires in \(MaintenanceReport.words(end - now))",

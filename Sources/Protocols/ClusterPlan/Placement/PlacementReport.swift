@@ -9,16 +9,9 @@ package struct PlacementReport: Hashable, Sendable {
         case criticalRelay(NodeID)
         /// A move has added a server and has not removed one.
         case extraServer
-    }
 
-    /// A note for the operator. The cluster works.
-    package struct Finding: Hashable, Sendable {
-        package var issue: Issue
-        package var text: String
-        package var remedy: String
-
-        package var code: String {
-            switch issue {
+        var code: String {
+            switch self {
             case .criticalSite: "critical-site"
             case .criticalRelay: "critical-relay"
             case .extraServer: "extra-server"
@@ -27,6 +20,8 @@ package struct PlacementReport: Hashable, Sendable {
     }
 
     package var sites: [NodeID: String] = [:]
+    package var issues: [Issue] = []
+    /// A note for the operator about each issue. The cluster works.
     package var findings: [Finding] = []
     /// The moves that resolve the findings; empty if there are none that do.
     package var moves: [ServerMove] = []
@@ -42,12 +37,13 @@ extension ClusterHealthState {
         guard founding == .ready, servers.count == members.count, servers.count >= serverLimit
         else { return report }
         let hasExtra = servers.count > serverLimit
-        let issues = hasExtra ? [.extraServer] : risks(of: servers, map)
-        guard !issues.isEmpty else { return report }
+        report.issues = hasExtra ? [.extraServer] : risks(of: servers, map)
+        guard !report.issues.isEmpty else { return report }
         report.moves = hasExtra ? removal(from: servers, map) : moves(from: servers, map)
-        report.findings = issues.map { issue in
-            PlacementReport.Finding(
-                issue: issue, text: text(issue, servers, map), remedy: remedy(issue, report.moves))
+        report.findings = report.issues.map { issue in
+            Finding(
+                code: issue.code, level: .note, text: text(issue, servers, map),
+                fix: remedy(issue, report.moves))
         }
         return report
     }

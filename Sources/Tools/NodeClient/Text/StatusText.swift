@@ -1,3 +1,4 @@
+import MeshBase
 import Operations
 import ProcessSupport
 
@@ -131,7 +132,7 @@ package enum StatusText {
 }
 
 /// Returns each finding and its fix as rows of a two-column table.
-func findingRows(_ findings: [FindingModel]) -> [(label: String, text: String)] {
+func findingRows(_ findings: [Finding]) -> [(label: String, text: String)] {
     findings.flatMap { finding in
         [(finding.level == .note ? "note" : "PROBLEM", finding.text), ("", finding.fix)]
     }
