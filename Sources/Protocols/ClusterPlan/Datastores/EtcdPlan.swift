@@ -238,11 +238,11 @@ extension EtcdPlan {
         if members.count >= admission.serverLimit {
             if admission.preference == .server { return .postpone(.full) }
             // Do not make the joiner a permanent agent while a slot may still become free.
-            let isSettled = members.allSatisfy { $0.isStarted && !$0.isLearner }
+            let isSettled = members.allSatisfy(\.isVoter)
             return isSettled ? .grantAgent : .postpone(.anotherJoining)
         }
         // etcd allows one learner at a time.
-        if members.contains(where: { $0.isLearner || !$0.isStarted }) {
+        if members.contains(where: { !$0.isVoter }) {
             return .postpone(.anotherJoining)
         }
         return .addLearner

@@ -52,7 +52,7 @@ extension ClusterFinding {
                 isOwn
                     ? "this agent cannot reach the datastore"
                     : "agent \(name) cannot reach the datastore"
-            case .joinFails(let obstacle): "\(subject) \(obstacle.words)"
+            case .joinFails(let obstacle): "\(location) \(obstacle.words)"
             case .foundingFails:
                 "\(name) cannot bootstrap the cluster: its datastore failed to start"
             case .revoked: "this machine was revoked with the admin key"
@@ -135,7 +135,6 @@ extension ClusterFinding {
         }
     }
 
-    private var subject: String { isOwn ? "this machine" : name }
     private var location: String { isOwn ? "this machine" : name }
     private var listed: String { memberName ?? "a member without a name" }
     private var removal: String { "edgevpn-swift cluster remove \(memberName ?? name)" }

@@ -78,13 +78,12 @@ extension ClusterHealthState {
         if isFounderStartFailing { result.append(makeFinding(node, .foundingFails)) }
         if founding == .ready {
             result += quorumFindings + members.flatMap(memberFindings) + agentFindings
-            if case .complete = agentPromotion {
-            } else {
+            if agentPromotion != .complete {
                 result.append(
                     ClusterFinding(
                         issue: .serversMissing(
                             present: members.count, wanted: serverLimit, agentPromotion),
-                        machine: promotionCandidate, name: promotionCandidate.map(name) ?? "",
+                        machine: promotionCandidate, name: promotionCandidate.map(hostname) ?? "",
                         isOwn: promotionCandidate == node, hasAgents: !agents.isEmpty))
             }
         }
@@ -105,7 +104,7 @@ extension ClusterHealthState {
         var finding = ClusterFinding(
             issue: .quorumLost(answering: responding, voters: voters.count), machine: nil, name: "",
             isOwn: false)
-        finding.unreachableServers = unreachableServers.map(name)
+        finding.unreachableServers = unreachableServers.map(hostname)
         return [finding]
     }
 
@@ -186,17 +185,13 @@ extension ClusterHealthState {
 
     private func makeFinding(_ id: NodeID, _ issue: ClusterFinding.Issue) -> ClusterFinding {
         ClusterFinding(
-            issue: issue, machine: id, name: name(id), isOwn: id == node,
+            issue: issue, machine: id, name: hostname(id), isOwn: id == node,
             detail: id == node ? detail : "")
     }
 
     private var promotionCandidate: NodeID? {
-        if case .promotionCandidate(let promotionCandidate) = agentPromotion {
-            promotionCandidate
-        } else {
-            nil
-        }
+        if case .promotionCandidate(let id) = agentPromotion { id } else { nil }
     }
 
-    private func name(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
+    func hostname(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
 }

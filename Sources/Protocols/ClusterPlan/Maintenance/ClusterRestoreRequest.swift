@@ -46,8 +46,7 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 1_200)
         writer.write(UInt8(1))
-        writer.write(cluster.generation)
-        writer.write(cluster.caHash)
+        writer.write(cluster)
         writer.write(number)
         writer.write(phase.rawValue)
         writer.write(proof)
@@ -59,8 +58,7 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         guard try reader.readByte() >= 1 else { throw .field("version") }
-        let generation = try reader.readUInt32()
-        let caHash = try reader.readBytes32()
+        cluster = try reader.readCluster()
         number = try reader.readUInt32()
         guard let phase = Phase(rawValue: try reader.readByte()) else { throw .field("phase") }
         proof = try reader.readBytes32()
@@ -68,7 +66,6 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
         guard count <= ClusterRestoreRequest.memberLimit else { throw .field("count") }
         var members: [NodeID] = []
         for _ in 0..<count { members.append(try reader.readNodeID()) }
-        cluster = ClusterIdentity(generation: generation, caHash: caHash)
         self.phase = phase
         self.members = members
     }
@@ -81,8 +78,7 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
     ) -> Bytes32 {
         var writer = ByteWriter()
         writer.write(short: Array("edgevpn-swift cluster restore v1".utf8))
-        writer.write(cluster.generation)
-        writer.write(cluster.caHash)
+        writer.write(cluster)
         writer.write(number)
         writer.write(restorer.bytes)
         return hmacSHA256(key: secret, writer.bytes)

@@ -18,6 +18,9 @@ package struct UpgradeRun: Hashable, Sendable {
         }
     }
 
+    /// The next request to publish.
+    package typealias Request = (phase: ClusterUpgradeRequest.Phase, target: NodeID?)
+
     package enum Stage: Hashable, Sendable {
         case checking
         /// Waiting for all servers to be ready before upgrading the machine at this index.
@@ -77,9 +80,7 @@ package struct UpgradeRun: Hashable, Sendable {
     }
 
     /// - Returns: the request to publish now; `nil` if it is unchanged.
-    package mutating func advance(
-        _ view: View, at now: BootInstant
-    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
+    package mutating func advance(_ view: View, at now: BootInstant) -> Request? {
         guard !isOver else { return nil }
         guard view.holdsLease else { return fail("lost the lease for this upgrade") }
         switch stage {
@@ -98,9 +99,7 @@ package struct UpgradeRun: Hashable, Sendable {
         }
     }
 
-    private mutating func check(
-        _ view: View, _ now: BootInstant
-    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
+    private mutating func check(_ view: View, _ now: BootInstant) -> Request? {
         let answers = machines.map { ($0, answer($0, .check, view)) }
         let problems = answers.compactMap { machine, answer in
             answer?.state == .failed ? "\(machine.name): \(answer?.text ?? "")" : nil
@@ -117,9 +116,7 @@ package struct UpgradeRun: Hashable, Sendable {
                 + "support this command")
     }
 
-    private mutating func wait(
-        _ index: Int, _ view: View, _ now: BootInstant
-    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
+    private mutating func wait(_ index: Int, _ view: View, _ now: BootInstant) -> Request? {
         guard index < machines.count else {
             enter(.done, at: now)
             say("all \(counted(machines.count)) run the new K3s")
@@ -135,9 +132,7 @@ package struct UpgradeRun: Hashable, Sendable {
         return (.replace, machines[index].node)
     }
 
-    private mutating func watch(
-        _ index: Int, _ view: View, _ now: BootInstant
-    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
+    private mutating func watch(_ index: Int, _ view: View, _ now: BootInstant) -> Request? {
         let machine = machines[index]
         switch answer(machine, .replace, view)?.state {
         case .done:
@@ -161,9 +156,7 @@ package struct UpgradeRun: Hashable, Sendable {
         if lines.count < UpgradeRun.lineLimit { lines.append(line) }
     }
 
-    private mutating func fail(
-        _ reason: String
-    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
+    private mutating func fail(_ reason: String) -> Request? {
         stage = .failed(reason)
         return (.over, nil)
     }

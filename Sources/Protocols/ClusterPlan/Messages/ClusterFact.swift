@@ -31,8 +31,7 @@ package struct RoleFact: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(UInt8(1))
-        writer.write(cluster.generation)
-        writer.write(cluster.caHash)
+        writer.write(cluster)
         writer.write(role.rawValue)
         writer.write(UInt8(isReady ? 1 : 0))
         writer.write(shortText: name)
@@ -42,16 +41,13 @@ package struct RoleFact: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         guard try reader.readByte() == 1 else { throw .field("version") }
-        let generation = try reader.readUInt32()
-        let caHash = try reader.readBytes32()
+        let cluster = try reader.readCluster()
         guard let role = DatastoreRole(rawValue: try reader.readByte()) else {
             throw .field("role")
         }
         let flag = try reader.readByte()
         let name = try reader.readShortText()
-        self.init(
-            cluster: ClusterIdentity(generation: generation, caHash: caHash), role: role,
-            isReady: flag & 1 != 0, name: name)
+        self.init(cluster: cluster, role: role, isReady: flag & 1 != 0, name: name)
     }
 }
 
@@ -95,8 +91,7 @@ package struct MemberListFact: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 512)
         writer.write(UInt8(1))
-        writer.write(cluster.generation)
-        writer.write(cluster.caHash)
+        writer.write(cluster)
         writer.write(UInt8(members.count))
         for member in members {
             writer.write(member.id)
@@ -116,8 +111,7 @@ package struct MemberListFact: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         guard try reader.readByte() == 1 else { throw .field("version") }
-        let generation = try reader.readUInt32()
-        let caHash = try reader.readBytes32()
+        let cluster = try reader.readCluster()
         let count = min(Int(try reader.readByte()), MemberListFact.memberLimit)
         var members: [DatastoreMember] = []
         for _ in 0..<count {
@@ -138,8 +132,20 @@ package struct MemberListFact: Hashable, Sendable {
             else { break }
             owners.append(NameOwner(name: name, node: node))
         }
-        self.init(
-            cluster: ClusterIdentity(generation: generation, caHash: caHash), members: members,
-            owners: owners)
+        self.init(cluster: cluster, members: members, owners: owners)
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ cluster: ClusterIdentity) {
+        write(cluster.generation)
+        write(cluster.caHash)
+    }
+}
+
+extension ByteReader {
+    mutating func readCluster() throws(DecodingFailure) -> ClusterIdentity {
+        let generation = try readUInt32()
+        return ClusterIdentity(generation: generation, caHash: try readBytes32())
     }
 }

@@ -86,56 +86,46 @@ package struct GrantPart: Hashable, Sendable {
 extension JoinMessage {
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: JoinMessage.limit)
-        writer.write(JoinMessage.version)
+        func writeHeader(type: UInt8, nonce: [UInt8]) {
+            writer.write(raw: [JoinMessage.version, type] + nonce)
+        }
         switch self {
         case .request(let request):
-            writer.write(UInt8(1))
-            writer.write(raw: request.nonce)
-            writer.write(request.cluster.generation)
-            writer.write(request.cluster.caHash)
+            writeHeader(type: 1, nonce: request.nonce)
+            writer.write(request.cluster)
             writer.write(request.preference.rawValue)
             writer.write(request.replaces)
             writer.write(long: request.signingRequest)
         case .part(let part):
-            writer.write(UInt8(2))
-            writer.write(raw: part.nonce)
+            writeHeader(type: 2, nonce: part.nonce)
             writer.write(part.role.rawValue)
             writer.write(UInt8(part.index))
             writer.write(UInt8(part.count))
             writer.write(long: part.bytes)
         case .wait(let nonce, let reason):
-            writer.write(UInt8(3))
-            writer.write(raw: nonce)
+            writeHeader(type: 3, nonce: nonce)
             writer.write(reason.rawValue)
         case .refusal(let nonce, let reason):
-            writer.write(UInt8(4))
-            writer.write(raw: nonce)
+            writeHeader(type: 4, nonce: nonce)
             writer.write(reason.rawValue)
         case .confirm(let nonce, let memberID):
-            writer.write(UInt8(5))
-            writer.write(raw: nonce)
+            writeHeader(type: 5, nonce: nonce)
             writer.write(memberID)
         case .leave(let nonce):
-            writer.write(UInt8(6))
-            writer.write(raw: nonce)
+            writeHeader(type: 6, nonce: nonce)
         case .left(let nonce):
-            writer.write(UInt8(7))
-            writer.write(raw: nonce)
+            writeHeader(type: 7, nonce: nonce)
         case .handOver(let nonce, let nodes):
-            writer.write(UInt8(8))
-            writer.write(raw: nonce)
+            writeHeader(type: 8, nonce: nonce)
             writer.write(UInt8(clamping: nodes.count))
             for node in nodes { writer.write(node) }
         case .handedOver(let nonce):
-            writer.write(UInt8(9))
-            writer.write(raw: nonce)
+            writeHeader(type: 9, nonce: nonce)
         case .secret(let sealed):
-            writer.write(UInt8(10))
-            writer.write(raw: JoinMessage.noNonce)
+            writeHeader(type: 10, nonce: JoinMessage.noNonce)
             writer.write(long: sealed)
         case .changeRole(let role):
-            writer.write(UInt8(11))
-            writer.write(raw: JoinMessage.noNonce)
+            writeHeader(type: 11, nonce: JoinMessage.noNonce)
             writer.write(role.rawValue)
         }
         return writer.bytes
@@ -178,8 +168,7 @@ extension JoinMessage {
     private static func readRequest(
         _ nonce: [UInt8], _ reader: inout ByteReader
     ) throws(DecodingFailure) -> JoinRequest {
-        let generation = try reader.readUInt32()
-        let caHash = try reader.readBytes32()
+        let cluster = try reader.readCluster()
         guard let preference = RolePreference(rawValue: try reader.readByte()), preference != .none
         else {
             throw .field("preference")
@@ -188,8 +177,8 @@ extension JoinMessage {
         let request = try reader.readLongBytes(limit: requestLimit)
         guard !request.isEmpty else { throw .field("signing request") }
         return JoinRequest(
-            nonce: nonce, cluster: ClusterIdentity(generation: generation, caHash: caHash),
-            preference: preference, replaces: replaces, signingRequest: request)
+            nonce: nonce, cluster: cluster, preference: preference, replaces: replaces,
+            signingRequest: request)
     }
 
     private static func readPart(

@@ -53,7 +53,7 @@ extension AdmissionQueue {
         }
         guard hasRival else { return false }
         // Servers join one at a time, so the rival's time starts when the previous join ends.
-        let isJoining = listed.count { $0.isStarted && !$0.isLearner } < servers.count
+        let isJoining = listed.count(where: \.isVoter) < servers.count
         let since = isJoining ? now : slotHeldSince ?? now
         slotHeldSince = since
         return now - since < Self.holdLimit

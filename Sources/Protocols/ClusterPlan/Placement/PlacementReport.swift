@@ -154,5 +154,4 @@ extension ClusterHealthState {
         }
     }
 
-    private func hostname(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
 }

@@ -65,7 +65,7 @@ package enum ServerMoveError: Error, Hashable, Sendable {
 extension MemberView {
     /// The machines that run a voting member.
     var votingServers: [NodeID] {
-        knownMembers.filter { $0.isStarted && !$0.isLearner }.compactMap(machine)
+        knownMembers.filter(\.isVoter).compactMap(machine)
     }
 
     /// Whether every member votes, is reachable and reports a working datastore.

@@ -48,7 +48,7 @@ extension AdmissionQueue {
         pending: HostCommand?, at now: BootInstant, into actions: inout [ClusterAction]
     ) -> ClusterDropReason? {
         let mesh = members.mesh
-        let voters = (members.observed.last?.members ?? []).filter { $0.isStarted && !$0.isLearner }
+        let voters = (members.observed.last?.members ?? []).filter(\.isVoter)
         guard mesh.configuration.kind.movesLeader else {
             answer(requester, .handedOver(nonce: nonce), into: &actions)
             return nil
@@ -59,9 +59,8 @@ extension AdmissionQueue {
             )
         else { return .unexpected }
         guard handover == nil,
-            handovers.allows(at: now, interval: Self.handoverInterval, burst: Self.handoverBurst)
+            handovers.spend(at: now, interval: Self.handoverInterval, burst: Self.handoverBurst)
         else { return nil }
-        handovers.charge(at: now, interval: Self.handoverInterval)
         let leaders = voters.filter { voter in
             voter.id != own.id && members.machine(behind: voter).map(nodes.contains) == true
         }

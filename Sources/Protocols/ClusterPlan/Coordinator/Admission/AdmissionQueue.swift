@@ -46,9 +46,8 @@ struct AdmissionQueue: Hashable, Sendable {
     /// check.
     mutating func dequeueRemoval(at now: BootInstant) -> RemovalRequest? {
         guard !pendingRemovals.isEmpty,
-            removals.allows(at: now, interval: Self.removalInterval, burst: Self.removalBurst)
+            removals.spend(at: now, interval: Self.removalInterval, burst: Self.removalBurst)
         else { return nil }
-        removals.charge(at: now, interval: Self.removalInterval)
         return pendingRemovals.removeFirst()
     }
 

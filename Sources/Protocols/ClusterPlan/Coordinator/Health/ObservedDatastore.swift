@@ -62,7 +62,7 @@ struct ObservedDatastore: Hashable, Sendable {
         failures = 0
         lastResponseAt = now
         let known = incomplete
-        incomplete = bounded.members.filter { $0.isLearner || !$0.isStarted }
+        incomplete = bounded.members.filter { !$0.isVoter }
             .map { member in
                 let since = known.first { $0.id == member.id }?.since ?? now
                 return .init(id: member.id, since: since, isStarted: member.isStarted)

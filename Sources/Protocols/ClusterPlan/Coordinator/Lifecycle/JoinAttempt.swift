@@ -17,10 +17,6 @@ struct JoinAttempt: Hashable, Sendable {
     var parts: [[UInt8]?] = []
     var answer = Answer.none
 
-    init(cluster: ClusterIdentity) {
-        self.cluster = cluster
-    }
-
     /// The last server's response, or why no request was sent.
     enum Answer: Hashable, Sendable {
         case none

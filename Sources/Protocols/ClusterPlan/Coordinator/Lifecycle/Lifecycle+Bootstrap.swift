@@ -76,9 +76,7 @@ extension Lifecycle {
                 }
                 actions.append(.host(.release(cluster)))
                 enter(.restarting(cluster, .server), at: now)
-                order(
-                    .restartExisting(servers: members(in: mesh).serverAddresses), at: now,
-                    into: &actions)
+                orderRestart(mesh: mesh, at: now, into: &actions)
             } else {
                 abandon(
                     cluster.generation, "another bootstrap was certified", at: now, into: &actions)
@@ -90,14 +88,7 @@ extension Lifecycle {
                 cluster.generation, "this bootstrap was abandoned", at: now, into: &actions)
             return
         }
-        guard mesh.founding.phase == .starting, mesh.founding.isOwner,
-            mesh.founding.generation == cluster.generation,
-            let deadline = mesh.founding.startDeadline, now.boot < deadline,
-            let identity = mesh.founderIdentity
-        else { return }
-        stage = .founding(FoundingRun(generation: cluster.generation, deadline: deadline))
-        order(
-            .found(identity, generation: cluster.generation, deadline: deadline), at: now,
-            into: &actions)
+        guard mesh.founding.generation == cluster.generation else { return }
+        foundIfOwner(mesh: mesh, at: now, into: &actions)
     }
 }

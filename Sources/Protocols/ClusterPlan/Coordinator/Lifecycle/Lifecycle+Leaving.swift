@@ -75,9 +75,7 @@ extension Lifecycle {
         if current.rejoinReason != nil, !isWaiting, !members(in: mesh).hasOtherReadyServer {
             // The others lost their quorum before the removal, so they may need this member.
             enter(.restarting(current.cluster, current.role), at: now)
-            order(
-                .restartExisting(servers: members(in: mesh).serverAddresses), at: now,
-                into: &actions)
+            orderRestart(mesh: mesh, at: now, into: &actions)
             return
         }
         var departure = current

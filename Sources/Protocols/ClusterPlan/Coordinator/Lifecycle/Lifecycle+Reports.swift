@@ -102,12 +102,11 @@ extension Lifecycle {
         }
         switch failure {
         case .removed:
-            guard case .starting(let cluster, _) = stage else {
-                guard case .restarting(let cluster, _) = stage else { return }
+            switch stage {
+            case .starting(let cluster, _), .restarting(let cluster, _):
                 enter(.archivingData(generation: cluster.generation, reason: reason), at: now)
-                return
+            default: break
             }
-            enter(.archivingData(generation: cluster.generation, reason: reason), at: now)
         case .transient, .badGrant, .dataLost, .inProgress:
             var pause = random.duration(in: ClusterTiming.restartRange)
             var limit = ClusterTiming.agentBackoffLimit

@@ -32,9 +32,8 @@ extension Lifecycle {
         into actions: inout [ClusterAction]
     ) -> ClusterDropReason? {
         guard members(in: mesh).secretHolders.contains(where: { $0.id == sender }),
-            receivedSecrets.allows(at: now, interval: Self.secretInterval, burst: Self.secretBurst)
+            receivedSecrets.spend(at: now, interval: Self.secretInterval, burst: Self.secretBurst)
         else { return .unexpected }
-        receivedSecrets.charge(at: now, interval: Self.secretInterval)
         actions.append(.host(.acceptSecret(sealed)))
         return nil
     }

@@ -98,9 +98,7 @@ struct Lifecycle: Sendable {
             guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
             if pending == nil, notBefore == nil {
                 shareSecret(mesh: mesh, into: &actions)
-                order(
-                    .restartExisting(servers: members(in: mesh).serverAddresses), at: now,
-                    into: &actions)
+                orderRestart(mesh: mesh, at: now, into: &actions)
             }
         case .running(let cluster, let role):
             guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
@@ -135,6 +133,22 @@ struct Lifecycle: Sendable {
         actions.append(.host(command))
     }
 
+    mutating func orderRestart(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
+        order(.restartExisting(servers: members(in: mesh).serverAddresses), at: now, into: &actions)
+    }
+
+    /// Starts the datastore as the founder, if this machine holds the claim and has time left.
+    mutating func foundIfOwner(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
+        guard mesh.founding.phase == .starting, mesh.founding.isOwner,
+            let deadline = mesh.founding.startDeadline, now.boot < deadline,
+            let identity = mesh.founderIdentity
+        else { return }
+        let generation = mesh.founding.generation
+        stage = .founding(FoundingRun(generation: generation, deadline: deadline))
+        order(
+            .found(identity, generation: generation, deadline: deadline), at: now, into: &actions)
+    }
+
     private mutating func advanceEmpty(
         mesh: MeshView, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
@@ -156,14 +170,7 @@ struct Lifecycle: Sendable {
                 into: &actions)
             return
         }
-        guard mesh.founding.phase == .starting, mesh.founding.isOwner,
-            let deadline = mesh.founding.startDeadline, now.boot < deadline,
-            let identity = mesh.founderIdentity
-        else { return }
-        let generation = mesh.founding.generation
-        stage = .founding(FoundingRun(generation: generation, deadline: deadline))
-        order(
-            .found(identity, generation: generation, deadline: deadline), at: now, into: &actions)
+        foundIfOwner(mesh: mesh, at: now, into: &actions)
     }
 
     mutating func advanceRunning(

@@ -30,7 +30,7 @@ struct MemberView {
         let own = (name: mesh.ownName, address: mesh.peers[mesh.configuration.node]?.ipv4)
         return last.members.contains { member in
             (member.name == own.name || member.ipv4 != nil && member.ipv4 == own.address)
-                && member.isStarted && !member.isLearner
+                && member.isVoter
         }
     }
 
@@ -143,7 +143,7 @@ struct MemberView {
 
     /// Whether the other servers that are alive and ready are a majority of the voters.
     var othersHaveQuorum: Bool {
-        let voters = (readyServersMembers ?? []).filter { $0.isStarted && !$0.isLearner }
+        let voters = (readyServersMembers ?? []).filter(\.isVoter)
         let ready = voters.count { machine(behind: $0).map(isOtherReadyServer) ?? false }
         return ready * 2 > voters.count
     }

@@ -59,21 +59,13 @@ struct MeshView: Sendable {
         case ClusterFactKey.role where value == []:
             roleFacts[owner] = nil
         case ClusterFactKey.role:
-            roleFacts[owner] = try value.map { bytes throws(DecodingFailure) in
-                try RoleFact(decoding: bytes)
-            }
+            roleFacts[owner] = try value.map(RoleFact.init(decoding:))
         case ClusterFactKey.members:
-            memberFacts[owner] = try value.map { bytes throws(DecodingFailure) in
-                try MemberListFact(decoding: bytes)
-            }
+            memberFacts[owner] = try value.map(MemberListFact.init(decoding:))
         case ClusterFactKey.standing:
-            joinStatuses[owner] = try value.map { bytes throws(DecodingFailure) in
-                try ClusterJoinStatus(decoding: bytes)
-            }
+            joinStatuses[owner] = try value.map(ClusterJoinStatus.init(decoding:))
         case ClusterFactKey.site:
-            siteFacts[owner] = try value.map { bytes throws(DecodingFailure) in
-                try SiteFact(decoding: bytes)
-            }
+            siteFacts[owner] = try value.map(SiteFact.init(decoding:))
         case ClusterFactKey.conflict:
             try storeConflict(owner, value, at: now, into: &actions)
         default:
@@ -94,9 +86,7 @@ struct MeshView: Sendable {
         guard conflicts.updateValue(caHash, forKey: owner) != caHash, owner != configuration.node
         else { return }
         // Any member can publish conflicts at any rate. `status` still shows suppressed alarms.
-        let interval = Duration.seconds(60)
-        guard conflictAlarms.allows(at: now, interval: interval, burst: 16) else { return }
-        conflictAlarms.charge(at: now, interval: interval)
+        guard conflictAlarms.spend(at: now, interval: .seconds(60), burst: 16) else { return }
         actions.append(.alarm(conflictText(owner, caHash)))
     }
 
