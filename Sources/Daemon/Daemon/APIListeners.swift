@@ -11,15 +11,9 @@ import WebPage
 
 /// Where the API of a node listens.
 package struct APIListeners {
-    private let config: DaemonOptions
-    private let sandbox: (any NodeSandbox)?
-    private let logger: Logger
-
-    init(_ config: DaemonOptions, _ sandbox: (any NodeSandbox)?, _ logger: Logger) {
-        self.config = config
-        self.sandbox = sandbox
-        self.logger = logger
-    }
+    let config: DaemonOptions
+    let sandbox: (any NodeSandbox)?
+    let logger: Logger
 
     /// Binds the `--api` address. For TCP, also binds the local socket, so that local commands find
     /// the node without `--api`.
@@ -153,8 +147,4 @@ struct APIService: Service {
 }
 
 /// Closes the web page's listeners when the node stops.
-struct WebPageService: Service {
-    let server: WebPageServer
-
-    func run() async { await server.run() }
-}
+extension WebPageServer: Service {}

@@ -1,5 +1,7 @@
 import Configuration
 import Glibc
+import LinuxIO
+import MeshBase
 import ProcessSupport
 import Storage
 
@@ -18,11 +20,7 @@ package enum APIToken {
     ) throws(CommandFailure) -> String {
         let path = "\(stateDirectory)/\(isReadOnly ? readOnlyFileName : fileName)"
         if let known = read(path) { return known }
-        var generator = SystemRandomNumberGenerator()
-        let digits = (0..<length).map { _ in
-            String(UInt8.random(in: 0..<16, using: &generator), radix: 16)
-        }
-        let token = digits.joined()
+        let token = SystemRandom.bytes(length / 2).hex
         // A file that a crash truncated counts as damaged, and is regenerated.
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         defer { if descriptor >= 0 { close(descriptor) } }

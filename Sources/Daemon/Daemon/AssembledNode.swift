@@ -43,7 +43,8 @@ package struct AssembledNode: Sendable {
         // A sandbox has checked this before it dropped its privileges.
         if sandbox == nil { try launch.check() }
         // Report an address conflict before the node changes anything.
-        let servers = try await APIListeners(config, sandbox, logger).bind(token: token)
+        let servers = try await APIListeners(config: config, sandbox: sandbox, logger: logger).bind(
+            token: token)
         let service: NodeService
         var config = config
         let slot = DatastoreSlot()
@@ -96,7 +97,7 @@ package struct AssembledNode: Sendable {
         node.settings = self.settings
         let routes = Routes(on: node)
         services.append(CallService(node, logger: logger))
-        services.append(WebPageService(server: node.webPage))
+        services.append(node.webPage)
         services += servers.map { APIService(listener: $0, routes: routes) }
         self.service = service
         self.renewal = renewal

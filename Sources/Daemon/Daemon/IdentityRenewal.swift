@@ -44,7 +44,7 @@ package enum IdentityRenewal {
         let open = { () throws(StorageError) in
             try StateDirectory(location, fileSystem: privileges.fileSystem)
         }
-        if try storage({ () throws(StorageError) in try CopiedState.isPending(in: open()) }) {
+        if try wrapStorage({ () throws(StorageError) in try CopiedState.isPending(in: open()) }) {
             let backup =
                 if let sandbox { try sandbox.setAsideCopy() } else {
                     try await setAside(at: location, runner: launch.runner)
@@ -55,9 +55,9 @@ package enum IdentityRenewal {
                 *.fenced-g*; this machine joins with a new identity
                 """)
         }
-        let directory = try storage(open)
+        let directory = try wrapStorage(open)
         guard CopiedState.takenHostnames(in: directory).contains(hostname) else { return hostname }
-        let node = try storage { () throws(StorageError) in
+        let node = try wrapStorage { () throws(StorageError) in
             try MachineIdentity.node(in: directory, hardware: privileges.hardwareFingerprint())
         }
         let unique = CopiedState.substitute(for: hostname, node: node)
@@ -75,7 +75,7 @@ package enum IdentityRenewal {
     package static func setAside(
         at location: StateLocation, runner: DatastoreRunner
     ) async throws(NodeServiceError) -> String {
-        let directory = try storage { () throws(StorageError) in try StateDirectory(location) }
+        let directory = try wrapStorage { () throws(StorageError) in try StateDirectory(location) }
         // Stopping a datastore opens no grant and needs no cluster token.
         var settings = ClusterExecutor.Settings(
             directory: directory.path(of: "cluster"), privateKey: StaticPrivateKey(.random()),
@@ -86,16 +86,8 @@ package enum IdentityRenewal {
         } catch {
             throw .copiedDatastore("\(error)")
         }
-        return try storage { () throws(StorageError) in try CopiedState.moveAside(in: directory) }
-    }
-
-    private static func storage<Result>(
-        _ body: () throws(StorageError) -> Result
-    ) throws(NodeServiceError) -> Result {
-        do {
-            return try body()
-        } catch {
-            throw .storage(error)
+        return try wrapStorage { () throws(StorageError) in try CopiedState.moveAside(in: directory)
         }
     }
+
 }

@@ -1,5 +1,5 @@
 import ClusterHost
-import Glibc
+import LinuxIO
 
 /// The K3s directories, for commands that read local files.
 package struct K3sDirectories {
@@ -20,17 +20,11 @@ package struct K3sDirectories {
 
     /// Returns the command that the K3s service runs before it starts.
     func gate(stateDirectory: String?) -> [String] {
+        let ownProgram = SystemFile.realPath("/proc/self/exe") ?? "edgevpn-swift"
         var words = [ownProgram, "cluster", "may-start"]
         if let stateDirectory { words += ["--state-dir", stateDirectory] }
         if let dataDirectory { words += ["--k3s-data-dir", dataDirectory] }
         if let configDirectory { words += ["--k3s-config-dir", configDirectory] }
         return words
     }
-}
-
-/// The path of this executable.
-private var ownProgram: String {
-    guard let path = realpath("/proc/self/exe", nil) else { return "edgevpn-swift" }
-    defer { free(path) }
-    return String(cString: path)
 }

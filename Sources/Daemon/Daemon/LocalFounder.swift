@@ -1,5 +1,6 @@
 import Cryptography
 import Glibc
+import LinuxIO
 import Membership
 import MeshBase
 import MeshNode
@@ -58,10 +59,7 @@ package enum MachineIdentity {
 extension SecretBytes {
     /// Returns 32 bytes from the kernel's random number generator.
     package static func random() -> SecretBytes {
-        var generator = SystemRandomNumberGenerator()
-        var bytes = (0..<SecretBytes.count).map { _ in
-            UInt8.random(in: .min ... .max, using: &generator)
-        }
+        var bytes = SystemRandom.bytes(SecretBytes.count)
         defer { zeroize(&bytes) }
         return SecretBytes(copying: bytes)
     }

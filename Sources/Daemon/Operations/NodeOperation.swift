@@ -69,6 +69,13 @@ extension RunningNode {
         return answer
     }
 
+    /// The same for a change that throws the API's error itself, or none.
+    func write<Answer: Sendable>(
+        _ change: @Sendable (inout Node, Now, inout [NodeAction]) throws(APIError) -> Answer
+    ) async throws(APIError) -> Answer {
+        try await write(change) { $0 }
+    }
+
     private func requireStateSaved() async throws(APIError) {
         if let problem = await runtime.savePending() {
             throw APIError(

@@ -22,42 +22,36 @@ package struct RevokeMembership: NodeOperation, Codable {
                 .invalid, "entryBase64 is not a valid ledger entry",
                 fix: "use `edgevpn-swift withdraw`")
         }
-        try await node.write { state, now, actions throws(Refusal) in
+        try await node.write { state, now, actions throws(APIError) in
             if let reason = state.adopt(entry, at: now, into: &actions) {
-                throw Refusal(reason: reason)
+                throw Self.refusal(reason)
             }
-        } refusing: {
-            $0.failure
         }
         return EmptyAnswer()
     }
 
-    private struct Refusal: Error {
-        var reason: LedgerDropReason
-
-        var failure: APIError {
-            switch reason {
-            case .quarantine:
-                APIError(
-                    .refused,
-                    "this node quarantined the revocation after it crashed while processing it",
-                    fix: "upgrade the node, then delete the file named quarantine from its state "
-                        + "directory")
-            case .ownerFull:
-                APIError(
-                    .unavailable, "the mesh has reached its revocation limit",
-                    fix: "create a new mesh with `edgevpn-swift token new`, and copy its token to "
-                        + "the machines that you keep")
-            case .ledgerFull, .rate:
-                APIError(
-                    .unavailable, "the ledger cannot accept more revocations",
-                    fix: "revoke several machines in one command, or revoke the issuer")
-            case .policy, .signature, .malformed, .certificate, .noCertificate, .stranger, .busy,
-                .unexpected, .forgotten:
-                APIError(
-                    .refused, "the entry is not signed with this mesh's admin key",
-                    fix: "pass the --admin-key file that `token new` wrote for this mesh")
-            }
+    private static func refusal(_ reason: LedgerDropReason) -> APIError {
+        switch reason {
+        case .quarantine:
+            APIError(
+                .refused,
+                "this node quarantined the revocation after it crashed while processing it",
+                fix: "upgrade the node, then delete the file named quarantine from its state "
+                    + "directory")
+        case .ownerFull:
+            APIError(
+                .unavailable, "the mesh has reached its revocation limit",
+                fix: "create a new mesh with `edgevpn-swift token new`, and copy its token to "
+                    + "the machines that you keep")
+        case .ledgerFull, .rate:
+            APIError(
+                .unavailable, "the ledger cannot accept more revocations",
+                fix: "revoke several machines in one command, or revoke the issuer")
+        case .policy, .signature, .malformed, .certificate, .noCertificate, .stranger, .busy,
+            .unexpected, .forgotten:
+            APIError(
+                .refused, "the entry is not signed with this mesh's admin key",
+                fix: "pass the --admin-key file that `token new` wrote for this mesh")
         }
     }
 }

@@ -12,8 +12,7 @@ extension NodeRuntime {
         let identifier = nextPing
         nextPing &+= 1
         return await withCheckedContinuation { continuation in
-            waitingPings[identifier] = continuation
-            pingDeadlines[identifier] = SystemClock.boot() + timeout
+            waitingPings[identifier] = (SystemClock.boot() + timeout, continuation)
             step(.command(.ping(id: identifier, target)))
             publish()
         }
@@ -30,9 +29,8 @@ extension NodeRuntime {
 
     func expirePings() {
         let now = SystemClock.boot()
-        for (identifier, deadline) in pingDeadlines where deadline <= now {
-            pingDeadlines[identifier] = nil
-            waitingPings.removeValue(forKey: identifier)?.resume(returning: nil)
+        for (identifier, ping) in waitingPings where ping.deadline <= now {
+            waitingPings.removeValue(forKey: identifier)?.done.resume(returning: nil)
         }
     }
 
@@ -62,11 +60,10 @@ extension NodeRuntime {
     func resumeAllWaiters() {
         for waiter in ledgerWaiters { waiter.done.resume(returning: ledgerRevision) }
         ledgerWaiters = []
-        for ping in waitingPings.values { ping.resume(returning: nil) }
+        for ping in waitingPings.values { ping.done.resume(returning: nil) }
         waitingPings = [:]
         for call in waitingCalls.values { call.resume(returning: .failure(.offline)) }
         waitingCalls = [:]
-        pingDeadlines = [:]
     }
 
     func endWatches() {

@@ -67,8 +67,8 @@ package actor NodeRuntime {
     private var unsavedEntries: [[UInt8]] = []
     private var namesAreDirty = true
     var watchedRevision: UInt64 = 0
-    var waitingPings: [UInt32: CheckedContinuation<Duration?, Never>] = [:]
-    var pingDeadlines: [UInt32: BootInstant] = [:]
+    var waitingPings:
+        [UInt32: (deadline: BootInstant, done: CheckedContinuation<Duration?, Never>)] = [:]
     var nextPing: UInt32 = 1
     var waitingCalls: [UInt64: CheckedContinuation<Result<[UInt8], CallFailure>, Never>] = [:]
     /// The node limits the calls that it serves at once.
@@ -183,7 +183,7 @@ package actor NodeRuntime {
             return nil
         }
         var deadline = node.peek { $0.deadline }
-        deadline = earlier(deadline, pingDeadlines.values.min())
+        deadline = earlier(deadline, waitingPings.values.map(\.deadline).min())
         deadline = earlier(deadline, ledgerWaiters.map(\.deadline).min())
         deadline = earlier(deadline, reportStartup())
         deadline = earlier(deadline, logClusterChanges())
@@ -309,8 +309,7 @@ package actor NodeRuntime {
             case .call(.finished(let id, let result)):
                 waitingCalls.removeValue(forKey: id)?.resume(returning: result)
             case .pong(let identifier, let roundTrip):
-                pingDeadlines[identifier] = nil
-                waitingPings.removeValue(forKey: identifier)?.resume(returning: roundTrip)
+                waitingPings.removeValue(forKey: identifier)?.done.resume(returning: roundTrip)
             case .log(let level, let text):
                 logger.log(level: level.loggerLevel, "\(text)")
             case .record(let lines):

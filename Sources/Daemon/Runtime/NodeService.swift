@@ -32,7 +32,8 @@ package final class NodeService: Service {
     private let device: PersistentDevice?
     /// `nil` if the node changes nothing on the host.
     let host: (any HostControl)?
-    private let first: FirstActions
+    /// The actions from the node's initialization, executed on the control thread.
+    private let firstActions: [NodeAction]
     private let executor: any HostCommandExecutor
     private let socketBridge: SocketBridge
     /// `nil` unless the node has no interface and a proxy is configured.
@@ -48,11 +49,6 @@ package final class NodeService: Service {
     package typealias ExecutorFactory =
         @Sendable (String, StaticPrivateKey, @escaping @Sendable (HostReport) -> Void)
         -> any HostCommandExecutor
-
-    /// The actions from the node's initialization, executed on the control thread.
-    private struct FirstActions: Sendable {
-        var actions: [NodeAction]
-    }
 
     /// Creates the node's components, which stay idle until ``run()``.
     ///
@@ -81,7 +77,9 @@ package final class NodeService: Service {
         let shards = queues.isEmpty ? wantedShards : queues.count
         let device = devices.first
         inputProbe = device.map(InputProbe.init)
-        let savedPort = try NodeService.savedPort(in: directory)
+        let savedPort = try wrapStorage { () throws(StorageError) in
+            try directory.flatMap(NodeStore.savedPort)
+        }
         let sockets = try NodeService.openSockets(
             shards, configured: config.listenPort, saved: savedPort,
             firewallMark: config.firewallMark, logger)
@@ -176,7 +174,7 @@ package final class NodeService: Service {
         let node = Node(
             configuration: configuration, restored: restored, seed: SystemRandom.bytes32(),
             at: SystemClock.now(), into: &actions)
-        first = FirstActions(actions: actions)
+        firstActions = actions
         thread = try wrapSystem { () throws(SystemCallError) in try ControlThread() }
         let socketBridge = try wrapSystem { () throws(SystemCallError) in try SocketBridge() }
         self.socketBridge = socketBridge
@@ -219,7 +217,7 @@ package final class NodeService: Service {
         }
         let box = RuntimeBox()
         executor =
-            isParticipating || config.clusterKind != .none
+            config.clusterKind != .none
             ? makeExecutor(store.directory.path, identity.staticKey) { box.report($0) }
             : NoOpExecutor()
         runtime = NodeRuntime(
@@ -236,14 +234,14 @@ package final class NodeService: Service {
     /// Runs until the task is cancelled or the node fails.
     package func run() async throws {
         let runtime = runtime
-        let first = first
+        let firstActions = firstActions
         defer { thread.retire() }
         do throws(NodeServiceError) {
             try startHost()
             try wrapSystem { () throws(SystemCallError) in
                 try plane.start()
                 try proxy?.start()
-                try startSocketBridge()
+                try socketBridge.start(config.bridgeSettings(port: plane.port), logger).detach()
             }
         } catch {
             host?.stop(isRestart: false)
@@ -256,7 +254,7 @@ package final class NodeService: Service {
                 let failure: String? = try await withCheckedThrowingContinuation { done in
                     do throws(SystemCallError) {
                         try WorkerThread(name: "evpn-control") {
-                            done.resume(returning: runtime.run(first.actions))
+                            done.resume(returning: runtime.run(firstActions))
                         }.detach()
                     } catch {
                         done.resume(throwing: NodeServiceError.system(error))
@@ -292,12 +290,6 @@ package final class NodeService: Service {
     /// changes only if the logger's handler shares its level between copies.
     package func apply(_ options: DaemonOptions) async throws(NodeServiceError) {
         try await runtime.apply(options)
-    }
-
-    private func startSocketBridge() throws(SystemCallError) {
-        try socketBridge.start(
-            config.bridgeSettings(port: plane.port), logger
-        ).detach()
     }
 
     /// Keeps the addresses of the configured peers current.
@@ -395,13 +387,15 @@ extension NodeService {
         }
     }
 
-    private static func savedPort(in directory: StateDirectory?) throws(NodeServiceError) -> UInt16?
-    {
-        guard let directory else { return nil }
-        do throws(StorageError) {
-            return try NodeStore.savedPort(in: directory)
-        } catch {
-            throw .storage(error)
-        }
+}
+
+/// Wraps a storage error in a ``NodeServiceError``.
+package func wrapStorage<Result>(
+    _ body: () throws(StorageError) -> Result
+) throws(NodeServiceError) -> Result {
+    do {
+        return try body()
+    } catch {
+        throw .storage(error)
     }
 }

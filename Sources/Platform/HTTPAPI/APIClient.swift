@@ -1,6 +1,6 @@
-import MeshBase
 import Configuration
 import Glibc
+import MeshBase
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -108,7 +108,7 @@ package struct APIClient: Sendable {
 
     private func exchange(_ request: APIRequest) async throws -> APIResponse {
         let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connectTimeout(.nanoseconds(timeout.nanosecondsForTimer))
+            .connectTimeout(.nanoseconds(timeout.clampedNanoseconds))
         let configure: @Sendable (any Channel) -> EventLoopFuture<Connection> = { channel in
             channel.eventLoop.makeCompletedFuture {
                 try channel.pipeline.syncOperations.addHTTPClientHandlers()
@@ -128,7 +128,7 @@ package struct APIClient: Sendable {
             }
         let channel = connection.channel
         let timer = channel.eventLoop.scheduleTask(
-            in: .nanoseconds(timeout.nanosecondsForTimer)
+            in: .nanoseconds(timeout.clampedNanoseconds)
         ) { channel.close(promise: nil) }
         defer { timer.cancel() }
         return try await connection.executeThenClose { inbound, outbound in
@@ -165,12 +165,5 @@ package struct APIClient: Sendable {
             uri: (machine.map { Routes.machinePrefix + percentEncode($0) } ?? "") + request.target,
             headers: headers)
         return [.head(head), .body(.byteBuffer(ByteBuffer(bytes: request.body))), .end(nil)]
-    }
-}
-
-extension Duration {
-    fileprivate var nanosecondsForTimer: Int64 {
-        let (seconds, attoseconds) = components
-        return seconds * 1_000_000_000 + attoseconds / 1_000_000_000
     }
 }

@@ -16,6 +16,7 @@ import Storage
 /// 4. The stored values replace their file.
 package actor SettingsController: SettingsManager {
     package typealias Apply = @Sendable (DaemonOptions) async throws(NodeServiceError) -> Void
+    private typealias Outcome = Result<ConfigChangeModel, APIError>
 
     private let start: StartSettings
     /// The options at launch, with the actual UDP port.
@@ -28,7 +29,7 @@ package actor SettingsController: SettingsManager {
     private var desired: ResolvedOptions
     /// What the node runs with.
     private var active: ResolvedOptions
-    private var lastChange: Task<Result<ConfigChangeModel, APIError>, Never>?
+    private var lastChange: Task<Outcome, Never>?
     package private(set) var warning: String?
     /// The values of the access policy, including those that conflict with this machine's.
     private var policy: [String: [String]] = [:]
@@ -91,9 +92,7 @@ package actor SettingsController: SettingsManager {
         _ = try? await inTurn { await self.reapply(self.inputs, saving: false) }
     }
 
-    private func beginTrial(_ change: OptionChange?, by author: NodeID) async -> Result<
-        ConfigChangeModel, APIError
-    > {
+    private func beginTrial(_ change: OptionChange?, by author: NodeID) async -> Outcome {
         let previous = trial?.previous ?? inputs
         let result = if let change { await store(change, saving: false) } else { await reread() }
         guard case .success = result else { return result }
@@ -106,9 +105,7 @@ package actor SettingsController: SettingsManager {
         return result
     }
 
-    private func keepTrial(_ change: OptionChange?, by author: NodeID) async -> Result<
-        ConfigChangeModel, APIError
-    > {
+    private func keepTrial(_ change: OptionChange?, by author: NodeID) async -> Outcome {
         guard let trial, trial.author == author, trial.change == change else {
             return .failure(Self.trialEnded)
         }
@@ -117,9 +114,7 @@ package actor SettingsController: SettingsManager {
         return result
     }
 
-    private func revertTrial(ending end: ContinuousClock.Instant) async -> Result<
-        ConfigChangeModel, APIError
-    > {
+    private func revertTrial(ending end: ContinuousClock.Instant) async -> Outcome {
         guard let trial, trial.end == end, let previous = trial.previous else {
             return .failure(Self.trialEnded)
         }
@@ -132,9 +127,7 @@ package actor SettingsController: SettingsManager {
         .unavailable, "the change was reverted or replaced before it was confirmed",
         fix: "run the command again")
 
-    private func reapply(_ next: SettingsLoader.Inputs, saving: Bool) async -> Result<
-        ConfigChangeModel, APIError
-    > {
+    private func reapply(_ next: SettingsLoader.Inputs, saving: Bool) async -> Outcome {
         do throws(CommandFailure) {
             return .success(
                 try await adopt(next, start.loader.resolve(next.sources), saving: saving))
@@ -192,7 +185,7 @@ package actor SettingsController: SettingsManager {
 
     /// Runs `body` after all earlier changes. It finishes even if the caller is canceled.
     private func inTurn(
-        _ body: @escaping @Sendable () async -> Result<ConfigChangeModel, APIError>
+        _ body: @escaping @Sendable () async -> Outcome
     ) async throws(APIError) -> ConfigChangeModel {
         let task = Task { [lastChange] in
             _ = await lastChange?.value
@@ -203,9 +196,7 @@ package actor SettingsController: SettingsManager {
     }
 
     /// Changes the stored values. Edits of the files wait for a reload.
-    private func store(_ change: OptionChange, saving: Bool) async -> Result<
-        ConfigChangeModel, APIError
-    > {
+    private func store(_ change: OptionChange, saving: Bool) async -> Outcome {
         do throws(CommandFailure) {
             var next = trial?.previous ?? inputs
             // The file, unlike `inputs`, has a change that was made while the node was starting.
@@ -230,7 +221,7 @@ package actor SettingsController: SettingsManager {
         }
     }
 
-    private func reread() async -> Result<ConfigChangeModel, APIError> {
+    private func reread() async -> Outcome {
         do throws(CommandFailure) {
             let next = try readAll()
             let result = try await adopt(next, validate(next.sources), saving: false)
@@ -339,14 +330,6 @@ package actor SettingsController: SettingsManager {
             guard case .needsRestart = error, changed.contains(.hostname) else { throw error }
             return try await follow(resolved, except: .hostname)
         }
-    }
-}
-
-private func wrapStorage(_ body: () throws(StorageError) -> Void) throws(NodeServiceError) {
-    do {
-        try body()
-    } catch {
-        throw .storage(error)
     }
 }
 

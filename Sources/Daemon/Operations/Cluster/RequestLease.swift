@@ -42,8 +42,7 @@ package struct RequestLease: NodeOperation {
                 "a lease name must be 1 to 64 bytes without spaces, and the session must "
                     + "be hexadecimal", fix: "choose another name")
         }
-        return LeaseModel(
-            await node.runtime.lease(name, session: session, isOver: work.isOver ?? false))
+        return await node.runtime.lease(name, session: session, isOver: work.isOver ?? false)
     }
 }
 
@@ -85,15 +84,17 @@ package struct LeaseModel: Codable, Hashable, Sendable {
     /// The longest time that earlier holders can still block this session.
     package var waitMs: Double?
 
-    init(_ report: LeaseReport) {
-        let status = report.status
+    /// Converts the local timestamps to durations from `now`.
+    init(_ status: LeaseStatus, reason: String, at now: BootInstant) {
         state = State(status.phase)
         number = status.phase == .held ? status.number : nil
         holder = status.holder.map { "\($0)" }
-        validMs = report.validity?.inMilliseconds
-        reason = report.text
+        validMs = status.deadline.map { ($0 - now).inMilliseconds }
+        self.reason = reason
         cause = Cause(status.cause)
-        waitMs = report.wait?.inMilliseconds
+        if case .barred(let until) = status.cause {
+            waitMs = max(until - now, .zero).inMilliseconds
+        }
         if !status.voters.isEmpty {
             voters = status.voters.map { "\($0)" }
             answering = status.answering
@@ -136,28 +137,13 @@ extension LeaseModel.Cause {
     }
 }
 
-/// The lease status of a session, with relative durations instead of local timestamps.
-struct LeaseReport: Sendable {
-    var status: LeaseStatus
-    /// A human-readable status.
-    var text: String
-    /// How long the lease remains valid; `nil` if the session does not hold it.
-    var validity: Duration?
-    /// The longest time that earlier holders can still block the session; `nil` if none does.
-    var wait: Duration?
-}
-
 extension NodeRuntime {
     /// Requests a lease for a session, or ends the session.
-    func lease(_ name: String, session: UInt64, isOver: Bool) -> LeaseReport {
+    func lease(_ name: String, session: UInt64, isOver: Bool) -> LeaseModel {
         let status = perform { state, now, actions in
             state.lease(name, session: session, isOver: isOver, at: now, into: &actions)
         }
         let end = SystemClock.boot()
-        var report = LeaseReport(
-            status: status, text: read { $0.machines.text(of: status, at: end) })
-        report.validity = status.deadline.map { $0 - end }
-        if case .barred(let until) = status.cause { report.wait = max(until - end, .zero) }
-        return report
+        return LeaseModel(status, reason: read { $0.machines.text(of: status, at: end) }, at: end)
     }
 }

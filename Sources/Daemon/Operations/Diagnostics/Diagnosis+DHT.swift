@@ -12,10 +12,10 @@ extension Diagnosis {
                         + "`edgevpn-swift set --dht public`, then \(probes.service.restartAdvice)")
             ]
         }
-        return [nodes(dht, status), service(dht), address(dht)].compactMap { $0 }
+        return [nodes(dht), service(dht), address(dht)].compactMap { $0 }
     }
 
-    private func nodes(_ dht: DHTModel, _ status: StatusModel) -> DoctorFinding {
+    private func nodes(_ dht: DHTModel) -> DoctorFinding {
         let count = dht.nodesIPv4 + dht.nodesIPv6
         guard count == 0 else {
             return DoctorFinding(

@@ -4,9 +4,9 @@ import ProcessSupport
 /// The node's connectivity to its peers.
 extension Diagnosis {
     var pathFindings: [DoctorFinding] {
-        var findings = [nat(status)]
-        if let gateway = gateway(status) { findings.append(gateway) }
-        findings += reach(status)
+        var findings = [nat()]
+        if let gateway = gateway() { findings.append(gateway) }
+        findings += reach()
         let alive = status.peers.filter { $0.state == .alive }
         if let failure = details?.httpProxyFailure {
             findings.append(
@@ -17,7 +17,7 @@ extension Diagnosis {
         }
         if let summary = healthyPaths(alive) { findings.append(summary) }
         findings += alive.compactMap(peer)
-        if let segmentation = segmentation(status) { findings.append(segmentation) }
+        if let segmentation = segmentation() { findings.append(segmentation) }
         return findings
     }
 
@@ -29,10 +29,10 @@ extension Diagnosis {
     }
 
     /// Reports if segmented UDP sends from this machine are lost.
-    private func segmentation(_ status: StatusModel) -> DoctorFinding? {
+    private func segmentation() -> DoctorFinding? {
         let peers = status.peers.filter { $0.refusesJoined == true }
         guard !peers.isEmpty else { return nil }
-        let names = peers.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
+        let names = peers.map(\.displayName).joined(separator: ", ")
         return DoctorFinding(
             .segmentationOff, .note,
             "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
@@ -41,7 +41,7 @@ extension Diagnosis {
                 + "tx-udp-segmentation off` for the outgoing interface")
     }
 
-    private func nat(_ status: StatusModel) -> DoctorFinding {
+    private func nat() -> DoctorFinding {
         let addresses = external(status.node.observed ?? [])
         let seen =
             addresses.isEmpty ? "" : "; external address: \(addresses.joined(separator: ", "))"
@@ -58,7 +58,7 @@ extension Diagnosis {
                 .natSymmetric, .note,
                 "the NAT maps each connection to a different port (\(nat))" + seen,
                 fix: "traffic to peers behind such NATs stays relayed; enable UPnP, NAT-PMP "
-                    + "or PCP on the router, forward \(port(status)) to this machine, or run "
+                    + "or PCP on the router, forward \(port()) to this machine, or run "
                     + "`edgevpn-swift set --birthday-punching on` on both nodes")
         case let nat?:
             return DoctorFinding(
@@ -66,7 +66,7 @@ extension Diagnosis {
         }
     }
 
-    private func gateway(_ status: StatusModel) -> DoctorFinding? {
+    private func gateway() -> DoctorFinding? {
         if let mapped = status.node.mapped {
             return DoctorFinding(
                 .portMapped, .good,
@@ -80,7 +80,7 @@ extension Diagnosis {
     }
 
     /// Checks whether UDP works at all.
-    private func reach(_ status: StatusModel) -> [DoctorFinding] {
+    private func reach() -> [DoctorFinding] {
         let alive = status.peers.filter { $0.state == .alive }
         if status.peers.isEmpty {
             return [
@@ -90,7 +90,7 @@ extension Diagnosis {
                     fix:
                         "if another member is running, "
                         + advice(adding: "HOST:PORT", to: "peer", details?.peers)
-                        + ", or use DHT or multicast discovery; allow outbound traffic from \(port(status))"
+                        + ", or use DHT or multicast discovery; allow outbound traffic from \(port())"
                 )
             ]
         }
@@ -101,11 +101,11 @@ extension Diagnosis {
                 DoctorFinding(
                     .peersUnreachable, .problem, "no peer responds over UDP or TCP",
                     fix: "check that the other nodes are running and that this network allows "
-                        + "outbound traffic from \(port(status))")
+                        + "outbound traffic from \(port())")
             ]
         }
         guard direct.isEmpty, !streams.isEmpty else { return [] }
-        let names = streams.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
+        let names = streams.map(\.displayName).joined(separator: ", ")
         return [
             DoctorFinding(
                 .udpBlocked, .note, "this network blocks UDP; traffic uses TCP through \(names)",
@@ -155,7 +155,7 @@ extension Diagnosis {
         }
     }
 
-    private func port(_ status: StatusModel) -> String {
+    private func port() -> String {
         status.node.port.map { "UDP port \($0)" } ?? "the node's UDP port"
     }
 }

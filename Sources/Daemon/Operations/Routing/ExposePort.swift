@@ -46,15 +46,8 @@ package struct ExposePort: NodeOperation, Codable {
             throw APIError(error, port)
         }
         let present = node.exposedPorts(await node.runtime.status())
-        guard let model = present.first(where: { $0.isAbout(port) }) else {
-            throw APIError(.missing, port)
-        }
+        let model = present.first { $0.transport == "\(transport)" && $0.port == port.number }
+        guard let model else { throw APIError(.missing, port) }
         return model
-    }
-}
-
-extension ExposedPortModel {
-    fileprivate func isAbout(_ port: ServicePort) -> Bool {
-        transport == "\(port.transport)" && self.port == port.number
     }
 }

@@ -1,4 +1,3 @@
-import MeshBase
 import ClusterHost
 import ClusterPlan
 import Configuration
@@ -6,6 +5,7 @@ import Glibc
 import HostNetwork
 import LinuxIO
 import Logging
+import MeshBase
 import MeshNode
 import ProcessSupport
 import Runtime
@@ -102,10 +102,7 @@ package actor FirewallService: Service {
                 text: text(dropped, of: hostname),
                 fix: FirewallService.remedy(remedies, interface: interface))
         }
-        let former = finding.withLock { finding in
-            defer { finding = found }
-            return finding
-        }
+        let former = finding.withLock { exchange(&$0, with: found) }
         guard found != former else { return }
         guard let found else { return logger.notice("the firewall accepts traffic from the mesh") }
         let advice =

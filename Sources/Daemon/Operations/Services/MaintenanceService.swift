@@ -23,14 +23,7 @@ package actor MaintenanceService: Service {
 
     package func run() async throws {
         var isKnown = false
-        while true {
-            do {
-                try await Task.sleep(
-                    for: isKnown
-                        ? MaintenanceService.interval : MaintenanceService.firstInterval)
-            } catch {
-                return
-            }
+        while (try? await Task.sleep(for: isKnown ? Self.interval : Self.firstInterval)) != nil {
             isKnown = await refresh() || isKnown
         }
     }

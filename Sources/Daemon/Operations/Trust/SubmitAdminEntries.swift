@@ -20,7 +20,7 @@ package struct SubmitAdminEntries: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
         let command = AdminCommand(entries: try decodeEntries(entriesBase64), secret: try secret())
         await node.prepareRevocation(of: await revoked(by: command, on: node))
-        let result = try await node.change { $0.submit(command, at: $1, into: &$2) }
+        let result = try await node.write { $0.submit(command, at: $1, into: &$2) }
         // The later entries of a command fail because the first did.
         if let reason = command.entries.lazy.compactMap({ result.rejected[$0.hash] }).first {
             throw APIError(
@@ -66,7 +66,7 @@ package struct ImportAdminLog: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
         let entries = try decodeEntries(entriesBase64)
         return AdminImportModel(
-            try await node.change { $0.importEntries(entries, at: $1, into: &$2) })
+            try await node.write { $0.importEntries(entries, at: $1, into: &$2) })
     }
 }
 
@@ -94,16 +94,4 @@ private func decodeEntries(_ text: String) throws(APIError) -> [AdminEntry] {
             fix: "send the entriesBase64 of GET /v1/admin-log, or use a command that signs entries")
     }
     return entries
-}
-
-extension RunningNode {
-    fileprivate func change(
-        _ body: @Sendable (inout Node, Now, inout [NodeAction]) -> AdminImport
-    ) async throws(APIError) -> AdminImport {
-        try await write { state, now, actions throws(APIError) in
-            body(&state, now, &actions)
-        } refusing: {
-            $0
-        }
-    }
 }

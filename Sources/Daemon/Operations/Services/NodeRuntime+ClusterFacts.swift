@@ -4,16 +4,10 @@ import MeshBase
 import MeshNode
 import Runtime
 
-/// A node's entry in the ledger bucket `cluster`.
-struct ClusterFactEntry: Sendable {
-    var owner: NodeID
-    var value: [UInt8]
-}
-
 extension NodeRuntime {
-    func clusterFacts(_ key: String) -> [ClusterFactEntry] {
+    /// Returns each node's entry for `key` in the ledger bucket `cluster`.
+    func clusterFacts(_ key: String) -> [LedgerEntry] {
         ledgerEntries(bucket: LedgerBucket.cluster).filter { $0.key == key && !$0.isTombstone }
-            .map { ClusterFactEntry(owner: $0.owner, value: $0.value) }
     }
 
     /// Publishes a value to all current and future nodes, unless it is unchanged.
