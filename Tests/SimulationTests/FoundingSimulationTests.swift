@@ -160,7 +160,7 @@ struct FoundingSimulationTests {
             let world = FoundingSimulation(scenario: scenario, seed: seed)
             world.run()
             #expect(world.violation == nil, "seed \(seed)")
-            if world.isWhole { whole += 1 }
+            if world.isComplete { whole += 1 }
         }
         #expect(whole > 50, "\(whole) got all servers and agents")
     }

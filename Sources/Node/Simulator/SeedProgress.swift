@@ -28,31 +28,29 @@ package struct SeedProgress: Hashable, Sendable {
             guard words.count >= 7, words[0] == kind.rawValue, numbers.count == words.count - 1,
                 numbers[0] == next, numbers[5] == UInt64(numbers.count - 6)
             else { return nil }
-            next += numbers[1]
-            count += numbers[1]
-            events += numbers[2]
-            decided += numbers[3]
-            whole += numbers[4]
-            broken += numbers[6...]
+            add(line: numbers)
         }
     }
 
     /// Adds a batch that started at ``next``, and returns its line.
     package mutating func add(_ outcomes: [SimulationOutcome]) -> String {
-        let first = next
         let broken = outcomes.filter { $0.violation != nil }.map(\.seed)
         let numbers = [
-            first, UInt64(outcomes.count), UInt64(outcomes.reduce(0) { $0 + $1.events }),
+            next, UInt64(outcomes.count), UInt64(outcomes.reduce(0) { $0 + $1.events }),
             UInt64(outcomes.count { $0.isDecided }),
             UInt64(outcomes.count { kind == .crowds ? $0.separateFoundings != nil : $0.isWhole }),
             UInt64(broken.count),
         ]
+        add(line: numbers + broken)
+        return ([kind.rawValue] + (numbers + broken).map(String.init)).joined(separator: " ")
+    }
+
+    private mutating func add(line numbers: [UInt64]) {
         next += numbers[1]
         count += numbers[1]
         events += numbers[2]
         decided += numbers[3]
         whole += numbers[4]
-        self.broken += broken
-        return ([kind.rawValue] + (numbers + broken).map(String.init)).joined(separator: " ")
+        broken += numbers[6...]
     }
 }

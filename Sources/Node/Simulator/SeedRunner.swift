@@ -31,12 +31,9 @@ package struct SimulationOutcome: Hashable, Sendable {
 package enum SeedRunner {
     package static func outcome(of kind: SimulationKind, seed: UInt64) -> SimulationOutcome {
         switch kind {
-        case .founding:
-            let world = FoundingSimulation(seed: seed)
-            world.run()
-            return world.outcome
-        case .crowds:
-            let world = FoundingSimulation(scenario: .crowded(seed), seed: seed)
+        case .founding, .crowds:
+            let scenario: FoundingScenario = kind == .crowds ? .crowded(seed) : .varied(seed)
+            let world = FoundingSimulation(scenario: scenario, seed: seed)
             world.run()
             return world.outcome
         case .leases:

@@ -6,13 +6,13 @@ import MeshBase
 /// another run or another machine.
 struct SimulatedClock {
     /// The simulated time at which this run began.
-    let start: BootInstant
+    var start = BootInstant.zero
     /// The machine's clock value at `start`.
-    let origin: BootInstant
+    var origin = BootInstant.zero
     /// Machine seconds per simulated second.
-    let rate: Double
+    var rate = 1.0
     /// The wall clock error, in seconds.
-    let wallError: Int64
+    var wallError: Int64 = 0
 
     /// The wall time at the start of the simulation, in late 2023.
     private static let wallOrigin: Int64 = 1_700_000_000
@@ -30,11 +30,6 @@ struct SimulatedClock {
     func now(_ time: BootInstant) -> Now {
         let wall = Int64(time.nanoseconds / 1_000_000_000) + Self.wallOrigin + wallError
         return Now(boot: local(time), wall: WallTime(seconds: wall))
-    }
-
-    /// Returns the clock after a wall clock step.
-    func jumped(by seconds: Int64) -> SimulatedClock {
-        SimulatedClock(start: start, origin: origin, rate: rate, wallError: wallError + seconds)
     }
 
     private func scaled(_ duration: Duration, by factor: Double) -> Int64 {

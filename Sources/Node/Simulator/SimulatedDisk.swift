@@ -4,25 +4,18 @@ import Cryptography
 import Membership
 import MeshBase
 import MeshNode
-import WireGuard
 
 /// The persistent state of one machine.
 struct SimulatedDisk {
     var identitySeed: UInt64
     /// The certificate that the node issued to itself when it became a voter.
     var certificate: MembershipCertificate?
-    var founding: [UInt8]?
-    var leases: [UInt8]?
-    var leaseVoters: [UInt8]?
-    var ledgerEntries: [[UInt8]] = []
+    /// Everything that a node restores, except for the admin log.
+    var state = RestoredState()
     /// The number of entries after the last compaction.
     private var rewrittenCount = 0
-    var timestamp: TAI64N?
-    var peerCache: [UInt8]?
-    var dhtContacts: [UInt8]?
     var adminLog: [UInt8] = []
     var discoverySecret: SecretBytes?
-    var firstContacts: [UInt8]?
     var datastore = LocalDatastore.none
 
     init(identitySeed: UInt64) {
@@ -38,25 +31,25 @@ struct SimulatedDisk {
 
     mutating func write(_ record: DurableRecord, of node: @autoclosure () -> Node?) {
         switch record {
-        case .founding(let bytes): founding = bytes
-        case .leases(let bytes): leases = bytes
-        case .leaseVoters(let bytes): leaseVoters = bytes
+        case .founding(let bytes): state.founding = bytes
+        case .leases(let bytes): state.leases = bytes
+        case .leaseVoters(let bytes): state.leaseVoters = bytes
         case .certificate(let bytes):
             certificate = try? MembershipCertificate(decoding: bytes)
         case .ledgerEntry(let bytes):
-            let added = ledgerEntries.count - rewrittenCount
+            let added = state.ledgerEntries.count - rewrittenCount
             if added > max(rewrittenCount, Self.rewriteCount), let node = node() {
-                ledgerEntries = Array(node.durableLedgerEntries)
-                rewrittenCount = ledgerEntries.count
+                state.ledgerEntries = Array(node.durableLedgerEntries)
+                rewrittenCount = state.ledgerEntries.count
             }
-            ledgerEntries.append(bytes)
+            state.ledgerEntries.append(bytes)
         case .ledgerShrank: break
         case .adminLog(let bytes, let isAppended): adminLog = (isAppended ? adminLog : []) + bytes
         case .discoverySecret(let secret): discoverySecret = secret
-        case .firstContacts(let bytes): firstContacts = bytes
-        case .timestamp(let stamp): timestamp = stamp
-        case .peerCache(let bytes): peerCache = bytes
-        case .dhtContacts(let bytes): dhtContacts = bytes
+        case .firstContacts(let bytes): state.firstContacts = bytes
+        case .timestamp(let stamp): state.timestamp = stamp
+        case .peerCache(let bytes): state.peerCache = bytes
+        case .dhtContacts(let bytes): state.dhtContacts = bytes
         }
     }
 
@@ -64,12 +57,7 @@ struct SimulatedDisk {
     private static let rewriteCount = 400
 
     func restored(_ configuration: AdminLogConfiguration) -> RestoredState {
-        var state = RestoredState(
-            founding: founding, ledgerEntries: ledgerEntries, timestamp: timestamp,
-            peerCache: peerCache, dhtContacts: dhtContacts)
-        state.leases = leases
-        state.leaseVoters = leaseVoters
-        state.firstContacts = firstContacts
+        var state = state
         state.adminLog = try? AdminLogInstance(
             configuration, restoring: adminLog, secret: discoverySecret)
         precondition(state.adminLog != nil, "a node restores the admin log that it wrote")

@@ -4,14 +4,33 @@ import MeshBase
 /// A machine's command executor. It runs one command at a time, and `stop` interrupts it.
 struct SimulatedHost {
     /// Pending commands, oldest first.
-    var queue: [HostCommand] = []
+    private var queue: [HostCommand] = []
     var current: HostCommand?
     /// Identifies the running command, so that the completion of an interrupted one is ignored.
-    var ticket = 0
+    private(set) var ticket = 0
     /// Whether the datastore process is running.
     var isRunning = false
     /// The deadline of an uncertified datastore, on the machine's clock.
     var deadline: BootInstant = .zero
+
+    /// Queues a command. Only a new deadline applies at once.
+    mutating func accept(_ command: HostCommand) {
+        if case .extendDeadline(let new) = command { deadline = new } else { queue.append(command) }
+    }
+
+    /// Starts the oldest pending command and returns it, unless one is running.
+    mutating func beginNext() -> HostCommand? {
+        guard current == nil, !queue.isEmpty else { return nil }
+        current = queue.removeFirst()
+        ticket += 1
+        return current
+    }
+
+    /// Removes the running command and the pending ones, and returns them in order.
+    mutating func takeUnfinished() -> [HostCommand] {
+        defer { (current, queue) = (nil, []) }
+        return (current.map { [$0] } ?? []) + queue
+    }
 
     mutating func powerOff() {
         queue = []
@@ -55,25 +74,14 @@ extension Simulation {
     /// Accepts a command from the node's coordinator.
     func order(_ command: HostCommand, on machine: SimulatedMachine) {
         checkHostCommand(command, of: machine)
-        switch command {
-        case .extendDeadline(let deadline):
-            machine.host.deadline = deadline
-        case .stop:
-            interrupt(machine)
-            machine.host.queue.append(command)
-            beginNextStep(on: machine)
-        default:
-            machine.host.queue.append(command)
-            beginNextStep(on: machine)
-        }
+        if case .stop = command { interrupt(machine) }
+        machine.host.accept(command)
+        beginNextStep(on: machine)
     }
 
     /// Aborts the long commands queued before a `stop`, and completes the short ones.
     private func interrupt(_ machine: SimulatedMachine) {
-        let steps = (machine.host.current.map { [$0] } ?? []) + machine.host.queue
-        machine.host.current = nil
-        machine.host.queue = []
-        for command in steps {
+        for command in machine.host.takeUnfinished() {
             switch command {
             case .found(_, let generation, _):
                 // The interrupted start may already have written data to disk.
@@ -94,25 +102,19 @@ extension Simulation {
     }
 
     private func schedule(_ report: HostReport, on machine: SimulatedMachine) {
-        add(
-            .hostReport(machine: machine.index, life: machine.life, report),
-            after: .milliseconds(1))
+        after(.milliseconds(1), on: machine) { $0.step(machine, .host(report)) }
     }
 
     private func beginNextStep(on machine: SimulatedMachine) {
-        guard machine.host.current == nil, !machine.host.queue.isEmpty else { return }
-        let command = machine.host.queue.removeFirst()
-        machine.host.current = command
-        machine.host.ticket += 1
-        let usual = SimulatedHost.duration(of: command)
-        add(
-            .hostDone(
-                machine: machine.index, life: machine.life, ticket: machine.host.ticket),
-            after: random.duration(in: usual / 2...usual * 2))
+        guard let command = machine.host.beginNext() else { return }
+        let (usual, ticket) = (SimulatedHost.duration(of: command), machine.host.ticket)
+        after(random.duration(in: usual / 2...usual * 2), on: machine) {
+            $0.finishStep(on: machine, ticket: ticket)
+        }
     }
 
     /// Completes the running command.
-    func finishStep(on machine: SimulatedMachine, ticket: Int) {
+    private func finishStep(on machine: SimulatedMachine, ticket: Int) {
         guard machine.host.ticket == ticket, let command = machine.host.current else { return }
         machine.host.current = nil
         let report: HostReport? =

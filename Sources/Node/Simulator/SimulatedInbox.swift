@@ -37,14 +37,14 @@ extension Simulation {
         machine.inbox.put(bytes, from: source, at: now)
         guard !machine.inbox.isServing else { return }
         machine.inbox.isServing = true
-        add(.serve(machine: machine.index, life: machine.life), after: machine.serviceTime)
+        after(machine.serviceTime, on: machine) { $0.serve(machine) }
     }
 
-    func serve(_ machine: SimulatedMachine) {
+    private func serve(_ machine: SimulatedMachine) {
         machine.inbox.isServing = false
         guard let (bytes, source) = machine.inbox.take(at: now) else { return }
         machine.inbox.isServing = true
-        add(.serve(machine: machine.index, life: machine.life), after: machine.serviceTime)
+        after(machine.serviceTime, on: machine) { $0.serve(machine) }
         deliver(bytes, to: machine, from: source)
     }
 }

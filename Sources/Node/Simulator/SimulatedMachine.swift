@@ -38,7 +38,7 @@ final class SimulatedMachine {
     private(set) var isUp = false
     /// Incremented on every start. Events from an earlier run are ignored.
     var life = 0
-    var clock = SimulatedClock(start: .zero, origin: .zero, rate: 1, wallError: 0)
+    var clock = SimulatedClock()
     /// In simulated time.
     var wakeAt: BootInstant?
     /// The number of wakeups in the current second.

@@ -7,12 +7,12 @@ extension Simulation {
         switch output {
         case .serve(let call):
             if !servedCalls.insert(call).inserted { report("\(machine.name) serves a call twice") }
-            add(.call(machine: machine.index, life: machine.life, call), after: .milliseconds(500))
+            after(.milliseconds(500), on: machine) { $0.respond(to: call, on: machine.index) }
         case .finished(let id, let result): callResults[id] = result
         }
     }
 
-    func respond(to call: IncomingCall, on index: Int) {
+    private func respond(to call: IncomingCall, on index: Int) {
         let response = Array(repeatElement(call.request, count: 1_000).joined())
         _ = perform(on: index) { $0.respond(to: call, with: response, at: $1, into: &$2) }
     }

@@ -25,16 +25,16 @@ extension Simulation {
     package func start(_ index: Int, with token: NetworkToken) {
         precondition(!machines[index].isUp, "a running machine keeps its token")
         machines[index].token = token
-        add(.start(machine: index), after: .zero)
+        after(.zero) { $0.start($0.machines[index]) }
     }
 
     /// Restarts a machine with a new identity, as the daemon does when its node yields to a clone.
     func renewIdentity(of machine: SimulatedMachine, _ clone: Clone) {
         stop(machine)
-        let peerCache = PeerCache.adding(clone.address, to: machine.disk.peerCache)
+        let peerCache = PeerCache.adding(clone.address, to: machine.disk.state.peerCache)
         machine.disk = SimulatedDisk(identitySeed: random.next())
-        machine.disk.peerCache = peerCache
+        machine.disk.state.peerCache = peerCache
         machine.written = [:]
-        add(.start(machine: machine.index), after: .milliseconds(500))
+        after(.milliseconds(500)) { $0.start(machine) }
     }
 }

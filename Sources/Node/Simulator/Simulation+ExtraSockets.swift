@@ -64,7 +64,7 @@ extension Simulation {
         _ event: SocketEvent, to machine: SimulatedMachine,
         after delay: Duration = .microseconds(100)
     ) {
-        add(.socket(machine: machine.index, life: machine.life, event), after: delay)
+        after(delay, on: machine) { $0.deliver(event, to: machine) }
     }
 
     /// Handles a datagram that arrived on an extra socket.

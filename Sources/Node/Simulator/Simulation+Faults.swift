@@ -14,7 +14,7 @@ extension Simulation {
         tell("all faults end")
         for machine in machines {
             machine.actionsUntilCrash = nil
-            if !machine.isUp { add(.start(machine: machine.index), after: .zero) }
+            if !machine.isUp { after(.zero) { $0.start(machine) } }
         }
     }
 
@@ -74,7 +74,7 @@ extension Simulation {
     /// Crashes a machine. It restarts after `downTime`, or on ``heal()``.
     package func crash(_ index: Int, downTime: Duration? = nil) {
         stop(machines[index])
-        if let downTime { add(.start(machine: index), after: downTime) }
+        if let downTime { after(downTime) { $0.start($0.machines[index]) } }
     }
 
     /// Shuts a machine down gracefully.
@@ -118,12 +118,10 @@ extension Simulation {
         var actions: [NodeAction] = []
         let clock = machine.clock.now(now)
         do {
-            if let value {
-                try machine.withNode {
+            try machine.withNode {
+                if let value {
                     try $0.put(bucket: "users", key: key, value: value, at: clock, into: &actions)
-                }
-            } else {
-                try machine.withNode {
+                } else {
                     try $0.delete(bucket: "users", key: key, at: clock, into: &actions)
                 }
             }
@@ -184,48 +182,36 @@ extension Simulation {
         if diskLosses < options.faults.diskLossLimit, chance(options.faults.diskLoss) {
             loseDisk(of: machine.index)
         }
-        let downTime = random.duration(in: options.faults.downTime)
-        add(.start(machine: machine.index), after: downTime)
+        after(random.duration(in: options.faults.downTime)) { $0.start(machine) }
     }
 
     // MARK: - Random faults
 
     var faults: FaultPlan { faultsAreOver ? FaultPlan() : options.faults }
 
-    func chance(_ probability: Double) -> Bool {
-        probability > 0 && Double(random.next() >> 11) / 9_007_199_254_740_992 < probability
-    }
+    func chance(_ probability: Double) -> Bool { random.chance(probability) }
 
-    private func pause(mean: Duration) -> Duration {
-        random.duration(in: .zero...(mean * 2))
+    /// Schedules an event at a random time, or never if `mean` is `nil`.
+    private func after(mean: Duration?, _ event: @escaping (Simulation) -> Void) {
+        if let mean { after(random.duration(in: .zero...(mean * 2)), event) }
     }
 
     func scheduleFaults() {
         for machine in machines {
-            scheduleCrash(of: machine.index)
-            scheduleMove(of: machine.index)
+            after(mean: options.faults.crashInterval) { $0.randomCrash(machine) }
+            after(mean: options.faults.moveInterval) { $0.randomMove(machine) }
         }
         if options.faults.beginsSplit {
-            add(.halve, after: .zero)
-        } else if let mean = options.faults.partitionInterval {
-            add(.partition, after: pause(mean: mean))
+            after(.zero) { $0.randomHalves() }
+        } else {
+            after(mean: options.faults.partitionInterval) { $0.randomPartition() }
         }
-        if let mean = options.faults.writeInterval { add(.write, after: pause(mean: mean)) }
+        after(mean: options.faults.writeInterval) { $0.randomWrite() }
     }
 
-    private func scheduleCrash(of index: Int) {
-        guard let mean = options.faults.crashInterval else { return }
-        add(.crash(machine: index), after: pause(mean: mean))
-    }
-
-    private func scheduleMove(of index: Int) {
-        guard let mean = options.faults.moveInterval else { return }
-        add(.move(machine: index), after: pause(mean: mean))
-    }
-
-    func randomCrash(_ machine: SimulatedMachine) {
+    private func randomCrash(_ machine: SimulatedMachine) {
         guard !faultsAreOver else { return }
-        defer { scheduleCrash(of: machine.index) }
+        defer { after(mean: options.faults.crashInterval) { $0.randomCrash(machine) } }
         guard machine.isUp else { return }
         if chance(options.faults.orderlyStop) {
             step(machine, .command(.leave))
@@ -236,32 +222,37 @@ extension Simulation {
         crashNow(machine)
     }
 
-    func randomHalves() {
-        partition = Set(machines.map(\.index).shuffled(using: &random).prefix(machines.count / 2))
-        tell("network split: \(partition.sorted()) from the others")
-        add(.mend, after: random.duration(in: options.faults.partitionLength))
-        if let mean = options.faults.partitionInterval { add(.partition, after: pause(mean: mean)) }
+    private func randomHalves() {
+        splitTemporarily(
+            Set(machines.map(\.index).shuffled(using: &random).prefix(machines.count / 2)))
     }
 
-    func randomPartition() {
-        guard !faultsAreOver, let mean = options.faults.partitionInterval else { return }
-        partition = Set(machines.map(\.index).filter { _ in random.next() & 1 == 0 })
-        tell("network split: \(partition.sorted()) from the others")
-        add(.mend, after: random.duration(in: options.faults.partitionLength))
-        add(.partition, after: pause(mean: mean))
+    private func randomPartition() {
+        guard !faultsAreOver else { return }
+        splitTemporarily(Set(machines.map(\.index).filter { _ in random.next() & 1 == 0 }))
     }
 
-    func randomMove(_ machine: SimulatedMachine) {
+    private func splitTemporarily(_ side: Set<Int>) {
+        partition = side
+        tell("network split: \(partition.sorted()) from the others")
+        after(random.duration(in: options.faults.partitionLength)) {
+            $0.partition = []
+            $0.tell("network partition ends")
+        }
+        after(mean: options.faults.partitionInterval) { $0.randomPartition() }
+    }
+
+    private func randomMove(_ machine: SimulatedMachine) {
         guard !faultsAreOver, !machine.hasStaticAddress else { return }
         move(machine.index)
-        scheduleMove(of: machine.index)
+        after(mean: options.faults.moveInterval) { $0.randomMove(machine) }
     }
 
-    func randomWrite() {
-        guard !faultsAreOver, let mean = options.faults.writeInterval else { return }
+    private func randomWrite() {
+        guard !faultsAreOver else { return }
         let index = Int(random.next() % UInt64(machines.count))
         let value = random.next() % 4 == 0 ? nil : random.bytes(Int(random.next() % 64))
         write(value, key: "k\(random.next() % 6)", on: index)
-        add(.write, after: pause(mean: mean))
+        after(mean: options.faults.writeInterval) { $0.randomWrite() }
     }
 }

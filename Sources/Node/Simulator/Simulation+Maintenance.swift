@@ -81,9 +81,7 @@ extension Simulation {
                 case .reset, .install: random.duration(in: .seconds(1)...(.seconds(4)))
                 default: .milliseconds(20)
                 }
-            add(
-                .maintenance(machine: machine.index, life: machine.life, task, part),
-                after: duration)
+            after(duration, on: machine) { $0.finish(task, for: part, on: machine) }
         }
     }
 

@@ -81,12 +81,11 @@ extension Simulation {
         for _ in 0..<copies {
             let delay = random.duration(in: faults.delay) + uplink(from: sender, to: receiver).delay
             if port == receiver.address.port {
-                add(.datagram(machine: receiver.index, bytes, source: source), after: delay)
+                after(delay) { [source] in $0.arrived(bytes, at: receiver, from: source) }
             } else {
-                add(
-                    .extraSocketDatagram(
-                        machine: receiver.index, bytes, port: port, source: source),
-                    after: delay)
+                after(delay) { [source] in
+                    $0.receive(bytes, at: receiver, extraPort: port, from: source)
+                }
             }
         }
     }
@@ -131,14 +130,13 @@ extension Simulation {
         sender.traffic.count(bytes, kind: 0)
         var source = sender.address
         source.port = 5_353
+        let input = NodeInput.multicast(bytes, from: source, interface: 1, toGroup: true)
         for receiver in machines where receiver !== sender && receiver.site == sender.site {
             if case .unicast(let address, _) = target, address.ip != receiver.address.ip {
                 continue
             }
             guard !isCut(sender.index, receiver.index), !chance(faults.loss) else { continue }
-            add(
-                .multicast(machine: receiver.index, bytes, source: source),
-                after: random.duration(in: faults.delay))
+            after(random.duration(in: faults.delay)) { $0.step(receiver, input) }
         }
     }
 }

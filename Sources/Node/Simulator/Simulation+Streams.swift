@@ -70,9 +70,8 @@ extension Simulation {
             return
         }
         machine.streams.stalledSince[virtual] = nil
-        add(
-            .datagram(machine: peer.machine, bytes, source: peer.virtual),
-            after: segmentDelay(machine, machines[peer.machine]))
+        let other = machines[peer.machine]
+        after(segmentDelay(machine, other)) { $0.arrived(bytes, at: other, from: peer.virtual) }
     }
 
     /// Closes a stream and notifies both ends.

@@ -60,7 +60,7 @@ package final class Simulation {
     package var observer: ((_ machine: Int, NodeInput) -> Void)?
     /// Called when a maintenance task has taken effect, before the node receives its result.
     package var maintenanceObserver: ((_ machine: Int, MaintenanceTask) -> Void)?
-    private var queue = EventQueue<SimulatedEvent>()
+    private var queue = EventQueue<(Simulation) -> Void>()
 
     private var trace = Fingerprint()
     private var nextCheck = BootInstant.zero
@@ -86,33 +86,33 @@ package final class Simulation {
             }
         }
         for (index, (delay, identitySeed)) in drawn.enumerated() {
-            machines.append(
-                SimulatedMachine(
-                    index: index, identitySeed: identitySeed,
-                    token: index >= options.machines - options.growth
-                        ? token.token.grown() : token.token,
-                    role: index >= options.machines - options.agents ? .agent : .auto,
-                    usesLocalDiscovery: options.usesLocalDiscovery))
-            if options.usesDHT { machines[index].settings.dhtMode = .private }
-            if options.startsWithStoredKeys { machines[index].identityOrigin = .stored }
-            machines[index].keepsLog = options.keepsLogs
-            machines[index].serviceTime = options.serviceTime
-            machines[index].settings.fixedIPv4 = options.fixedAddresses[index]
-            machines[index].outsideNetworks = options.outsideNetworks[index] ?? []
-            machines[index].settings.offeredNetworks = options.offeredNetworks[index] ?? []
-            machines[index].settings.acceptedNetworks = options.acceptedNetworks[index] ?? []
-            machines[index].settings.offersExit = options.exits.contains(index)
-            machines[index].settings.exitNode = options.exitNodes[index]
-            machines[index].settings.exitFallback = options.exitFallback
+            let machine = SimulatedMachine(
+                index: index, identitySeed: identitySeed,
+                token: index >= options.machines - options.growth
+                    ? token.token.grown() : token.token,
+                role: index >= options.machines - options.agents ? .agent : .auto,
+                usesLocalDiscovery: options.usesLocalDiscovery)
+            machines.append(machine)
+            if options.usesDHT { machine.settings.dhtMode = .private }
+            if options.startsWithStoredKeys { machine.identityOrigin = .stored }
+            machine.keepsLog = options.keepsLogs
+            machine.serviceTime = options.serviceTime
+            machine.settings.fixedIPv4 = options.fixedAddresses[index]
+            machine.outsideNetworks = options.outsideNetworks[index] ?? []
+            machine.settings.offeredNetworks = options.offeredNetworks[index] ?? []
+            machine.settings.acceptedNetworks = options.acceptedNetworks[index] ?? []
+            machine.settings.offersExit = options.exits.contains(index)
+            machine.settings.exitNode = options.exitNodes[index]
+            machine.settings.exitFallback = options.exitFallback
             if !options.nats.isEmpty {
-                machines[index].settle(
+                machine.settle(
                     behind: index < options.nats.count ? options.nats[index] : nil,
                     acceptingInput: options.routersAcceptInput)
-                machines[index].canOpenSockets =
+                machine.canOpenSockets =
                     options.routersAcceptInput || options.guessesPorts || options.usesStreams
-                machines[index].settings.guessesPorts = options.guessesPorts
+                machine.settings.guessesPorts = options.guessesPorts
             }
-            queue.add(.start(machine: index), at: now + (options.startDelays[index] ?? delay))
+            after(options.startDelays[index] ?? delay) { $0.start(machine) }
         }
         scheduleFaults()
     }
@@ -140,7 +140,7 @@ package final class Simulation {
             now = max(now, item.time)
             steps += 1
             trace.mix(now)
-            handle(item.event)
+            item.event(self)
             countStep()
             if now >= nextCheck {
                 nextCheck = now + Self.checkInterval
@@ -161,53 +161,16 @@ package final class Simulation {
             "simulated time does not advance:\n\(traceTail())")
     }
 
-    private func handle(_ event: SimulatedEvent) {
-        switch event {
-        case .start(let index): start(machines[index])
-        case .crash(let index): randomCrash(machines[index])
-        case .partition: randomPartition()
-        case .halve: randomHalves()
-        case .mend:
-            partition = []
-            tell("network partition ends")
-        case .move(let index): randomMove(machines[index])
-        case .write: randomWrite()
-        case .wake(let index, let life, let time):
-            let machine = machines[index]
-            guard machine.life == life, machine.wakeAt == time else { return }
-            machine.wakeAt = nil
-            if machine.countWake(at: now) == Self.wakeLimit {
-                report("\(machine.name) is in a busy loop")
-            }
-            step(machine, .timeout)
-        case .datagram(let index, let bytes, let source):
-            arrived(bytes, at: machines[index], from: source)
-        case .serve(let index, let life):
-            guard machines[index].life == life else { return }
-            serve(machines[index])
-        case .multicast(let index, let bytes, let source):
-            guard machines[index].isUp else { return }
-            step(machines[index], .multicast(bytes, from: source, interface: 1, toGroup: true))
-        case .extraSocketDatagram(let index, let bytes, let port, let source):
-            receive(bytes, at: machines[index], extraPort: port, from: source)
-        case .socket(let index, let life, let event):
-            guard machines[index].life == life else { return }
-            deliver(event, to: machines[index])
-        case .hostDone(let index, let life, let ticket):
-            guard machines[index].life == life, machines[index].isUp else { return }
-            finishStep(on: machines[index], ticket: ticket)
-        case .maintenance(let index, let life, let task, let part):
-            if machines[index].life == life { finish(task, for: part, on: machines[index]) }
-        case .call(let index, let life, let call):
-            if machines[index].life == life { respond(to: call, on: index) }
-        case .hostReport(let index, let life, let report):
-            guard machines[index].life == life else { return }
-            step(machines[index], .host(report))
-        }
+    /// Schedules an event.
+    func after(_ delay: Duration, _ event: @escaping (Simulation) -> Void) {
+        queue.add(event, at: now + delay)
     }
 
-    func add(_ event: SimulatedEvent, after delay: Duration) {
-        queue.add(event, at: now + delay)
+    /// Schedules an event that has no effect if the machine has started again by then.
+    func after(
+        _ delay: Duration, on machine: SimulatedMachine, _ event: @escaping (Simulation) -> Void
+    ) {
+        after(delay) { [life = machine.life] in if machine.life == life { event($0) } }
     }
 
     // MARK: - Machines
@@ -233,7 +196,7 @@ package final class Simulation {
     /// Creates the clock for a new run, with its own boot time, drift and wall clock error.
     private func newClock() -> SimulatedClock {
         let drift = options.faults.clockDrift
-        let unit = Double(random.next() >> 11) / 9_007_199_254_740_992
+        let unit = random.fraction()
         let error = options.faults.wallClockError
         return SimulatedClock(
             start: now,
@@ -260,8 +223,16 @@ package final class Simulation {
             max(machine.clock.global(deadline), now + .microseconds(1)) + machine.timerLateness
         if machine.wakeAt.map({ time < $0 || $0 < now }) ?? true {
             machine.wakeAt = time
-            queue.add(.wake(machine: machine.index, life: machine.life, time), at: time)
+            after(time - now, on: machine) { if machine.wakeAt == time { $0.wake(machine) } }
         }
+    }
+
+    private func wake(_ machine: SimulatedMachine) {
+        machine.wakeAt = nil
+        if machine.countWake(at: now) == Self.wakeLimit {
+            report("\(machine.name) is in a busy loop")
+        }
+        step(machine, .timeout)
     }
 
     /// Executes the actions in order. Returns `false` if the machine crashed before finishing.
@@ -349,24 +320,4 @@ package final class Simulation {
         guard story.count < SimulationOptions.traceLimit else { return }
         story.append("\(now) \(text)")
     }
-}
-
-enum SimulatedEvent {
-    case start(machine: Int)
-    case crash(machine: Int)
-    case partition
-    case halve
-    case mend
-    case move(machine: Int)
-    case write
-    case wake(machine: Int, life: Int, BootInstant)
-    case datagram(machine: Int, [UInt8], source: SocketAddress)
-    case serve(machine: Int, life: Int)
-    case multicast(machine: Int, [UInt8], source: SocketAddress)
-    case extraSocketDatagram(machine: Int, [UInt8], port: UInt16, source: SocketAddress)
-    case socket(machine: Int, life: Int, SocketEvent)
-    case hostDone(machine: Int, life: Int, ticket: Int)
-    case maintenance(machine: Int, life: Int, MaintenanceTask, MaintenancePart)
-    case call(machine: Int, life: Int, IncomingCall)
-    case hostReport(machine: Int, life: Int, HostReport)
 }

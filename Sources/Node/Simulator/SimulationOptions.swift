@@ -96,21 +96,16 @@ struct SimulationToken {
     private(set) var token: NetworkToken
     let rootKey: SigningKey
 
-    init(options: SimulationOptions, random: inout SeededGenerator) {
+    /// - Parameter founder: if set, the only machine that can bootstrap a cluster.
+    init(options: SimulationOptions, founder: NodeID? = nil, random: inout SeededGenerator) {
         let request = options.tokenRequest
-        guard let made = try? NetworkToken.make(request, random: &random) else {
-            preconditionFailure("the simulation's token request is valid")
-        }
-        token = made.token
-        rootKey = made.rootKey
-    }
-
-    /// Creates a token with which only `founder` can bootstrap a cluster.
-    init(options: SimulationOptions, founder: NodeID, random: inout SeededGenerator) {
-        let request = options.tokenRequest
-        guard let made = try? NetworkToken.make(request, founder: founder, random: &random) else {
-            preconditionFailure("the simulation's token request is valid")
-        }
+        let made =
+            if let founder {
+                try? NetworkToken.make(request, founder: founder, random: &random)
+            } else {
+                try? NetworkToken.make(request, random: &random)
+            }
+        guard let made else { preconditionFailure("the simulation's token request is valid") }
         (token, rootKey) = made
     }
 

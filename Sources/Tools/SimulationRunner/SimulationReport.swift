@@ -11,14 +11,7 @@ package struct SimulationReport: Encodable {
     /// Whether a replay reached the log's final state.
     var replaysExactly: Bool?
     /// The first line at which a node's log differs from its replay.
-    var difference: Difference?
-
-    struct Difference: Encodable {
-        /// 1-based.
-        var line: Int
-        var written: String
-        var replayed: String
-    }
+    var difference: NodeLogReplay.Difference?
 }
 
 extension SimulationReport {
@@ -45,9 +38,7 @@ extension SimulationReport {
         events = replay.steps
         violation = replay.violation
         replaysExactly = replay.difference == nil
-        difference = replay.difference.map {
-            Difference(line: $0.line, written: $0.written, replayed: $0.replayed)
-        }
+        difference = replay.difference
     }
 
     package var hasFailed: Bool { violation != nil || difference != nil }

@@ -15,27 +15,25 @@ package struct SimulationRun {
 
     /// - Parameter log: a file for every event of a bootstrap scenario.
     package func simulate(_ seed: UInt64, log: String? = nil) throws -> SimulationReport {
-        let report: SimulationReport
         switch world {
         case .founding:
             let world = FoundingSimulation(seed: seed, keeping: log == nil ? .story : .everything)
             world.run(steps: steps ?? .max)
             if let log { try save(FoundingLog.lines(of: world), to: log) }
-            report = SimulationReport(world)
+            return SimulationReport(world)
         case .crowds:
             let world = FoundingSimulation(scenario: .crowded(seed), seed: seed, keeping: .story)
             world.run(steps: steps ?? .max)
-            report = SimulationReport(world)
+            return SimulationReport(world)
         case .leases:
             var world = LeaseSimulation(seed: seed, recordsTrace: true)
             world.run(steps: steps ?? .max)
-            report = SimulationReport(
+            return SimulationReport(
                 headline: "seed \(seed): six machines and one lease", lines: world.story,
                 events: world.events, violation: world.violation)
         case .nodes:
-            report = SimulationReport(DeploymentRun(Deployment(seed: seed)).shrunk())
+            return SimulationReport(DeploymentRun(Deployment(seed: seed)).shrunk())
         }
-        return report
     }
 
     /// Replays a simulation's log or a node's bootstrap log.
@@ -69,5 +67,4 @@ package struct SimulationRun {
         }
         return SimulationReport(replay)
     }
-
 }

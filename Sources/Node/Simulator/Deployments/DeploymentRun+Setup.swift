@@ -62,10 +62,8 @@ extension Deployment {
             request.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28)
         }
         let voters = voters.map { simulation.machines[$0.index].disk.identity.node }
-        var made =
-            token == .founder
-            ? SimulationToken(options: request, founder: voters[0], random: &random)
-            : SimulationToken(options: request, random: &random)
+        var made = SimulationToken(
+            options: request, founder: token == .founder ? voters[0] : nil, random: &random)
         for voter in voters where token == .namedVoters { made.name(voter: voter) }
         guard token == .edgevpn else { return (made.token, made.rootKey) }
         let file = Array(EdgevpnToken.newFile(random: &random).utf8).base64

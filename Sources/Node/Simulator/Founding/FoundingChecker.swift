@@ -9,7 +9,6 @@ final class FoundingChecker {
     /// The identity numbers that have a voter certificate.
     var voters: Set<Int> = []
     private(set) var violation: String?
-    private(set) var generations: UInt32 = 1
     /// The founders and members whose disks were lost or rolled back.
     private(set) var damagedIdentities: Set<NodeID> = []
     private var claims: [UInt32: NodeID] = [:]
@@ -19,7 +18,7 @@ final class FoundingChecker {
     /// The identities that accepted each statement, according to their disks.
     private var acceptances: [VoteStatement: Set<Int>] = [:]
     private var cloned: Set<Int> = []
-    private var released: [ClusterIdentity: Int] = [:]
+    private var released: Set<ClusterIdentity> = []
     /// A description of the voter groups that bootstrapped separately because they had not
     /// discovered each other.
     private(set) var separateFoundings: String?
@@ -56,9 +55,8 @@ final class FoundingChecker {
 
     // MARK: - Machine faults
 
-    func isLost(_ machine: FoundingMachine) { damagedIdentities.insert(machine.identity) }
-
-    func isRolledBack(_ machine: FoundingMachine) { damagedIdentities.insert(machine.identity) }
+    /// Records that a disk was lost or rolled back.
+    func isDamaged(_ machine: FoundingMachine) { damagedIdentities.insert(machine.identity) }
 
     func isCloned(_ machine: FoundingMachine) {
         cloned.insert(machine.number)
@@ -108,7 +106,6 @@ final class FoundingChecker {
     /// A value is chosen as soon as a quorum has accepted it, even if no node knows that yet.
     private func chosen(_ statement: VoteStatement, in world: FoundingSimulation) {
         let generation = statement.generation
-        generations = max(generations, generation)
         switch statement.value {
         case .claim(let claim):
             if let known = claims[generation] {
@@ -202,11 +199,11 @@ final class FoundingChecker {
     func releases(
         _ cluster: ClusterIdentity, on machine: FoundingMachine, in world: FoundingSimulation
     ) {
-        guard case .outcome(.ready(_, cluster.caHash, _))? = outcome(cluster.generation) else {
+        guard case .outcome(.ready(_, cluster.caHash, _))? = outcomes[cluster.generation] else {
             return failIfWithinBudget("I3: \(machine.name) releases a datastore that is not ready")
         }
-        released[cluster] = machine.index
-        let rivals = released.keys.filter { other in
+        released.insert(cluster)
+        let rivals = released.filter { other in
             other != cluster
                 && !resets.contains {
                     $0 > min(other.generation, cluster.generation)
@@ -224,18 +221,16 @@ final class FoundingChecker {
     }
 
     func admits(_ cluster: ClusterIdentity, on machine: FoundingMachine) {
-        if released[cluster] == nil {
+        if !released.contains(cluster) {
             failIfWithinBudget("I3: \(machine.name) admits before READY")
         }
     }
 
-    func restarts(_ machine: FoundingMachine, in world: FoundingSimulation) {
+    func restarts(_ machine: FoundingMachine) {
         if case .founding = machine.disk.data {
             fail("I3: \(machine.name) starts an uncertified datastore as if it were ready")
         }
     }
-
-    private func outcome(_ generation: UInt32) -> RegisterValue? { outcomes[generation] }
 
     // MARK: - Messages
 
@@ -288,14 +283,13 @@ final class FoundingChecker {
             return
         }
         guard !exceedsFaultBudget else { return }
-        guard world.decidedAt != nil else {
+        guard let decided = world.decidedAt else {
             if world.canDecide, !world.advisesUpdate {
                 fail("liveness: no decision within a minute after the faults ended")
             }
             return
         }
-        if let decided = world.decidedAt, decided - world.healedAt > FoundingScenario.decisionLimit
-        {
+        if decided - world.healedAt > FoundingScenario.decisionLimit {
             fail("liveness: the decision took more than a minute")
         }
         if !scenario.electsVoters, !world.isComplete, !world.needsOperator {

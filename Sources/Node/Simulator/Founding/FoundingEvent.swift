@@ -146,29 +146,15 @@ extension FoundingEvent {
         let numbers = words.dropFirst().map { Int($0) }
         func number(_ index: Int) -> Int? { index < numbers.count ? numbers[index] : nil }
         switch (name, words.count) {
-        case ("heal", 1): self = .heal
-        case ("assist", 1): self = .assist
         case ("links", 2...):
             let links = words.dropFirst().compactMap { UInt64($0, radix: 16) }
             guard links.count == words.count - 1 else { return nil }
             self = .links(links)
-        case ("start", 6):
-            guard let machine = number(0), let reboots = number(1), let origin = number(2),
-                let rate = number(3), let error = number(4), rate > 0, origin >= 0
-            else { return nil }
-            self = .start(
-                machine: machine, reboots: reboots != 0,
-                clock: ClockParameters(origin: origin, rate: rate, wallError: Int64(error)))
         case ("deliver", 6):
             guard let machine = number(0), let addressee = number(1), let from = number(2),
                 let wire = FoundingWire(rawValue: words[4]), let bytes = [UInt8](hex: words[5])
             else { return nil }
             self = .deliver(machine: machine, number: addressee, from: from, wire, bytes)
-        case ("host-done", 5):
-            guard let machine = number(0), let life = number(1), let ticket = number(2),
-                let fails = number(3)
-            else { return nil }
-            self = .hostDone(machine: machine, life: life, ticket: ticket, fails: fails != 0)
         case ("crash", 3):
             guard let machine = number(0), let crash = FoundingCrash(words[2]) else { return nil }
             self = .crash(machine: machine, crash)
@@ -188,6 +174,15 @@ extension FoundingEvent {
     /// Parses the events whose arguments are all numbers.
     private init?(plain name: String, _ numbers: [Int]) {
         switch (name, numbers.count) {
+        case ("heal", 0): self = .heal
+        case ("assist", 0): self = .assist
+        case ("start", 5) where numbers[2] >= 0 && numbers[3] > 0:
+            let clock = ClockParameters(
+                origin: numbers[2], rate: numbers[3], wallError: Int64(numbers[4]))
+            self = .start(machine: numbers[0], reboots: numbers[1] != 0, clock: clock)
+        case ("host-done", 4):
+            self = .hostDone(
+                machine: numbers[0], life: numbers[1], ticket: numbers[2], fails: numbers[3] != 0)
         case ("wake", 2): self = .wake(machine: numbers[0], life: numbers[1])
         case ("host-report", 3):
             self = .hostReport(machine: numbers[0], life: numbers[1], number: numbers[2])

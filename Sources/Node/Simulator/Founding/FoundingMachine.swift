@@ -44,7 +44,7 @@ final class FoundingMachine {
     var reportCount = 0
     /// Incremented on every start and stop. Events from an earlier run are ignored.
     var life = 0
-    var clock = SimulatedClock(start: .zero, origin: .zero, rate: 1, wallError: 0)
+    var clock = SimulatedClock()
     var wakeAt: BootInstant?
     var isAsleep = false
     var ledger = SimulatedLedger()

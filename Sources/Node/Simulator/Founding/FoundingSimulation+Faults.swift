@@ -143,7 +143,7 @@ extension FoundingSimulation {
             machine.disk = FoundingDisk()
             machine.snapshots = []
             machine.ledger = SimulatedLedger()
-            checker.isLost(machine)
+            checker.isDamaged(machine)
             machine.number = nextNumber
             nextNumber += 1
             if !scenario.electsVoters || runsPreviousRelease(machine) {
@@ -157,7 +157,7 @@ extension FoundingSimulation {
             guard let past = machine.snapshots.suffix(writes).first else { break }
             machine.disk = past
             machine.snapshots.removeLast(min(writes, machine.snapshots.count))
-            checker.isRolledBack(machine)
+            checker.isDamaged(machine)
         }
         refreshReachability()
         guard !isHealing else { return }
@@ -231,20 +231,16 @@ extension FoundingSimulation {
     ) {
         guard machine.isUp, !machine.isAsleep, !(isHealing && midStepCrash != nil) else { return }
         tell("an operator runs \(word.rawValue) on \(machine.name)")
-        step(machine, midStepCrash) { (founding: inout Founding, at, random, actions) in
-            switch word {
-            case .takeover:
-                try? founding.operatorTakeover(at: at, random: &random, into: &actions)
-            case .initialise:
-                try? founding.operatorInit(at: at, random: &random, into: &actions)
-            case .reset:
-                let reset = FoundingReset(
-                    generation: founding.generation + 1, meshID: FoundingSimulation.meshID,
-                    policyHash: scenario.policy.hash,
-                    sign: KeyedHashSigner(node: FoundingSimulation.root).sign)
-                try? founding.operatorReset(
-                    reset.encoded, at: at, random: &random, into: &actions)
-            }
+        switch word {
+        case .takeover: step(machine, founding: .operatorTakeover, midStepCrash)
+        case .initialise: step(machine, founding: .operatorInit, midStepCrash)
+        case .reset:
+            guard let generation = machine.founding?.generation else { return }
+            let reset = FoundingReset(
+                generation: generation + 1, meshID: FoundingSimulation.meshID,
+                policyHash: scenario.policy.hash,
+                sign: KeyedHashSigner(node: FoundingSimulation.root).sign)
+            step(machine, founding: .operatorReset(reset.encoded), midStepCrash)
         }
     }
 
@@ -326,11 +322,6 @@ extension FoundingSimulation {
         }
     }
 
-    /// Whether every machine learned that the cluster is ready after the faults ended.
-    package var isDecided: Bool { decidedAt != nil }
-    /// Whether the datastore had all its members in the end.
-    package var isWhole: Bool { isComplete }
-
     /// Whether the simulation can stop.
     var isSettled: Bool {
         guard isHealing else { return false }
@@ -354,7 +345,7 @@ extension FoundingSimulation {
     }
 
     /// Whether the datastore has all its servers, and all other machines are agents.
-    var isComplete: Bool {
+    package var isComplete: Bool {
         let present = machines.filter { !$0.isClone }
         let wanted = min(scenario.policy.servers, present.count)
         var servers = 0

@@ -4,26 +4,16 @@ import MeshBase
 /// The machines' command executors. They run one command at a time, and `stop` interrupts them.
 extension FoundingSimulation {
     func order(_ command: HostCommand, on machine: FoundingMachine) {
-        switch command {
-        case .extendDeadline(let deadline): machine.host.deadline = deadline
-        case .stop:
-            interrupt(machine)
-            machine.host.queue.append(command)
-            beginNextStep(on: machine)
-        default:
-            if case .release(let cluster) = command {
-                machine.releasesAfterOthersJoined = machine.knowsOthers(in: cluster)
-            }
-            machine.host.queue.append(command)
-            beginNextStep(on: machine)
+        if case .stop = command { interrupt(machine) }
+        if case .release(let cluster) = command {
+            machine.releasesAfterOthersJoined = machine.knowsOthers(in: cluster)
         }
+        machine.host.accept(command)
+        beginNextStep(on: machine)
     }
 
     private func beginNextStep(on machine: FoundingMachine) {
-        guard machine.host.current == nil, !machine.host.queue.isEmpty else { return }
-        let command = machine.host.queue.removeFirst()
-        machine.host.current = command
-        machine.host.ticket += 1
+        guard let command = machine.host.beginNext() else { return }
         let usual = Int(SimulatedHost.duration(of: command).clampedNanoseconds / 1_000_000)
         var range = usual / 2...usual * 2
         // Starting a datastore may take almost until the founder's deadline.
@@ -58,10 +48,7 @@ extension FoundingSimulation {
 
     /// Aborts the long commands queued before a `stop`, and completes the short ones.
     private func interrupt(_ machine: FoundingMachine) {
-        let steps = (machine.host.current.map { [$0] } ?? []) + machine.host.queue
-        machine.host.current = nil
-        machine.host.queue = []
-        for command in steps {
+        for command in machine.host.takeUnfinished() {
             switch command {
             case .found, .startJoined, .startAgent, .restartExisting, .admit, .inspect,
                 .makeRequest, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
@@ -71,11 +58,8 @@ extension FoundingSimulation {
                     _ = perform(command, on: machine)
                     machine.host.isRunning = false
                 }
-                if let report = SimulatedHost.failure(of: command) {
-                    schedule(report, on: machine)
-                } else {
-                    schedule(.failed(reason: "interrupted"), on: machine)
-                }
+                let report = SimulatedHost.failure(of: command) ?? .failed(reason: "interrupted")
+                schedule(report, on: machine)
             case .release, .setAside, .stop, .extendDeadline:
                 if let report = perform(command, on: machine) { schedule(report, on: machine) }
             }
@@ -108,8 +92,7 @@ extension FoundingSimulation {
             }
         case .release(let cluster): checker.releases(cluster, on: machine, in: self)
         case .admit(let admission): checker.admits(admission.cluster, on: machine)
-        case .restartExisting, .startJoined, .startAgent:
-            checker.restarts(machine, in: self)
+        case .restartExisting, .startJoined, .startAgent: checker.restarts(machine)
         default: break
         }
         let wasRunning = machine.host.isRunning

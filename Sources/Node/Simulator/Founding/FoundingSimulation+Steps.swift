@@ -19,13 +19,6 @@ enum FoundingEffect {
 /// One step of a machine: an input produces a list of effects from both state machines, which run
 /// in order until the machine crashes.
 extension FoundingSimulation {
-    typealias FoundingBody = (
-        inout Founding, BootInstant, inout SeededGenerator, inout [FoundingAction]
-    ) -> Void
-    typealias ClusterBody = (
-        inout ClusterCoordinator, Now, inout SeededGenerator, inout [ClusterAction]
-    ) -> Void
-
     /// Returns the current time on the machine's clocks.
     func clock(of machine: FoundingMachine) -> Now {
         var clock = machine.clock.now(now)
@@ -36,20 +29,21 @@ extension FoundingSimulation {
     }
 
     func step(
-        _ machine: FoundingMachine, _ midStepCrash: MidStepCrash? = nil, founding body: FoundingBody
+        _ machine: FoundingMachine, founding input: FoundingInput,
+        _ midStepCrash: MidStepCrash? = nil
     ) {
         guard machine.isUp else { return }
         var effects: [FoundingEffect] = []
-        apply(body, to: machine, into: &effects)
+        apply(input, to: machine, into: &effects)
         carryOut(effects, of: machine, midStepCrash)
     }
 
     func step(
-        _ machine: FoundingMachine, _ midStepCrash: MidStepCrash? = nil, cluster body: ClusterBody
+        _ machine: FoundingMachine, cluster input: ClusterInput, _ midStepCrash: MidStepCrash? = nil
     ) {
         guard machine.isUp else { return }
         var effects: [FoundingEffect] = []
-        apply(body, to: machine, into: &effects)
+        apply(input, to: machine, into: &effects)
         carryOut(effects, of: machine, midStepCrash)
     }
 
@@ -58,23 +52,21 @@ extension FoundingSimulation {
         var effects: [FoundingEffect] = []
         let boot = clock(of: machine).boot
         if let due = machine.foundingDeadline, due <= boot {
-            let body: FoundingBody = { $0.timeout(at: $1, random: &$2, into: &$3) }
-            apply(body, to: machine, into: &effects)
+            apply(FoundingInput.timeout, to: machine, into: &effects)
         }
         if let due = machine.clusterDeadline, due <= boot {
-            let body: ClusterBody = { $0.timeout(at: $1, random: &$2, into: &$3) }
-            apply(body, to: machine, into: &effects)
+            apply(ClusterInput.timeout, to: machine, into: &effects)
         }
         carryOut(effects, of: machine, midStepCrash)
     }
 
     private func apply(
-        _ body: FoundingBody, to machine: FoundingMachine, into effects: inout [FoundingEffect]
+        _ input: FoundingInput, to machine: FoundingMachine, into effects: inout [FoundingEffect]
     ) {
         var actions: [FoundingAction] = []
         let boot = clock(of: machine).boot
         let changed = machine.withFounding { founding in
-            body(&founding, boot, &machine.random, &actions)
+            try? founding.take(input, at: boot, random: &machine.random, into: &actions)
             return FoundingSummary(founding)
         }
         guard var summary = changed else { return }
@@ -105,17 +97,15 @@ extension FoundingSimulation {
         }
         guard summary != machine.summary else { return }
         machine.summary = summary
-        apply(
-            { $0.foundingChanged(summary, at: $1, random: &$2, into: &$3) }, to: machine,
-            into: &effects)
+        apply(.founding(summary), to: machine, into: &effects)
     }
 
     private func apply(
-        _ body: ClusterBody, to machine: FoundingMachine, into effects: inout [FoundingEffect]
+        _ input: ClusterInput, to machine: FoundingMachine, into effects: inout [FoundingEffect]
     ) {
         var actions: [ClusterAction] = []
         let clock = clock(of: machine)
-        body(&machine.cluster, clock, &machine.random, &actions)
+        _ = try? machine.cluster.take(input, at: clock, random: &machine.random, into: &actions)
         for action in actions {
             switch action {
             case .host(let command): effects.append(.host(command))
@@ -123,15 +113,10 @@ extension FoundingSimulation {
             case .publish(let key, let value): effects.append(.publish(key, value))
             case .foundingReady(let caHash, let facts):
                 apply(
-                    {
-                        $0.datastoreReady(
-                            caHash: caHash, facts: facts.encoded, at: $1, random: &$2, into: &$3)
-                    },
-                    to: machine, into: &effects)
+                    .datastoreReady(caHash: caHash, facts: facts.encoded), to: machine,
+                    into: &effects)
             case .foundingFailed(let reason):
-                apply(
-                    { $0.datastoreFailed(reason: reason, at: $1, random: &$2, into: &$3) },
-                    to: machine, into: &effects)
+                apply(.datastoreFailed(reason: reason), to: machine, into: &effects)
             case .alarm(let text): effects.append(.alarm(text, advisesReset: false))
             case .dropped: break
             }
@@ -212,38 +197,22 @@ extension FoundingSimulation {
         switch wire {
         // The previous release ignores message type 13, a promise that lists voters.
         case .founding where runsPreviousRelease(machine) && bytes.dropFirst().first == 13: break
-        case .founding:
-            step(machine, midStepCrash) { (founding: inout Founding, at, random, actions) in
-                founding.receive(bytes, from: sender, at: at, random: &random, into: &actions)
-            }
-        case .cluster:
-            step(machine, midStepCrash) {
-                (cluster: inout ClusterCoordinator, at, random, actions) in
-                cluster.receive(bytes, from: sender, at: at, random: &random, into: &actions)
-            }
+        case .founding: step(machine, founding: .message(bytes, from: sender), midStepCrash)
+        case .cluster: step(machine, cluster: .message(bytes, from: sender), midStepCrash)
         }
     }
 
     func tell(
         _ report: HostReport, to machine: FoundingMachine, _ midStepCrash: MidStepCrash? = nil
     ) {
-        step(machine, midStepCrash) { (cluster: inout ClusterCoordinator, at, random, actions) in
-            cluster.hostReported(report, at: at, random: &random, into: &actions)
-        }
-        if report == .asideSet {
-            step(machine) { (founding: inout Founding, at, random, actions) in
-                founding.datastoreFenced(at: at, random: &random, into: &actions)
-            }
-        }
+        step(machine, cluster: .report(report), midStepCrash)
+        if report == .asideSet { step(machine, founding: .datastoreFenced) }
     }
 
     /// Reports to a machine that these voters' certificates were verified.
     func introduce(_ numbers: [Int], to machine: FoundingMachine) {
         for number in numbers where checker.voters.contains(number) && number != machine.number {
-            step(machine) { (founding: inout Founding, at, random, actions) in
-                founding.voterSeen(
-                    FoundingSimulation.node(number), at: at, random: &random, into: &actions)
-            }
+            step(machine, founding: .voterSeen(FoundingSimulation.node(number)))
         }
     }
 
@@ -256,20 +225,14 @@ extension FoundingSimulation {
             }
             for peer in peers { machine.withFounding { $0.noteVoterListSupport(peer.identity) } }
         }
-        let nodes = reachable.map { FoundingSimulation.node($0) }
-        step(machine) { (founding: inout Founding, at, random, actions) in
-            founding.setReachable(nodes)
-            founding.timeout(at: at, random: &random, into: &actions)
-        }
+        step(machine, founding: .reachable(reachable.map(FoundingSimulation.node)))
         let peers = machines.filter { !$0.isClone }.map { other in
             other.peer(
                 isAlive: other === machine || reachable.contains(other.number),
                 mayServe: !scenario.guardsServers || scenario.policy.mode != .voters
                     || other.part == .voter)
         }
-        step(machine) { (cluster: inout ClusterCoordinator, at, random, actions) in
-            cluster.membershipChanged(peers, at: at, random: &random, into: &actions)
-        }
+        step(machine, cluster: .peers(peers))
     }
 
     // MARK: - Ledger
@@ -309,22 +272,13 @@ extension FoundingSimulation {
         if entry.key == FoundingSimulation.certificateKey {
             return introduce([entry.owner], to: machine)
         }
-        if entry.key.hasPrefix("decision/") || entry.key.hasPrefix("reset/") {
+        let isReset = entry.key.hasPrefix("reset/")
+        if isReset || entry.key.hasPrefix("decision/") {
             guard entry.owner != machine.number else { return }
-            step(machine) { (founding: inout Founding, at, random, actions) in
-                if entry.key.hasPrefix("reset/") {
-                    founding.resetFound(entry.value, at: at, random: &random, into: &actions)
-                } else {
-                    founding.certificateFound(entry.value, at: at, random: &random, into: &actions)
-                }
-            }
-            return
+            return step(
+                machine, founding: isReset ? .reset(entry.value) : .certificate(entry.value))
         }
-        step(machine) { (cluster: inout ClusterCoordinator, at, random, actions) in
-            cluster.factChanged(
-                owner: FoundingSimulation.node(entry.owner), key: entry.key, value: entry.value,
-                at: at,
-                random: &random, into: &actions)
-        }
+        let owner = FoundingSimulation.node(entry.owner)
+        step(machine, cluster: .fact(owner: owner, key: entry.key, value: entry.value))
     }
 }

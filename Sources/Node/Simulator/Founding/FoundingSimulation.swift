@@ -161,7 +161,7 @@ package final class FoundingSimulation {
             guard links.count == self.links.count, !isHealing else { return }
             setLinks(links)
         case .wallJump(let index, let seconds):
-            withMachine(index) { $0.clock = $0.clock.jumped(by: seconds) }
+            withMachine(index) { $0.clock.wallError += seconds }
         case .sleep(let index): withMachine(index) { sleep($0) }
         case .awake(let index): withMachine(index) { wakeUp($0) }
         case .clone(let index): withMachine(index) { clone($0) }
@@ -179,9 +179,7 @@ package final class FoundingSimulation {
         body(machines[index])
     }
 
-    func add(_ event: FoundingEvent, after delay: Duration) {
-        if !replays { queue.add(event, at: now + delay) }
-    }
+    func add(_ event: FoundingEvent, after delay: Duration) { add(event, at: now + delay) }
 
     func add(_ event: FoundingEvent, at time: BootInstant) {
         if !replays { queue.add(event, at: time) }
@@ -233,17 +231,19 @@ package final class FoundingSimulation {
         guard !targets.isEmpty else { return }
         // If two clones share a key, the message goes to either one.
         let target = targets.count == 1 ? targets[0] : targets[rng.pick(0..<targets.count)]
+        guard canSend(sender, to: target) else { return }
         let (loss, duplication, slowness) =
             isHealing ? (0, 0, 0) : (scenario.loss, scenario.duplication, scenario.slowness)
-        guard canSend(sender, to: target), !rng.chance(loss) else { return }
+        let link = LinkFaults(
+            loss: loss, duplication: duplication, slowness: slowness, delay: 1...120,
+            slowDelay: 500...6_000)
         let isClear = isHealing || scenario.pathStalls.isEmpty
         let stallDelay = isClear ? .zero : wait(from: sender, to: target)
-        for _ in 0..<(rng.chance(duplication) ? 2 : 1) {
-            let delay = rng.chance(slowness) ? rng.pause(500...6_000) : rng.pause(1...120)
+        for delay in link.drawDelays(&rng) {
             add(
                 .deliver(
                     machine: target.index, number: number, from: sender.number, wire, bytes),
-                after: stallDelay + delay)
+                after: stallDelay + .milliseconds(delay))
         }
     }
 

@@ -12,22 +12,16 @@ package struct KeyedHashSigner: FoundingSigner {
 
     package func sign(_ bytes: [UInt8]) -> [UInt8] {
         var tag = [UInt8](repeating: 0, count: 64)
-        let value = Self.hash(bytes, node)
+        let value = hash(bytes)
         for index in 0..<8 { tag[index] = UInt8(truncatingIfNeeded: value >> UInt64(index * 8)) }
         return tag
     }
 
     package func verify(_ signature: [UInt8], _ bytes: [UInt8], by signer: NodeID) -> Bool {
-        guard signature.count == 64 else { return false }
-        let value = Self.hash(bytes, signer)
-        for index in 0..<8
-        where signature[index] != UInt8(truncatingIfNeeded: value >> UInt64(index * 8)) {
-            return false
-        }
-        return signature[8...].allSatisfy { $0 == 0 }
+        signature == KeyedHashSigner(node: signer).sign(bytes)
     }
 
-    private static func hash(_ bytes: [UInt8], _ node: NodeID) -> UInt64 {
+    private func hash(_ bytes: [UInt8]) -> UInt64 {
         // FNV-1a (Fowler, Noll, Vo), with a final mix so that every bit affects the result.
         var value = 0xcbf2_9ce4_8422_2325 ^ node.bytes.prefix64
         for byte in bytes { value = (value ^ UInt64(byte)) &* 0x0000_0100_0000_01b3 }

@@ -8,7 +8,7 @@ import MeshNode
 /// and state with the log up to the first difference.
 package struct NodeLogReplay {
     /// The first line where the replay differs from the log.
-    package struct Difference: Hashable, Sendable {
+    package struct Difference: Encodable, Hashable, Sendable {
         /// The line number, starting at 1.
         package var line: Int
         package var written: String

@@ -15,10 +15,6 @@ package struct SplitMix64: RandomNumberGenerator {
         return mixed ^ mixed >> 31
     }
 
-    package mutating func chance(_ probability: Double) -> Bool {
-        probability > 0 && Double(next() >> 11) / 9_007_199_254_740_992 < probability
-    }
-
     package mutating func pick(_ range: Range<Int>) -> Int {
         range.lowerBound + Int(next() % UInt64(range.count))
     }
@@ -28,11 +24,20 @@ package struct SplitMix64: RandomNumberGenerator {
     }
 
     package mutating func number(_ range: ClosedRange<Double>) -> Double {
-        let unit = Double(next() >> 11) / 9_007_199_254_740_992
-        return range.lowerBound + unit * (range.upperBound - range.lowerBound)
+        range.lowerBound + fraction() * (range.upperBound - range.lowerBound)
     }
 
     package mutating func pause(_ range: ClosedRange<Int>) -> Duration {
         .milliseconds(span(range))
+    }
+}
+
+extension RandomNumberGenerator {
+    /// Draws a number in 0..<1.
+    mutating func fraction() -> Double { Double(next() >> 11) / 9_007_199_254_740_992 }
+
+    /// Draws nothing for a probability of zero.
+    mutating func chance(_ probability: Double) -> Bool {
+        probability > 0 && fraction() < probability
     }
 }

@@ -30,7 +30,7 @@ package struct LeaseSimulation {
         /// The voter list while the disk is too full to store it. It is lost in a crash.
         var unsavedVoters: [UInt8]?
         var life = 0
-        var clock = SimulatedClock(start: .zero, origin: .zero, rate: 1, wallError: 0)
+        var clock = SimulatedClock()
         var timerAt: Int?
         var random: SeededGenerator
         /// The session of this machine's job.
@@ -46,7 +46,8 @@ package struct LeaseSimulation {
     var machines: [Machine] = []
     var groups: [Int]
     var now = 0
-    var loss: Double
+    var link = LinkFaults(
+        loss: 0, duplication: 0.05, slowness: 0.05, delay: 1...40, slowDelay: 200...4_000)
     var nextIdentity: Int
     var isHealing = false
     var rules: LeaseRules
@@ -78,9 +79,9 @@ package struct LeaseSimulation {
         self.hasFullDisks = hasFullDisks
         rng = SplitMix64(seed ^ 0x1EA5E)
         self.rules = rules
-        loss = Double.random(in: 0...0.3, using: &rng)
         groups = [Int](repeating: 0, count: count)
         nextIdentity = count
+        link.loss = Double.random(in: 0...0.3, using: &rng)
         for number in 0..<count {
             machines.append(
                 Machine(
@@ -128,10 +129,9 @@ package struct LeaseSimulation {
             now = Int(item.time.nanoseconds / 1_000_000)
             if now < faultDuration + healing - 12_000 { lateEpoch = epoch }
             guard now <= faultDuration + healing else { break }
-            let event = item.event
             events += 1
             for index in machines.indices { endWork(index) }
-            handle(event)
+            handle(item.event)
         }
         // Liveness is not required if a majority of the voters have lost their disks, or if full
         // disks have lost every copy of the newest voter list.
@@ -154,9 +154,7 @@ package struct LeaseSimulation {
     }
 
     private mutating func tell(_ text: @autoclosure () -> String) {
-        if recordsTrace {
-            story.append("\(BootInstant.zero + .milliseconds(Int64(now))) \(text())")
-        }
+        if recordsTrace { story.append("\(instant) \(text())") }
     }
 
     private mutating func handle(_ event: Event) {
@@ -208,7 +206,7 @@ package struct LeaseSimulation {
         case .heal:
             isHealing = true
             tell("all faults end")
-            loss = 0
+            link.loss = 0
             groups = [Int](repeating: 0, count: machines.count)
             for machine in machines.indices { restart(machine) }
         }
@@ -322,7 +320,7 @@ package struct LeaseSimulation {
         if rng.chance(0.5) {
             machines[machine].clock = SimulatedClock(
                 start: instant, origin: .zero + rng.pause(0...5_000),
-                rate: rng.number(0.9...1.1), wallError: 0)
+                rate: rng.number(0.9...1.1))
         }
         machines[machine].life += 1
         tell("n\(machine) starts")
@@ -378,12 +376,10 @@ package struct LeaseSimulation {
 
     private mutating func transmit(_ bytes: [UInt8], from sender: Int, to peer: NodeID) {
         guard let target = machines.firstIndex(where: { $0.identity == peer }),
-            groups[target] == groups[sender], !rng.chance(loss)
+            groups[target] == groups[sender]
         else { return }
-        for _ in 0..<(rng.chance(0.05) ? 2 : 1) {
-            let delay = rng.chance(0.05) ? rng.span(200...4_000) : rng.span(1...40)
-            add(
-                .deliver(to: target, from: machines[sender].identity, bytes), at: now + delay)
+        for delay in link.drawDelays(&rng) {
+            add(.deliver(to: target, from: machines[sender].identity, bytes), at: now + delay)
         }
     }
 }
