@@ -84,7 +84,7 @@ extension Node {
             trust.rejected.add(certificate, from: address, at: context.now.wall)
         case .unadmittedNodeAlive(let stranger): records.findCertificate(of: stranger, &context)
         case .entry(let entry, let isNew):
-            if isNew, entry.owner != id { records.onApplyEntry?(sha256(entry.encode())) }
+            if isNew, entry.owner != id { configuration.onApplyEntry?(sha256(entry.encode())) }
             switch entry.bucket {
             case MachineRecord.bucket: membership.read(entry, &context)
             case LedgerBucket.cluster where entry.key.hasPrefix(ServiceShard.keyPrefix):
@@ -162,7 +162,7 @@ extension Node {
         case .ping: membership.send(frame.response(.pong, body), to: sender, &context)
         case .pathProbe: membership.send(frame.response(.pathAnswer), to: sender, &context)
         case .pathAnswer: membership.receivePathAnswer(frame.requestID, from: sender, &context)
-        case .pong: membership.receivePong(frame.requestID, from: sender, &context)
+        case .pong: membership.receivePong(frame.requestID, &context)
         }
     }
 

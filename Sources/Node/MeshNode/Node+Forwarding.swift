@@ -34,11 +34,8 @@ extension Node {
 
     private func forwarding(to node: NodeID, _ machines: MachineDirectory) -> ForwardingPeer? {
         guard let member = members[node] else { return nil }
-        var prefixes = [IPPrefix(host: member.certificate.ipv6)]
-        if let ipv4 = member.ipv4 { prefixes.append(IPPrefix(host: ipv4)) }
-        if node == cluster.serviceServer, let address = serviceAddress {
-            prefixes.append(IPPrefix(host: address))
-        }
+        var prefixes =
+            member.addresses.reversed().map { IPPrefix(host: $0) } + apiPrefixes(of: node)
         prefixes +=
             routes.networks(through: node) + routes.podNetworks(of: member, machines)
             + (services.prefixes[node] ?? [])

@@ -16,7 +16,7 @@ extension Node {
     /// Whether an entry is still valid, given its bucket's lifetime and its owner's liveness.
     package func counts(_ entry: LedgerEntry, at now: BootInstant) -> Bool {
         guard let lifetime = BucketPolicy.of(entry.bucket).lifetime,
-            let member = members[entry.owner], member.state != .alive, member.state != .suspect
+            let member = members[entry.owner], !member.isPresent
         else { return true }
         return now - member.lastPresent <= lifetime
     }
@@ -112,7 +112,7 @@ extension Node {
     package var hostnames: [NodeID: String] { records.hostnames(among: members) }
 
     /// The DNS name of the control plane. No machine can have it.
-    package static let controlPlaneName = Records.controlPlaneName
+    package static let controlPlaneName = "api"
 
     // MARK: - Addresses
 

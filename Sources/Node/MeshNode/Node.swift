@@ -104,7 +104,7 @@ package struct Node {
                 $0.identityCheck.advance(&$0.reachability, &$0.membership, &$0.cluster, &$0.context)
             }
         }
-        if records.isSettled { records.onApplyEntry?(nil) }
+        if records.isSettled { configuration.onApplyEntry?(nil) }
     }
 
     /// Dispatches an input to its component.

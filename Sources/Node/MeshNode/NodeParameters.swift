@@ -98,13 +98,13 @@ package struct NodeParameters: Sendable {
     /// The address families with Internet access outside the mesh at startup.
     package var internet: InternetFamilies = [.ipv4, .ipv6]
     /// The cipher suites that run fast on this machine.
-    package var suites: PacketSuites
+    package var suites = PacketSuites.available
     /// Whether the state directory survives a power failure. If not, the node never votes.
-    package var isDurable: Bool
+    package var isDurable = true
     /// Whether this machine already has datastore data.
-    package var hasClusterData: Bool
+    package var hasClusterData = false
     /// The bootstrap record exists but is unreadable, so the node never votes again.
-    package var hasLostVotes: Bool
+    package var hasLostVotes = false
     /// The server count to use if this machine bootstraps the cluster and the token cannot hold it.
     package var wantedServers: Int?
     /// Whether the interpreter can send datagrams over streams and additional UDP ports.
@@ -129,10 +129,6 @@ package struct NodeParameters: Sendable {
         self.identity = identity
         self.certificate = certificate
         self.listenPort = listenPort
-        suites = .available
-        isDurable = true
-        hasClusterData = false
-        hasLostVotes = false
     }
 
     package subscript<Value>(dynamicMember setting: WritableKeyPath<NodeSettings, Value>) -> Value {

@@ -33,11 +33,8 @@ struct DenialLog: Sendable {
         entry.lastSeen = now
         let isLogged =
             (entry.loggedAt.map { now - $0 >= Self.repeatInterval } ?? true)
-            && lines.allows(at: now, interval: Self.lineInterval, burst: Self.lineBurst)
-        if isLogged {
-            lines.charge(at: now, interval: Self.lineInterval)
-            entry.loggedAt = now
-        }
+            && lines.spend(at: now, interval: Self.lineInterval, burst: Self.lineBurst)
+        if isLogged { entry.loggedAt = now }
         let sameSource = recent.indices.filter { recent[$0].denial.source == denial.source }
         if sameSource.count >= Self.sourceLimit, let oldest = sameSource.first {
             recent.remove(at: oldest)

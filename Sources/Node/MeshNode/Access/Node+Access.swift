@@ -52,7 +52,7 @@ extension Node {
     package var accessRoster: AccessRoster {
         let hostnames = hostnames
         var roster = AccessRoster(directory: accessDirectory, names: [:])
-        roster.offline = Set(members.filter { $1.state != .alive && $1.state != .suspect }.keys)
+        roster.offline = Set(members.filter { !$1.isPresent }.keys)
         for (node, name) in hostnames {
             roster.names[node.bytes] = name
             roster.requestedNames[node.bytes] =
@@ -70,14 +70,10 @@ extension Node {
     /// The owner of every prefix in ``forwarding``, and of this machine's own.
     private var accessDirectory: AccessDirectory {
         let machines = machines
-        func apiAddress(of node: NodeID) -> [IPPrefix] {
-            guard node == cluster.serviceServer, let serviceAddress else { return [] }
-            return [IPPrefix(host: serviceAddress)]
-        }
         let local = AccessDirectory.Machine(
             id: id, invitedGroups: machines.invitedGroups(of: id),
             addresses: [ipv4, ipv6].compactMap { $0 },
-            workloads: routes.pods.local.networks + apiAddress(of: id),
+            workloads: routes.pods.local.networks + apiPrefixes(of: id),
             subnets: records.facts.offeredNetworks,
             exitPrefixes: records.facts.offeredExit?.blocks ?? [])
         let clusterIPs = services.clusterIPs?.prefixes.first
@@ -86,8 +82,8 @@ extension Node {
             let pods = routed.filter { routes.clusterNetworks.contains($0) && $0 != clusterIPs }
             return AccessDirectory.Machine(
                 id: node, invitedGroups: machines.invitedGroups(of: node),
-                addresses: [member.ipv4, member.certificate.ipv6].compactMap { $0 },
-                workloads: routes.podNetworks(of: member, machines) + pods + apiAddress(of: node),
+                addresses: member.addresses,
+                workloads: routes.podNetworks(of: member, machines) + pods + apiPrefixes(of: node),
                 subnets: routed.filter { !routes.clusterNetworks.contains($0) },
                 exitPrefixes: routes.exitPrefixes(through: node, machines))
         }

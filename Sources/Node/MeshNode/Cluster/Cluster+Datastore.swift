@@ -47,7 +47,7 @@ extension Cluster {
     }
 
     mutating func runDatastoreTimers(_ context: inout StepContext) {
-        guard let due = coordinator.deadline, due <= context.now.boot else { return }
+        guard context.isDue(coordinator.deadline) else { return }
         stepCoordinator(.timeout, &context)
     }
 
@@ -62,32 +62,5 @@ extension Cluster {
         facts.closesPorts = true
         facts.addressPlan = addressPlan == 0 ? nil : addressPlan
         stepFounding(.datastoreReady(caHash: caHash, facts: facts.encoded), &context)
-    }
-
-    /// Starts leaving the datastore permanently. The node stays in the mesh.
-    mutating func leave(_ context: inout StepContext) throws(ClusterLeaveError) {
-        if case .failure(.leaving(let problem)) = stepCoordinator(.leave, &context) {
-            throw problem
-        }
-    }
-
-    /// Starts to replace this machine's data with a copy from the other servers.
-    mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinError) {
-        if case .failure(.rejoining(let problem)) = stepCoordinator(.rejoin, &context) {
-            throw problem
-        }
-    }
-
-    /// Requests the removal of a dead machine from the datastore.
-    ///
-    /// - Returns: the machine's name in the datastore.
-    mutating func remove(
-        _ machine: String, _ context: inout StepContext
-    ) throws(ClusterRemoveError) -> String {
-        switch stepCoordinator(.remove(machine: machine), &context) {
-        case .success(let name): return name ?? machine
-        case .failure(.removing(let problem)): throw problem
-        case .failure(.leaving), .failure(.rejoining), .failure(.moving): throw .notServing
-        }
     }
 }

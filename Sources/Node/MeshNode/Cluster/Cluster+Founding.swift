@@ -52,7 +52,7 @@ extension Cluster {
     }
 
     mutating func runFoundingTimers(_ context: inout StepContext) {
-        guard let due = founding.deadline, due <= context.now.boot else { return }
+        guard context.isDue(founding.deadline) else { return }
         stepFounding(.timeout, &context)
     }
 

@@ -29,7 +29,7 @@ extension Cluster {
     }
 
     mutating func runLeaseTimers(_ context: inout StepContext) {
-        guard let due = leases.deadline, due <= context.now.boot else { return }
+        guard context.isDue(leases.deadline) else { return }
         var results: [LeaseAction] = []
         leases.timeout(at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)

@@ -26,9 +26,7 @@ extension Node {
             case .takeOver: .operatorTakeover
             case .reset(let bytes): .operatorReset(bytes)
             }
-        let refusal = step(at: now, into: &actions) {
-            $0.cluster.stepFounding(input, &$0.context)
-        }
+        let refusal = step(at: now, into: &actions) { $0.cluster.stepFounding(input, &$0.context) }
         if let refusal { throw refusal }
     }
 
@@ -36,18 +34,20 @@ extension Node {
     package mutating func leaveCluster(
         at now: Now, into actions: inout [NodeAction]
     ) throws(ClusterLeaveError) {
-        try step(at: now, into: &actions) { node throws(ClusterLeaveError) in
-            try node.cluster.leave(&node.context)
+        let outcome = step(at: now, into: &actions) {
+            $0.cluster.stepCoordinator(.leave, &$0.context)
         }
+        if case .failure(.leaving(let problem)) = outcome { throw problem }
     }
 
     /// Starts to replace this machine's data with a copy from the other servers.
     package mutating func rejoinCluster(
         at now: Now, into actions: inout [NodeAction]
     ) throws(ClusterRejoinError) {
-        try step(at: now, into: &actions) { node throws(ClusterRejoinError) in
-            try node.cluster.rejoin(&node.context)
+        let outcome = step(at: now, into: &actions) {
+            $0.cluster.stepCoordinator(.rejoin, &$0.context)
         }
+        if case .failure(.rejoining(let problem)) = outcome { throw problem }
     }
 
     /// Requests the removal of a dead machine from the datastore.
@@ -56,8 +56,13 @@ extension Node {
     package mutating func removeFromCluster(
         _ machine: String, at now: Now, into actions: inout [NodeAction]
     ) throws(ClusterRemoveError) -> String {
-        try step(at: now, into: &actions) { node throws(ClusterRemoveError) in
-            try node.cluster.remove(machine, &node.context)
+        let outcome = step(at: now, into: &actions) {
+            $0.cluster.stepCoordinator(.remove(machine: machine), &$0.context)
+        }
+        switch outcome {
+        case .success(let name): return name ?? machine
+        case .failure(.removing(let problem)): throw problem
+        case .failure(.leaving), .failure(.rejoining), .failure(.moving): throw .notServing
         }
     }
 

@@ -28,6 +28,12 @@ extension Node {
         }
     }
 
+    /// The address as a prefix if this node routes it to `node`, and otherwise nothing.
+    func apiPrefixes(of node: NodeID) -> [IPPrefix] {
+        guard node == cluster.serviceServer, let serviceAddress else { return [] }
+        return [IPPrefix(host: serviceAddress)]
+    }
+
     /// Set while this machine serves the address itself.
     package var servedAddress: IPAddress? {
         cluster.serviceServer == id ? serviceAddress : nil

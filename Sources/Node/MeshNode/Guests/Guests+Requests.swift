@@ -120,9 +120,8 @@ extension Guests {
             }.map(\.element),
             networks: networks(via: member, machines),
             nameServers: nameServers(via: member, machines),
-            unreached: machines.members.keys.sorted().filter { other in
-                machines.members[other]?.isPresent == true
-                    && machines.facts(of: other).release < .knowsGuests
+            unreached: machines.presentMembers.filter {
+                machines.facts(of: $0).release < .knowsGuests
             },
             offersExit: machines.facts(of: member).offeredExit != nil,
             openExits: machines.members.keys.sorted().filter { other in
@@ -135,9 +134,7 @@ extension Guests {
     /// member advertises or accepts.
     private func networks(via member: NodeID, _ machines: MachineDirectory) -> [IPPrefix] {
         let accepted = machines.facts(of: member).acceptedNetworks
-        let others =
-            machines.members.keys.filter { $0 != member && machines.members[$0]?.isPresent == true }
-            + [node]
+        let others = machines.presentMembers.filter { $0 != member } + [node]
         let carried = others.flatMap { machines.facts(of: $0).offeredNetworks }.filter(
             accepted.cover)
         return machines.meshPrefixes
@@ -146,9 +143,8 @@ extension Guests {
 
     /// A guest tries these in order, so DNS keeps working if the first one is down.
     private func nameServers(via member: NodeID, _ machines: MachineDirectory) -> [IPAddress] {
-        let others = machines.members.keys.sorted().filter { other in
-            machines.members[other]?.isPresent == true
-                && machines.facts(of: other).release >= .knowsGuests
+        let others = machines.presentMembers.filter {
+            machines.facts(of: $0).release >= .knowsGuests
         }
         let all = [member] + (others + [node]).filter { $0 != member }
         return all.prefix(Self.guestNameServerLimit).compactMap { server in

@@ -36,7 +36,7 @@ extension Guests {
 
     /// Publishes the guests served here, if that is due.
     mutating func runTimer(_ records: inout Records, _ context: inout StepContext) {
-        guard let due = deadline, due <= context.now.boot else { return }
+        guard context.isDue(deadline) else { return }
         records.publish(
             bucket: GuestEntry.bucket, key: GuestEntry.servedKey,
             value: announcement(at: context.now.boot), &context)

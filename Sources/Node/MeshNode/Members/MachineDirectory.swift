@@ -35,6 +35,9 @@ package struct MachineDirectory: Sendable {
         return Set((others + [ipv4, Node.serviceAddress(in: ipv4Range)]).compactMap { $0 })
     }
 
+    /// The members that are alive or suspect, ascending by ID.
+    var presentMembers: [NodeID] { members.compactMap { $1.isPresent ? $0 : nil }.sorted() }
+
     func label(of member: NodeID) -> String { members.label(of: member) }
 
     /// Returns a member's published facts. Empty until they arrive, and for earlier releases.

@@ -76,6 +76,9 @@ package struct Member: Sendable {
     /// The member's mesh IPv4 address after conflict resolution.
     package var ipv4: IPAddress? { address?.ipv4 }
 
+    /// The member's mesh addresses, IPv4 first.
+    var addresses: [IPAddress] { [ipv4, certificate.ipv6].compactMap { $0 } }
+
     /// Removes a session but keeps its byte counts.
     mutating func retire(sessionWithIndex index: UInt32) {
         for session in sessions where session.localIndex == index {

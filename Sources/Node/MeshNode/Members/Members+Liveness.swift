@@ -23,7 +23,7 @@ extension Members {
     }
 
     mutating func runLivenessTimers(_ context: inout StepContext) {
-        guard let due = swim.deadline, due <= context.now.boot else { return }
+        guard context.isDue(swim.deadline) else { return }
         var results: [SwimAction] = []
         swim.timeout(at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)
@@ -120,7 +120,7 @@ extension Members {
         }
         if let former {
             context.log(.notice, "member \(label(of: member)) was renamed from \(former)")
-        } else if found.state == .alive || found.state == .suspect {
+        } else if found.isPresent {
             logState(of: member, after: .unknown, &context)
         }
     }

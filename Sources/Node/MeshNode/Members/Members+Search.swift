@@ -85,7 +85,7 @@ extension Members {
 
     /// Notices the data that the packet threads have sent, once per second while a session exists.
     mutating func pollTraffic(_ context: inout StepContext) {
-        guard let due = nextTrafficPoll, due <= context.now.boot else { return }
+        guard context.isDue(nextTrafficPoll) else { return }
         nextTrafficPoll = nil
         for member in connected.sorted() {
             guard let activity = known[member]?.activity else { continue }

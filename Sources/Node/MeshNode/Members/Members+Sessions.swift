@@ -72,7 +72,7 @@ extension Members {
     }
 
     mutating func runTunnelTimers(_ context: inout StepContext) {
-        guard let due = tunnels.deadline, due <= context.now.boot else { return }
+        guard context.isDue(tunnels.deadline) else { return }
         var results: [TunnelAction] = []
         tunnels.timeout(at: context.now, random: &context.random, into: &results)
         apply(results, &context)

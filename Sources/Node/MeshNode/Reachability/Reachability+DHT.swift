@@ -12,14 +12,6 @@ package struct DHTSettings: Hashable, Sendable {
     package var isPlain: Bool
     /// Whether the node announces itself like a BitTorrent peer, which is publicly visible.
     package var announces: Bool
-
-    package init(mode: DHTMode, isPlain: Bool = false, announces: Bool = false) {
-        self.mode = mode
-        self.isPlain = isPlain
-        self.announces = announces
-    }
-
-    package static let off = DHTSettings(mode: .off)
 }
 
 /// The node's participation in a DHT: the public one, or an encrypted one among members.

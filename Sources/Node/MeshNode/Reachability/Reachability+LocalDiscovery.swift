@@ -22,7 +22,7 @@ extension Reachability {
             deferredContacts = nil
             for service in services where !isLinkCrowded { contact(service, &context) }
         }
-        guard let due = localDiscovery?.deadline, due <= context.now.boot else { return }
+        guard context.isDue(localDiscovery?.deadline) else { return }
         var results: [LocalDiscoveryAction] = []
         localDiscovery?.timeout(
             at: context.now.boot, random: &context.random, into: &results)

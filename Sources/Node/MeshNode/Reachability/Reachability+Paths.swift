@@ -46,7 +46,7 @@ extension Reachability {
 
     /// Emits `pathTimersDue` if a path timer has expired.
     func checkPathTimers(_ context: inout StepContext) {
-        if let due = paths.deadline, due <= context.now.boot { context.emit(.pathTimersDue) }
+        if context.isDue(paths.deadline) { context.emit(.pathTimersDue) }
     }
 
     /// Updates every path that is due, based on its recent traffic.

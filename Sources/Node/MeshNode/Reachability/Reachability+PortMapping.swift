@@ -49,7 +49,7 @@ extension Reachability {
     }
 
     mutating func runPortMappingTimers(_ context: inout StepContext) {
-        guard let due = portMapper?.deadline, due <= context.now.boot else { return }
+        guard context.isDue(portMapper?.deadline) else { return }
         var results: [PortMappingAction] = []
         portMapper?.timeout(at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)

@@ -17,7 +17,6 @@ import PathDiscovery
 struct Reachability {
     let node: NodeID
     let listenPort: UInt16
-    let token: NetworkToken
     var secrets: DiscoverySecrets
     var paths: PathFinder
     var localDiscovery: LocalDiscovery?
@@ -46,8 +45,7 @@ struct Reachability {
     ) {
         node = configuration.identity.node
         listenPort = configuration.listenPort
-        token = configuration.token
-        secrets = DiscoverySecrets(token: token.discoverySecret)
+        secrets = DiscoverySecrets(token: configuration.token.discoverySecret)
         paths = PathFinder(
             configuration: PathConfiguration(
                 configuration, rules: rules, bootNonce: random.next() | 1))

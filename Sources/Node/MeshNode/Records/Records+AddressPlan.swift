@@ -138,11 +138,6 @@ package struct AddressRangeChoice: Hashable, Sendable {
     package var generation: UInt32
     /// An index into ``MeshAddressRanges/candidates``.
     package var index: Int
-
-    package init(generation: UInt32, index: Int) {
-        self.generation = generation
-        self.index = index
-    }
 }
 
 extension MachineFacts {

@@ -51,7 +51,7 @@ extension Records {
     }
 
     mutating func runLedgerTimers(_ context: inout StepContext) {
-        guard let due = ledger.deadline, due <= context.now.boot else { return }
+        guard context.isDue(ledger.deadline) else { return }
         var results: [LedgerAction] = []
         ledger.timeout(at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)

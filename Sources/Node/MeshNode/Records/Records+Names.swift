@@ -125,7 +125,7 @@ extension Records {
         if !zoneContent.controlPlane.isEmpty {
             hosts.append(
                 HostEntry(
-                    name: Records.controlPlaneName, addresses: zoneContent.controlPlane,
+                    name: Node.controlPlaneName, addresses: zoneContent.controlPlane,
                     isAlias: true))
         }
         let zone = names.zone
@@ -133,7 +133,7 @@ extension Records {
             mesh.services.usable.isEmpty
             ? []
             : published.records.map(\.name)
-                + (all.map(\.name) + [Records.controlPlaneName]).compactMap {
+                + (all.map(\.name) + [Node.controlPlaneName]).compactMap {
                     DNSName($0)?.appending(zone)
                 }
         let services = mesh.services.records(in: zone, besides: Set(reserved))
@@ -190,7 +190,7 @@ extension Records {
                 ClusterPeer(
                     id: id, staticKey: member.certificate.staticKey, ipv4: member.address?.ipv4,
                     ipv6: member.certificate.ipv6, hostname: member.record?.hostname ?? id.short,
-                    dnsLabel: names[id], isAlive: member.state != .dead && member.state != .left,
+                    dnsLabel: names[id], isAlive: member.isInZone,
                     isObserved: member.state != .unknown, mayServe: mayServe(member.certificate),
                     routesPods: member.routesPods || member.facts.podNetworks != nil)
             }

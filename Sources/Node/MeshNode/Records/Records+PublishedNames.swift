@@ -76,7 +76,7 @@ extension Records {
         let key = PublishedName.key(owner, zone: names.zone)
         if name == names.zone, type == .cname { throw .alias("@") }
         guard let machine = hostnames.first(where: { DNSName($0.value) == DNSName(key) }) else {
-            if key == Records.controlPlaneName { throw .hostName(key) }
+            if key == Node.controlPlaneName { throw .hostName(key) }
             return
         }
         guard machine.key == node else { throw .hostName(key) }

@@ -29,8 +29,6 @@ struct Records: Sendable {
     /// The static IPv4 address, if one is configured.
     let fixedIPv4: IPAddress?
     let hasClusterData: Bool
-    /// Called before each peer entry is applied; see ``NodeParameters/onApplyEntry``.
-    let onApplyEntry: (@Sendable (Bytes32?) -> Void)?
     let ipv6: IPAddress
     var ledger: LedgerState
     /// The forgotten machines whose entries are still in the ledger.
@@ -67,7 +65,6 @@ struct Records: Sendable {
         listenPort = configuration.listenPort
         fixedIPv4 = configuration.fixedIPv4
         hasClusterData = configuration.hasClusterData
-        onApplyEntry = configuration.onApplyEntry
         ipv6 = configuration.certificate.ipv6
         var ledgerConfiguration = LedgerConfiguration(
             meshID: token.meshID, signer: configuration.identity.signingKey,

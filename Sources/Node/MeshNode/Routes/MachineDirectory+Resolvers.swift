@@ -48,11 +48,7 @@ extension MachineDirectory {
         own.offeredNetworks = settings.subnets
         own.mappedNetworks = settings.mappedNetworks
         own.networkResolvers = settings.networkResolvers
-        return ([own] + presentFacts).filter { $0.offeredNetworks.contains(network) }
-    }
-
-    private var presentFacts: [MachineFacts] {
-        members.keys.sorted().compactMap { members[$0] }.filter(\.isPresent).map(\.facts)
+        return ([own] + presentMembers.map(facts)).filter { $0.offeredNetworks.contains(network) }
     }
 }
 

@@ -36,7 +36,7 @@ extension MachineFacts {
     /// ``mappedNetworks`` in the order of their advertised prefixes.
     var prefixMappings: [PrefixMapping] { PrefixMapping.list(mappedNetworks) }
 
-    private static func entry(_ network: IPPrefix) -> [UInt8] {
+    static func entry(_ network: IPPrefix) -> [UInt8] {
         [network.address.isIPv4 ? 4 : 6, UInt8(clamping: network.length)] + network.address.bytes
     }
 }

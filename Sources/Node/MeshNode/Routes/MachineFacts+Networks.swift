@@ -49,8 +49,7 @@ extension MachineFacts {
     private mutating func setNetworks(_ networks: [IPPrefix], _ tag: Tag) {
         var writer = ByteWriter(capacity: 64)
         for network in networks.prefix(Self.networkLimit) {
-            let family: UInt8 = network.address.isIPv4 ? 4 : 6
-            writer.write(short: [family, UInt8(clamping: network.length)] + network.address.bytes)
+            writer.write(short: Self.entry(network))
         }
         self[tag] = writer.bytes.isEmpty ? nil : writer.bytes
     }

@@ -31,23 +31,16 @@ package struct LocalPods: Hashable, Sendable {
 /// member's address. A member therefore cannot hijack a LAN or another member's pods with a claim,
 /// and a machine outside the cluster has no pod routes.
 struct PodRoutes: Sendable {
-    private(set) var local: LocalPods
+    private(set) var local = LocalPods()
     private var networks: [IPAddress: [IPPrefix]] = [:]
     /// Machines that were denied cluster membership because they do not support pod routes.
     var outdated: Set<NodeID> = []
 
-    init(_ local: LocalPods) {
-        self.local = local
-        networks = Self.byGateway(local)
-    }
+    init(_ local: LocalPods) { update(local) }
 
     mutating func update(_ local: LocalPods) {
         self.local = local
-        networks = Self.byGateway(local)
-    }
-
-    private static func byGateway(_ local: LocalPods) -> [IPAddress: [IPPrefix]] {
-        Dictionary(grouping: local.routes, by: \.gateway).mapValues { $0.map(\.network) }
+        networks = Dictionary(grouping: local.routes, by: \.gateway).mapValues { $0.map(\.network) }
     }
 
     /// All prefixes that Kubernetes routes to members, claimed or not. Excludes default routes.

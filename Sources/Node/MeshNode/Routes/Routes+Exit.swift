@@ -55,7 +55,7 @@ extension Routes {
         }
         // Without a mesh IPv4 address, the exit node would reject the packets' source address.
         if machines.ipv4 == nil { families.remove(.ipv4) }
-        return .mesh(families, exit: [member.certificate.ipv6] + [member.ipv4].compactMap { $0 })
+        return .mesh(families, exit: member.addresses.reversed())
     }
 
     func exitStatus(_ machines: MachineDirectory) -> ExitStatus? {

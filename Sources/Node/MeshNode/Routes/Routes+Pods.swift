@@ -21,9 +21,7 @@ extension Routes {
         guard !pods.local.routes.isEmpty, let claimed = member.facts.podNetworks,
             !claimed.isEmpty
         else { return [] }
-        return pods.networks(
-            claimed: claimed, at: [member.ipv4, member.certificate.ipv6].compactMap { $0 },
-            mesh: machines.meshPrefixes)
+        return pods.networks(claimed: claimed, at: member.addresses, mesh: machines.meshPrefixes)
     }
 
     /// The status of every pod CIDR that this machine must reach, sorted. Empty if it has no pods.
@@ -34,7 +32,7 @@ extension Routes {
         for node in machines.members.keys.sorted() {
             guard let member = machines.members[node], member.isPresent else { continue }
             let carried = podNetworks(of: member, machines)
-            let addresses = [member.ipv4, member.certificate.ipv6]
+            let addresses = member.addresses
             for network in member.facts.podNetworks ?? [] {
                 let state: PodStatus.State =
                     carried.contains(network) ? .direct : podState(of: network, at: addresses)
@@ -54,9 +52,7 @@ extension Routes {
     }
 
     /// Returns the state of a pod CIDR that a member claims but that is not routed directly to it.
-    private func podState(
-        of network: IPPrefix, at addresses: [IPAddress?]
-    ) -> PodStatus.State {
+    private func podState(of network: IPPrefix, at addresses: [IPAddress]) -> PodStatus.State {
         if let route = pods.local.routes.first(where: { $0.network == network }) {
             return addresses.contains(route.gateway) ? .reserved : .elsewhere(route.gateway)
         }

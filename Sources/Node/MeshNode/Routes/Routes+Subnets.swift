@@ -36,11 +36,10 @@ extension Routes {
     private func routeRules(_ machines: MachineDirectory, _ paths: PathFinder) -> RouteRules {
         RouteRules(
             outside: outside, mesh: machines.meshPrefixes, pods: pods.routed,
-            endpoints: machines.members.keys.sorted().compactMap { node in
-                guard let member = machines.members[node], member.isPresent,
-                    let address = member.endpoint,
-                    !address.isRelayed
-                else { return nil }
+            endpoints: machines.presentMembers.compactMap { node in
+                guard let address = machines.members[node]?.endpoint, !address.isRelayed else {
+                    return nil
+                }
                 return (paths.remote(of: address).ip.unmapped, node)
             })
     }
@@ -71,10 +70,7 @@ extension Routes {
     }
 
     private func machinesAccepting(_ network: IPPrefix, _ machines: MachineDirectory) -> [NodeID] {
-        machines.members.filter {
-            $0.value.isPresent && $0.value.facts.acceptedNetworks.cover(network)
-        }
-        .keys.sorted()
+        machines.presentMembers.filter { machines.facts(of: $0).acceptedNetworks.cover(network) }
     }
 
     private func routeState(

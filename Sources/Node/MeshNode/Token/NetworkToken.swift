@@ -203,14 +203,7 @@ extension NetworkToken {
 
     /// Lower-case letters, digits and inner hyphens, at most 32: it becomes a DNS label.
     package static func isValidName(_ name: String) -> Bool {
-        let bytes = Array(name.utf8)
-        return (1...32).contains(bytes.count) && bytes.first != UInt8(ascii: "-")
-            && bytes.last != UInt8(ascii: "-")
-            && bytes.allSatisfy {
-                (UInt8(ascii: "a")...UInt8(ascii: "z")).contains($0)
-                    || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0)
-                    || $0 == UInt8(ascii: "-")
-            }
+        name.utf8.count <= 32 && MachineRecord.isValidHostname(name) && name == name.lowercased()
     }
 
     /// Whether `plan` is a unicast IPv4 prefix from /8 to /28: large enough for a mesh, but not

@@ -95,7 +95,7 @@ struct Trust: Sendable {
     }
 
     mutating func runTimers(_ context: inout StepContext) {
-        guard let due = deadline, due <= context.now.boot else { return }
+        guard context.isDue(deadline) else { return }
         update(&context) { $0.timeout(at: $1.boot, into: &$2) }
     }
 
@@ -200,11 +200,8 @@ struct Trust: Sendable {
             log.state.revocationDigest != confirmed?.revocations
             || fact?.secretHash != confirmed?.fact?.secretHash
         let (interval, burst) = (Self.confirmationInterval, Self.confirmationBurst)
-        if !isUrgent {
-            guard confirmations.allows(at: now, interval: interval, burst: burst) else {
-                return confirmed?.fact
-            }
-            confirmations.charge(at: now, interval: interval)
+        guard isUrgent || confirmations.spend(at: now, interval: interval, burst: burst) else {
+            return confirmed?.fact
         }
         confirmed = (fact, log.state.revocationDigest)
         return fact

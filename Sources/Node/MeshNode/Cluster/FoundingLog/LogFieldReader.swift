@@ -86,6 +86,10 @@ package struct LogFieldReader {
         return NodeID(bytes)
     }
 
+    mutating func nodes() throws(LogParseError) -> [NodeID] {
+        try list { words throws(LogParseError) in try words.node() }
+    }
+
     mutating func address() throws(LogParseError) -> IPAddress {
         guard let address = IPAddress(String(try word())) else { throw LogParseError() }
         return address

@@ -68,8 +68,7 @@ extension FoundingInput {
         case "reset": self = .reset(try words.bytes())
         case "voter-seen": self = .voterSeen(try words.node())
         case "names-voters": self = .namesVoters(try words.node())
-        case "reachable":
-            self = .reachable(try words.list { words throws(LogParseError) in try words.node() })
+        case "reachable": self = .reachable(try words.nodes())
         case "datastore-ready":
             let caHash = try words.bytes32()
             let facts = try words.lastBytes()
@@ -80,9 +79,7 @@ extension FoundingInput {
         case "addressable": self = .addressable(try words.flag())
         case "founders":
             self = .founders(
-                try words.optional { words throws(LogParseError) in
-                    Set(try words.list { words throws(LogParseError) in try words.node() })
-                })
+                try words.optional { words throws(LogParseError) in Set(try words.nodes()) })
         case "owner":
             self = .owner(
                 try words.optional { words throws(LogParseError) in try words.node() },
@@ -138,11 +135,8 @@ extension ClusterInput {
                 })
         case "rejoin": self = .rejoin
         case "remove": self = .remove(machine: try words.text())
-        case "revoked":
-            self = .revoked(Set(try words.list { words throws(LogParseError) in try words.node() }))
-        case "move-leader":
-            self = .moveLeader(
-                from: try words.list { words throws(LogParseError) in try words.node() })
+        case "revoked": self = .revoked(Set(try words.nodes()))
+        case "move-leader": self = .moveLeader(from: try words.nodes())
         case "timeout": self = .timeout
         default: throw LogParseError()
         }
