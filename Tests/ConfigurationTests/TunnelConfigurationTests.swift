@@ -67,7 +67,7 @@ struct TunnelConfigurationTests {
             first.allowedIPs.map(\.description) == [
                 "10.9.0.2/32", "fd00:9::2/128", "192.168.7.0/24",
             ])
-        #expect(first.endpoint == TunnelEndpoint(host: "vpn.example.org", port: 51820))
+        #expect(first.endpoint == HostAndPort(host: "vpn.example.org", port: 51820))
         #expect(first.persistentKeepalive == .seconds(25))
         #expect(second.presharedKey == nil)
         #expect(second.endpoint?.description == "[fd00:1::7]:4000")

@@ -48,7 +48,7 @@ extension NodeOption {
             return apply(
                 Setting(
                     option: self, values: (stored.values[rawValue] ?? []).map(normalized), path: ""),
-                to: &options, [])
+                &options, [])
         } catch {
             return error.problems
         }

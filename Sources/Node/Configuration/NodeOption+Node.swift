@@ -117,11 +117,11 @@ extension NodeOption {
             + "connection, and neither relays for peers nor serves the DHT. (default: off)"
     ) { $0.isMetered = $1 }
 
-    package static let relayTLS = NodeOption(
-        "relay-tls", "on|off",
+    package static let relayTLS = NodeOption.toggle(
+        "relay-tls",
         "Accept TLS connections on port 443 from peers whose network blocks all other "
-            + "traffic. (default: off)", takes: "on or off", onOrOff
-    ) { $0.relaysOverTLS = $1 }.withBooleanValues(on: "on", off: "off").shared
+            + "traffic. (default: off)"
+    ) { $0.relaysOverTLS = $1 }.shared
 
     package static let portMapping = NodeOption(
         "port-mapping", "auto|off",
@@ -131,13 +131,12 @@ extension NodeOption {
         "EDGEVPNNATMAP"
     ).shared
 
-    package static let birthdayPunching = NodeOption(
-        "birthday-punching", "on|off",
+    package static let birthdayPunching = NodeOption.toggle(
+        "birthday-punching",
         "Try for a direct path where ordinary hole punching fails, by opening up to 256 "
             + "local ports or probing 512 ports of the peer's NAT. Set this on both nodes. "
-            + "(default: off)",
-        takes: "on or off", onOrOff
-    ) { $0.guessesPorts = $1 }.withBooleanValues(on: "on", off: "off").shared
+            + "(default: off)"
+    ) { $0.guessesPorts = $1 }.shared
 
     package static let openFirewall = NodeOption.flag(
         "open-firewall",
@@ -169,12 +168,11 @@ extension NodeOption {
         takes: "off, all or prefixes such as 192.168.7.0/24", acceptedNetworks
     ) { $0.acceptedNetworks = $1.flatMap { $0 } }.withBooleanValues(on: "all", off: "off")
 
-    package static let routeMasquerade = NodeOption(
-        "route-masquerade", "on|off",
+    package static let routeMasquerade = NodeOption.toggle(
+        "route-masquerade",
         "Apply source NAT to traffic forwarded to --route subnets. Turn this off if "
-            + "those subnets have a route back to the mesh. (default: on)",
-        takes: "on or off", onOrOff
-    ) { $0.masqueradesRoutes = $1 }.withBooleanValues(on: "on", off: "off")
+            + "those subnets have a route back to the mesh. (default: on)"
+    ) { $0.masqueradesRoutes = $1 }
 
     package static let trustedNetwork = NodeOption.list(
         "trusted-network", "subnet",

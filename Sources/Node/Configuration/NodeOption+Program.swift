@@ -62,8 +62,8 @@ extension NodeOption {
         "Serve the HTTP API on unix:PATH or on ADDRESS:PORT (in addition to the default "
             + "socket), or pass off to disable it. (default: unix:/run/edgevpn/api.sock)",
         takes: "unix:/PATH (at most \(APIAddress.longestPath) bytes), ADDRESS:PORT or off",
-        APIOptionValue.init
-    ) { $0.api = $1.address }.withBooleanValues(off: "off").withEdgevpnName("APILISTEN")
+        apiAddress
+    ) { $0.api = $1 }.withBooleanValues(off: "off").withEdgevpnName("APILISTEN")
 
     package static let apiSocketGroup = NodeOption(
         "api-socket-group", "group",
@@ -92,11 +92,11 @@ extension NodeOption {
             + "directories. Can be repeated. (default: none)", takes: "a directory", { $0 }
     ) { _, _ in }
 
-    package static let sandbox = NodeOption(
-        "sandbox", "on|off",
+    package static let sandbox = NodeOption.toggle(
+        "sandbox",
         "Handle network input as an unprivileged user, and leave what requires root to a helper "
-            + "process. (default: on)", takes: "on or off", onOrOff
-    ) { $0.usesSandbox = $1 }.withBooleanValues(on: "on", off: "off")
+            + "process. (default: on)"
+    ) { $0.usesSandbox = $1 }
 
     package static let logLevel = NodeOption(
         "log-level", nil,
@@ -112,14 +112,9 @@ extension NodeOption {
     ) { $0.logFormat = $1 }
 }
 
-/// The API's address, or `nil` for `off`.
-private struct APIOptionValue {
-    let address: APIAddress?
-
-    init?(_ text: String) {
-        address = APIAddress(text)
-        if address == nil, text != "off" { return nil }
-    }
+/// Returns `.some(nil)` for `off`.
+private func apiAddress(_ text: String) -> APIAddress?? {
+    text == "off" ? .some(nil) : APIAddress(text).map { Optional($0) }
 }
 
 /// Parses a log level, including edgevpn's level names.

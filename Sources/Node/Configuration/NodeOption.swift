@@ -27,20 +27,20 @@ package struct NodeOption: Sendable {
     /// The option's own values for on and off. YAML has several synonyms for each, and tools that
     /// write YAML convert between them.
     private var booleanValues: (on: String?, off: String)?
-    private let read: Read
+    let apply: Apply
 
     /// Applies the highest-precedence setting of an option.
     ///
     /// - Parameter datastores: the supported cluster types.
     /// - Returns: the errors in the setting.
-    typealias Read =
+    typealias Apply =
         @Sendable (Setting, inout DaemonOptions, _ datastores: [DatastoreKind]) -> [ConfigError]
 
-    init(_ name: String, _ valueName: String?, _ help: String, read: @escaping Read) {
+    init(_ name: String, _ valueName: String?, _ help: String, apply: @escaping Apply) {
         rawValue = name
         self.valueName = valueName
         self.help = help
-        self.read = read
+        self.apply = apply
     }
 
     /// - Parameter expected: describes the accepted values, for error messages.
@@ -85,6 +85,15 @@ package struct NodeOption: Sendable {
             .withBooleanValues(on: "true", off: "false")
     }
 
+    /// Creates an option whose value is `on` or `off`.
+    static func toggle(
+        _ name: String, _ help: String, set: @escaping @Sendable (inout DaemonOptions, Bool) -> Void
+    ) -> NodeOption {
+        NodeOption(
+            name, "on|off", help, takes: "on or off", { ["on": true, "off": false][$0] }, set: set
+        ).withBooleanValues(on: "on", off: "off")
+    }
+
     /// Whether the option is a boolean, which takes no value on the command line.
     package var isFlag: Bool { booleanValues?.on == "true" }
 
@@ -113,13 +122,8 @@ package struct NodeOption: Sendable {
     }
 }
 
-extension NodeOption: Hashable {
-    package static func == (first: NodeOption, second: NodeOption) -> Bool {
-        first.rawValue == second.rawValue
-    }
-
-    package func hash(into hasher: inout Hasher) { hasher.combine(rawValue) }
-}
+/// Options are compared, hashed and encoded by their name.
+extension NodeOption: RawRepresentable, Hashable, Codable {}
 
 extension NodeOption: CaseIterable {
     package static let allCases: [NodeOption] = [
@@ -203,12 +207,6 @@ extension NodeOption: CaseIterable {
     func isEmptyList(_ values: [String]) -> Bool {
         isList && (values == [""] || (values == ["none"] && isValid?("none") == false))
     }
-
-    func apply(
-        _ setting: Setting, to config: inout DaemonOptions, _ datastores: [DatastoreKind]
-    ) -> [ConfigError] {
-        read(setting, &config, datastores)
-    }
 }
 
 extension Setting {
@@ -221,17 +219,4 @@ extension Setting {
             fix: "use \(expected)" + (isJoinedList ? "; for several values, repeat the option" : "")
         )
     }
-}
-
-extension NodeOption: Codable {
-    package init(from decoder: any Decoder) throws {
-        let container = try decoder.singleValueContainer()
-        let text = try container.decode(String.self)
-        guard let value = NodeOption(rawValue: text) else {
-            throw DecodingError.dataCorruptedError(in: container, debugDescription: "not an option")
-        }
-        self = value
-    }
-
-    package func encode(to encoder: any Encoder) throws { try rawValue.encode(to: encoder) }
 }

@@ -57,7 +57,6 @@ extension [DatastoreKind] {
     }
 }
 
-func onOrOff(_ text: String) -> Bool? { ["on": true, "off": false][text] }
 func nonEmpty(_ text: String) -> String? { text.isEmpty ? nil : text }
 
 /// The maximum number of packet threads, more than any NIC can keep busy.
@@ -178,11 +177,8 @@ func resolverRoute(_ text: String) -> DNSRoute? {
 
 /// Parses a DNS server in an advertised subnet. It is queried over plain DNS.
 func networkResolver(_ text: String) -> NetworkResolver? {
-    let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-    guard parts.count == 2, let suffix = domainName(String(parts[0])),
-        let server = socketAddress(String(parts[1]), port: 53)
-    else { return nil }
-    return NetworkResolver(suffix: suffix, server: server)
+    guard let route = resolverRoute(text), route.upstream.tlsName == nil else { return nil }
+    return NetworkResolver(suffix: route.suffix, server: route.upstream.address)
 }
 
 /// Parses octal permission bits that let the owner read and write.

@@ -31,7 +31,7 @@ package struct ResolvedOptions: Sendable {
         var options = defaults
         for option in NodeOption.allCases {
             guard let setting = settings[option] else { continue }
-            problems += option.apply(setting, to: &options, datastores)
+            problems += option.apply(setting, &options, datastores)
         }
         problems += OptionConflicts(options, settings, datastores).problems
         guard problems.isEmpty else { throw ConfigErrors(problems) }
@@ -96,7 +96,7 @@ package struct ResolvedOptions: Sendable {
         func effect(of setting: Setting?) -> DaemonOptions? {
             var options = defaults
             guard let setting else { return options }
-            return setting.option.apply(setting, to: &options, datastores).isEmpty ? options : nil
+            return setting.option.apply(setting, &options, datastores).isEmpty ? options : nil
         }
         return first?.values == second?.values || effect(of: first) == effect(of: second)
     }

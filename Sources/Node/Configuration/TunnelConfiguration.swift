@@ -59,7 +59,8 @@ package struct TunnelPeerSettings: Sendable {
     package var presharedKey: SecretBytes?
     /// Inner addresses sent to this peer and accepted from it.
     package var allowedIPs: [IPPrefix]
-    package var endpoint: TunnelEndpoint?
+    /// A hostname is retried until it resolves.
+    package var endpoint: HostAndPort?
     package var persistentKeepalive: Duration?
 
     init(publicKey: StaticPublicKey, allowedIPs: [IPPrefix]) {
@@ -68,16 +69,7 @@ package struct TunnelPeerSettings: Sendable {
     }
 }
 
-/// A peer's endpoint: an address, or a hostname that is retried until it resolves.
-package struct TunnelEndpoint: Hashable, Sendable, CustomStringConvertible {
-    package var host: String
-    package var port: UInt16
-
-    package init(host: String, port: UInt16) {
-        self.host = host
-        self.port = port
-    }
-
+extension HostAndPort {
     /// - Parameter text: `HOST`, `HOST:PORT` or `[ADDRESS]:PORT`.
     /// - Parameter port: the default port; 0 requires `text` to have one.
     package init?(_ text: String, port: UInt16) {
@@ -90,8 +82,6 @@ package struct TunnelEndpoint: Hashable, Sendable, CustomStringConvertible {
             return nil
         }
     }
-
-    package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
 extension TunnelConfiguration {

@@ -19,7 +19,7 @@ struct TunnelConfigurationParser {
         var publicKey: StaticPublicKey?
         var presharedKey: SecretBytes?
         var allowedIPs: [IPPrefix] = []
-        var endpoint: TunnelEndpoint?
+        var endpoint: HostAndPort?
         var persistentKeepalive: Duration?
         /// Keys seen so far, in lower case, with their lines.
         var seen: [String: Int] = [:]
@@ -116,9 +116,11 @@ struct TunnelConfigurationParser {
         }
         // For a repeated setting, the last value wins and lists accumulate.
         section.seen[key.lowercased()] = number
-        if let wrong = setter.apply(value, number, &section) {
+        do throws(ValueError) {
+            try setter.apply(value, &section)
+        } catch {
             let shown = setter.isSecret ? "the value" : quoted(value)
-            addError(number, "\(key): \(shown) is not \(wrong.expected)", fix: wrong.fix)
+            addError(number, "\(key): \(shown) is not \(error.expected)", fix: error.fix)
         }
     }
 
@@ -133,15 +135,15 @@ struct TunnelConfigurationParser {
 
 extension TunnelConfigurationParser {
     /// Describes the expected value after a parse error.
-    struct ValueError {
+    private struct ValueError: Error {
         var expected: String
         var fix: String
     }
 
     private struct Setter {
         var isSecret = false
-        /// Stores the value, or returns what was expected.
-        var apply: @Sendable (Substring, Int, inout Section) -> ValueError?
+        /// Stores the value, or throws what was expected.
+        var apply: @Sendable (Substring, inout Section) throws(ValueError) -> Void
     }
 
     private static let keyFormat = ValueError(
@@ -153,127 +155,115 @@ extension TunnelConfigurationParser {
         "PublicKey, PresharedKey, AllowedIPs, Endpoint, PersistentKeepalive"
 
     private static let interfaceKeys: [String: Setter] = [
-        "privatekey": Setter(isSecret: true) { value, _, section in
-            guard let secret = secretKey(value) else { return keyFormat }
+        "privatekey": Setter(isSecret: true) { value, section throws(ValueError) in
+            guard let secret = secretKey(value) else { throw keyFormat }
             section.privateKey = StaticPrivateKey(secret)
-            return nil
         },
-        "listenport": Setter { value, _, section in
+        "listenport": Setter { value, section throws(ValueError) in
             guard let port = decimal(value).flatMap({ UInt16(exactly: $0) }) else {
-                return ValueError(expected: "a port", fix: "use a number from 0 to 65535")
+                throw ValueError(expected: "a port", fix: "use a number from 0 to 65535")
             }
             section.listenPort = port
-            return nil
         },
-        "fwmark": Setter { value, _, section in
+        "fwmark": Setter { value, section throws(ValueError) in
             guard let mark = value == "off" ? 0 : number32(value) else {
-                return ValueError(
+                throw ValueError(
                     expected: "a firewall mark", fix: "use a 32-bit number such as 0x1234, or off"
                 )
             }
             section.firewallMark = mark
-            return nil
         },
-        "mtu": Setter { value, _, section in
+        "mtu": Setter { value, section throws(ValueError) in
             guard let mtu = decimal(value), mtu == 0 || (576...65_535).contains(mtu) else {
-                return ValueError(expected: "an MTU", fix: "use a number from 576 to 65535")
+                throw ValueError(expected: "an MTU", fix: "use a number from 576 to 65535")
             }
             section.mtu = mtu == 0 ? nil : mtu
-            return nil
         },
-        "dns": Setter { value, _, section in
+        "dns": Setter { value, section throws(ValueError) in
             for item in items(value) {
                 if let address = IPAddress(String(item)) {
                     section.nameServers.append(address)
                 } else if isHost(String(item)) {
                     section.searchDomains.append(String(item))
                 } else {
-                    return ValueError(
+                    throw ValueError(
                         expected: "a list of DNS servers and domains",
                         fix: "use a comma-separated list of addresses and domains")
                 }
             }
-            return nil
         },
-        "table": Setter { value, _, section in
+        "table": Setter { value, section throws(ValueError) in
             switch value.lowercased() {
             case "", "auto": section.routing = .automatic
             case "off": section.routing = .off
             case "main": section.routing = .table(254)
             default:
                 guard let table = number32(value), table > 0 else {
-                    return ValueError(
+                    throw ValueError(
                         expected: "a routing table", fix: "use a table number, auto or off")
                 }
                 section.routing = .table(table)
             }
-            return nil
         },
-        "preup": Setter { value, _, section in add(value, to: &section.hooks.preUp) },
-        "postup": Setter { value, _, section in add(value, to: &section.hooks.postUp) },
-        "predown": Setter { value, _, section in add(value, to: &section.hooks.preDown) },
-        "postdown": Setter { value, _, section in add(value, to: &section.hooks.postDown) },
+        "preup": Setter { value, section in add(value, to: &section.hooks.preUp) },
+        "postup": Setter { value, section in add(value, to: &section.hooks.postUp) },
+        "predown": Setter { value, section in add(value, to: &section.hooks.preDown) },
+        "postdown": Setter { value, section in add(value, to: &section.hooks.postDown) },
         // Nothing but the file changes this tunnel, so there is nothing to save.
-        "saveconfig": Setter { _, _, _ in nil },
+        "saveconfig": Setter { _, _ in },
         // The Android app writes these keys. Here, all applications use the tunnel.
-        "includedapplications": Setter { _, _, _ in nil },
-        "excludedapplications": Setter { _, _, _ in nil },
-        "address": Setter { value, _, section in
+        "includedapplications": Setter { _, _ in },
+        "excludedapplications": Setter { _, _ in },
+        "address": Setter { value, section throws(ValueError) in
             for item in items(value) {
                 guard let address = interfaceAddress(item) else {
-                    return ValueError(
+                    throw ValueError(
                         expected: "a list of addresses", fix: "use ADDRESS/LENGTH, ADDRESS/LENGTH"
                     )
                 }
                 if !section.addresses.contains(address) { section.addresses.append(address) }
             }
-            return nil
         },
     ]
 
     private static let peerKeys: [String: Setter] = [
         // Treated as secret, because users sometimes paste the private key here.
-        "publickey": Setter(isSecret: true) { value, _, section in
+        "publickey": Setter(isSecret: true) { value, section throws(ValueError) in
             guard let bytes = [UInt8](base64: value), let key = Bytes32(bytes) else {
-                return keyFormat
+                throw keyFormat
             }
             section.publicKey = StaticPublicKey(key)
-            return nil
         },
-        "presharedkey": Setter(isSecret: true) { value, _, section in
-            if value.isEmpty { return nil }
-            guard let secret = secretKey(value) else { return keyFormat }
+        "presharedkey": Setter(isSecret: true) { value, section throws(ValueError) in
+            if value.isEmpty { return }
+            guard let secret = secretKey(value) else { throw keyFormat }
             // wg(8) writes all zeros for no key.
             let isZero = secret.withBytes { bytes in (0..<32).allSatisfy { bytes[$0] == 0 } }
             section.presharedKey = isZero ? nil : secret
-            return nil
         },
-        "allowedips": Setter { value, _, section in
+        "allowedips": Setter { value, section throws(ValueError) in
             for item in items(value) {
                 guard let prefix = IPPrefix(String(item)) ?? netmaskPrefix(item) else {
-                    return ValueError(
+                    throw ValueError(
                         expected: "a list of prefixes",
                         fix: "use ADDRESS/LENGTH, ADDRESS/LENGTH")
                 }
                 section.allowedIPs.append(prefix)
             }
-            return nil
         },
-        "endpoint": Setter { value, _, section in
+        "endpoint": Setter { value, section throws(ValueError) in
             guard let (host, port) = splitHostPort(String(value)), isHost(host) else {
-                return ValueError(
+                throw ValueError(
                     expected: "a host and port", fix: "use HOST:PORT, or [ADDRESS]:PORT for IPv6")
             }
-            section.endpoint = TunnelEndpoint(host: host, port: port)
-            return nil
+            section.endpoint = HostAndPort(host: host, port: port)
         },
-        "persistentkeepalive": Setter { value, _, section in
+        "persistentkeepalive": Setter { value, section throws(ValueError) in
             guard let seconds = value == "off" ? 0 : decimal(value), seconds <= 65_535 else {
-                return ValueError(
+                throw ValueError(
                     expected: "an interval", fix: "use 1 to 65535 seconds, or off")
             }
             section.persistentKeepalive = seconds == 0 ? nil : .seconds(seconds)
-            return nil
         },
     ]
 }

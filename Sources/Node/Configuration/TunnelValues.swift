@@ -40,9 +40,8 @@ func items(_ value: Substring) -> [Substring] {
     value.split(separator: ",").map(trimmed).filter { !$0.isEmpty }
 }
 
-func add(_ line: Substring, to lines: inout [String]) -> TunnelConfigurationParser.ValueError? {
+func add(_ line: Substring, to lines: inout [String]) {
     if !line.isEmpty { lines.append(String(line)) }
-    return nil
 }
 
 func decimal(_ text: Substring) -> Int? {

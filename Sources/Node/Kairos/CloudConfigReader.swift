@@ -6,10 +6,6 @@ struct CloudConfigReader {
     let root: YAMLValue?
     var problems: [ConfigError] = []
 
-    init(root: YAMLValue?) {
-        self.root = root
-    }
-
     // MARK: - Sections
 
     mutating func mesh() -> CloudConfig.Mesh? {

@@ -37,10 +37,9 @@ package struct K0sRoleFiles: Hashable, Sendable {
             if words.contains(where: {
                 $0.isEmpty || $0.hasPrefix("#") || $0.contains(where: \.isNewline)
             }) {
-                notes.problems.append(
-                    item.problem(
-                        "an argument is empty, starts with # or contains a line break",
-                        fix: "write --FLAG=VALUE on one line"))
+                notes.fail(
+                    item, "an argument is empty, starts with # or contains a line break",
+                    fix: "write --FLAG=VALUE on one line")
             }
             return words.map { Located(value: $0, path: item.path, location: item.location) }
         }
@@ -55,10 +54,9 @@ package struct K0sRoleFiles: Hashable, Sendable {
         while let word = remaining.popFirst() {
             guard word.value.hasPrefix("-") else {
                 // Not quoted in the message: k0s accepts a join token here.
-                notes.warnings.append(
-                    word.problem(
-                        "an argument has no effect: it belongs to no flag",
-                        fix: "write --FLAG=VALUE; the mesh provides the join token"))
+                notes.warn(
+                    word, "an argument has no effect: it belongs to no flag",
+                    fix: "write --FLAG=VALUE; the mesh provides the join token")
                 continue
             }
             var flag = word.value
@@ -71,8 +69,7 @@ package struct K0sRoleFiles: Hashable, Sendable {
             }
             let name = String(flag.prefix { $0 != "=" })
             if reservedFlags.contains(name) {
-                notes.warnings.append(
-                    word.problem("\(name) has no effect: the mesh controls it", fix: "remove it"))
+                notes.warn(word, "\(name) has no effect: the mesh controls it", fix: "remove it")
             } else {
                 flags.append(flag)
             }

@@ -23,11 +23,11 @@ package struct K3sRoleFiles: Hashable, Sendable {
         if config.k3s.hasEmbeddedRegistry { server.add("embedded-registry", "true") }
         if let address = config.virtualAddress, !address.value.isEmpty {
             server.add("tls-san", address.value)
-            notes.warnings.append(
-                address.problem(
-                    "kube-vip is not deployed; the address is only added to the API server's "
-                        + "certificate",
-                    fix: "deploy it yourself, or use the mesh's shared API address"))
+            notes.warn(
+                address,
+                "kube-vip is not deployed; the address is only added to the API server's "
+                    + "certificate",
+                fix: "deploy it yourself, or use the mesh's shared API address")
         }
         // As in provider-kairos, a worker of a coordinated cluster uses only an enabled section.
         let agents = config.k3sAgent.isEnabled || !isCoordinated ? config.k3sAgent : nil
@@ -67,10 +67,9 @@ struct K3sFlags {
             for word in commandWords(of: argument.value) {
                 guard word.hasPrefix("-"), Int(word) == nil else {
                     guard let key = open else {
-                        notes.problems.append(
-                            argument.problem(
-                                "\(quoted(word)) does not belong to any K3s flag",
-                                fix: "write --FLAG=VALUE"))
+                        notes.fail(
+                            argument, "\(quoted(word)) does not belong to any K3s flag",
+                            fix: "write --FLAG=VALUE")
                         continue
                     }
                     values[key, default: []].append(word)
@@ -82,9 +81,7 @@ struct K3sFlags {
                     separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
                 let key = String(parts.first ?? "")
                 if isCoordinated, Self.ownKeys.contains(key) {
-                    notes.warnings.append(
-                        argument.problem(
-                            "the mesh controls --\(key)", fix: "remove it"))
+                    notes.warn(argument, "the mesh controls --\(key)", fix: "remove it")
                 }
                 if !keys.contains(key) { keys.append(key) }
                 open = parts.count == 1 ? key : nil

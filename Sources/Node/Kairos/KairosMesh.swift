@@ -33,11 +33,10 @@ struct KairosMesh {
         }
         guard let source = given ?? mesh.networkToken else { return nil }
         guard source.value.text.contains(where: { !$0.isWhitespace }) else {
-            notes.warnings.append(
-                source.problem(
-                    "the token is empty, so this machine does not join a mesh",
-                    fix: "set it to the output of `edgevpn-swift token new --nodes 3`, the same on "
-                        + "all machines"))
+            notes.warn(
+                source, "the token is empty, so this machine does not join a mesh",
+                fix: "set it to the output of `edgevpn-swift token new --nodes 3`, the same on "
+                    + "all machines")
             return nil
         }
         var request = TokenRequest()
@@ -52,11 +51,10 @@ struct KairosMesh {
             warnAboutOverriddenKeys(&notes)
             return token
         } catch {
-            notes.problems.append(
-                source.problem(
-                    "\(error)",
-                    fix: "set it to the output of `edgevpn-swift token new` or `edgevpn-swift -g "
-                        + "-b`"))
+            notes.fail(
+                source, "\(error)",
+                fix: "set it to the output of `edgevpn-swift token new` or `edgevpn-swift -g "
+                    + "-b`")
             return nil
         }
     }
@@ -70,10 +68,9 @@ struct KairosMesh {
                 fix: "remove it; `token show` prints the policy")
         }
         if let network = mesh.networkID, !["", Self.defaultNetworkID].contains(network.value) {
-            notes.warnings.append(
-                network.problem(
-                    "has no effect: a mesh has only one cluster",
-                    fix: "use a separate token for each cluster"))
+            notes.warn(
+                network, "has no effect: a mesh has only one cluster",
+                fix: "use a separate token for each cluster")
         }
     }
 
@@ -82,10 +79,9 @@ struct KairosMesh {
     private func policy(_ notes: inout KairosDiagnostics) -> GenesisPolicy? {
         let servers = mesh.hasSeveralMasters ? 1 + (mesh.additionalMasters?.value ?? 2) : 1
         if let further = mesh.additionalMasters, servers.isMultiple(of: 2) {
-            notes.problems.append(
-                further.problem(
-                    "\(servers) servers tolerate no more failures than \(servers - 1)",
-                    fix: "use \(further.value + 1) for \(servers + 1) servers"))
+            notes.fail(
+                further, "\(servers) servers tolerate no more failures than \(servers - 1)",
+                fix: "use \(further.value + 1) for \(servers + 1) servers")
             return nil
         }
         // Kairos' own default is 2.
@@ -95,10 +91,9 @@ struct KairosMesh {
             let source = minimum >= servers ? mesh.minimumNodes : mesh.additionalMasters
             let limit = GenesisPolicy.voterLimitMaximum
             if let source {
-                notes.problems.append(
-                    source.problem(
-                        "\(source.value) machines are too many to elect a founder",
-                        fix: "use at most \(limit - 1); any number can join later"))
+                notes.fail(
+                    source, "\(source.value) machines are too many to elect a founder",
+                    fix: "use at most \(limit - 1); any number can join later")
             }
             return nil
         }
@@ -124,18 +119,17 @@ struct KairosMesh {
             set(.cluster, cluster, nil)
             if let role, let source = mesh.role { set(.role, role, source.location) }
             if let database = mesh.externalDatabase, !database.value.text.isEmpty {
-                notes.problems.append(
-                    database.problem(
-                        "an external database is not supported: the servers store the cluster's "
-                            + "data", fix: "remove it"))
+                notes.fail(
+                    database,
+                    "an external database is not supported: the servers store the cluster's "
+                        + "data", fix: "remove it")
             }
             if let source = [mesh.createsVPN, mesh.usesVPN].compactMap(\.self).first(where: {
                 !$0.value
             }) {
-                notes.warnings.append(
-                    source.problem(
-                        "has no effect: cluster traffic always uses the mesh interface",
-                        fix: "remove it"))
+                notes.warn(
+                    source, "has no effect: cluster traffic always uses the mesh interface",
+                    fix: "remove it")
             }
         } else if let created = mesh.createsVPN, !created.value {
             set(.interface, "none", created.location)
@@ -151,10 +145,9 @@ struct KairosMesh {
         case "master", "master/ha", "master/clusterinit": return "server"
         case "worker": return "agent"
         default:
-            notes.problems.append(
-                source.problem(
-                    "\(quoted(source.value)) is not a valid role",
-                    fix: "use master or worker, or remove it to have roles assigned automatically"))
+            notes.fail(
+                source, "\(quoted(source.value)) is not a valid role",
+                fix: "use master or worker, or remove it to have roles assigned automatically")
             return nil
         }
     }
@@ -194,9 +187,8 @@ struct KairosMesh {
         }
         for name in variables.idle {
             guard let source = environment[name] else { continue }
-            notes.warnings.append(
-                source.problem(
-                    "has no effect: edgevpn-swift has no equivalent setting", fix: "remove it"))
+            notes.warn(
+                source, "has no effect: edgevpn-swift has no equivalent setting", fix: "remove it")
         }
     }
 }

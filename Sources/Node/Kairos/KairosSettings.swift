@@ -79,4 +79,12 @@ struct KairosDiagnostics {
     var warnings: [ConfigError]
     /// Invalid settings.
     var problems: [ConfigError] = []
+
+    mutating func warn(_ setting: Located<some Any>, _ message: String, fix: String) {
+        warnings.append(setting.problem(message, fix: fix))
+    }
+
+    mutating func fail(_ setting: Located<some Any>, _ message: String, fix: String) {
+        problems.append(setting.problem(message, fix: fix))
+    }
 }

@@ -9,17 +9,15 @@ func environmentLines(
     variables.compactMap { variable in
         let name = variable.name
         if reserved.contains(name) {
-            notes.warnings.append(
-                variable.problem("the mesh sets this variable itself", fix: "remove it"))
+            notes.warn(variable, "the mesh sets this variable itself", fix: "remove it")
             return nil
         }
         guard name.first?.isNumber == false,
             name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
         else {
-            notes.warnings.append(
-                variable.problem(
-                    "has no effect: invalid variable name",
-                    fix: "use letters, digits and _, and do not start with a digit"))
+            notes.warn(
+                variable, "has no effect: invalid variable name",
+                fix: "use letters, digits and _, and do not start with a digit")
             return nil
         }
         let scalars = variable.value.unicodeScalars
@@ -27,10 +25,9 @@ func environmentLines(
         guard !scalars.contains(where: { $0.value < 0x20 && $0 != "\n" && $0 != "\t" }),
             !variable.value.contains("# edgevpn-swift:")
         else {
-            notes.problems.append(
-                variable.problem(
-                    "the value contains a control character or \"# edgevpn-swift:\"",
-                    fix: "remove that; only line feeds and tabs are allowed"))
+            notes.fail(
+                variable, "the value contains a control character or \"# edgevpn-swift:\"",
+                fix: "remove that; only line feeds and tabs are allowed")
             return nil
         }
         guard scalars.contains("'") else { return "\(name)='\(variable.value)'" }

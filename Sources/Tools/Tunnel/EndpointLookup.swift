@@ -14,7 +14,7 @@ final class EndpointLookup: Sendable {
     private let state = Mutex(State())
 
     private struct State {
-        var wanted: [StaticPublicKey: TunnelEndpoint] = [:]
+        var wanted: [StaticPublicKey: HostAndPort] = [:]
         var found: [(peer: StaticPublicKey, address: SocketAddress)] = []
         var isRunning = false
     }
@@ -26,7 +26,7 @@ final class EndpointLookup: Sendable {
         bell = try Doorbell()
     }
 
-    func resolve(_ endpoint: TunnelEndpoint, of peer: StaticPublicKey) {
+    func resolve(_ endpoint: HostAndPort, of peer: StaticPublicKey) {
         let isRunning = state.withLock { state in
             defer { state.isRunning = true }
             state.wanted[peer] = endpoint

@@ -6,42 +6,23 @@ import NetAddress
 
 /// A snapshot of a tunnel in the format of WireGuard's cross-platform interface
 /// (<https://www.wireguard.com/xplatform/>, "Configuration Protocol").
-package struct TunnelDescription: Sendable {
-    package struct Peer: Sendable {
-        package var settings: TunnelPeerSettings
-        package var endpoint: SocketAddress?
-        package var lastHandshake: WallTime?
-        package var traffic: PeerTraffic
-
-        package init(
-            settings: TunnelPeerSettings, endpoint: SocketAddress?, lastHandshake: WallTime?,
-            traffic: PeerTraffic
-        ) {
-            self.settings = settings
-            self.endpoint = endpoint
-            self.lastHandshake = lastHandshake
-            self.traffic = traffic
-        }
+struct TunnelDescription: Sendable {
+    struct Peer: Sendable {
+        var settings: TunnelPeerSettings
+        var endpoint: SocketAddress?
+        var lastHandshake: WallTime?
+        var traffic: PeerTraffic
     }
 
     /// `nil` while the tunnel has no key.
-    package var privateKey: StaticPrivateKey?
-    package var listenPort: UInt16
-    package var firewallMark: UInt32
-    package var peers: [Peer]
-
-    package init(
-        privateKey: StaticPrivateKey?, listenPort: UInt16, firewallMark: UInt32, peers: [Peer]
-    ) {
-        self.privateKey = privateKey
-        self.listenPort = listenPort
-        self.firewallMark = firewallMark
-        self.peers = peers
-    }
+    var privateKey: StaticPrivateKey?
+    var listenPort: UInt16
+    var firewallMark: UInt32
+    var peers: [Peer]
 
     /// Returns the response to `get=1`. It contains the private and preshared keys, so the caller
     /// must zero it.
-    package func encoded() -> [UInt8] {
+    func encoded() -> [UInt8] {
         var text: [UInt8] = []
         // Reallocation would leave copies of the keys in memory.
         text.reserveCapacity(

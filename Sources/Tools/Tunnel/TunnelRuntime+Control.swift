@@ -17,7 +17,7 @@ struct TunnelControl {
     private let socket: TunnelSocket?
     private let lookup: EndpointLookup
     /// The endpoints that are hostnames, by peer.
-    private var names: [StaticPublicKey: TunnelEndpoint] = [:]
+    private var names: [StaticPublicKey: HostAndPort] = [:]
     private var device: TunnelDevice
     private var random = SystemRandom.generator()
     private var nextReseed = BootInstant.zero

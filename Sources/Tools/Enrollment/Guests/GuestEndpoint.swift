@@ -26,8 +26,8 @@ package struct GuestEndpoint {
         return first
     }
 
-    private func location(_ text: String, port: UInt16) throws(CommandFailure) -> TunnelEndpoint {
-        guard let location = TunnelEndpoint(text, port: port) else {
+    private func location(_ text: String, port: UInt16) throws(CommandFailure) -> HostAndPort {
+        guard let location = HostAndPort(text, port: port) else {
             throw .usageError(
                 "--endpoint", "\(text.prefix(80)) is not a valid endpoint",
                 fix: "use HOST:PORT, for example home.example.org:41641")
