@@ -141,7 +141,7 @@ struct DemoLab: Sendable {
     @discardableResult
     static func removeLeftovers(alsoKept: Bool) -> Int {
         var count = 0
-        for tag in names(in: notes) where tag.hasPrefix("evd") {
+        for tag in SystemFile.names(in: notes).sorted() where tag.hasPrefix("evd") {
             let path = "\(notes)/\(tag)"
             let descriptor = open(path, O_RDWR | O_CLOEXEC)
             guard descriptor >= 0 else { continue }
@@ -157,7 +157,7 @@ struct DemoLab: Sendable {
     }
 
     private static func remove(tag: String, directory: String?) {
-        let namespaces = names(in: "/run/netns").filter {
+        let namespaces = SystemFile.names(in: "/run/netns").sorted().filter {
             $0 == "\(tag)lan" || $0.hasPrefix("\(tag)n")
         }
         let environment = ProcessInput.current.environment
@@ -206,18 +206,4 @@ struct DemoNode: Hashable, Sendable {
     var state: String { "\(directory)/state" }
     var log: String { "\(directory)/node.log" }
     var api: APIAddress { .unix(path: "\(directory)/api.sock") }
-}
-
-/// The names in a directory, sorted; none when it cannot be read.
-private func names(in path: String) -> [String] {
-    guard let directory = opendir(path) else { return [] }
-    defer { closedir(directory) }
-    var result: [String] = []
-    while let entry = readdir(directory) {
-        let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
-            String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
-        }
-        if name != ".", name != ".." { result.append(name) }
-    }
-    return result.sorted()
 }

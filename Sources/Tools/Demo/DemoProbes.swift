@@ -7,30 +7,17 @@ import NetAddress
 // Probes that run on a thread in a node's namespace and act like user applications: a DNS query, a
 // ping and a TCP transfer.
 
-/// Why a probe failed.
-struct ProbeFailure: Error, CustomStringConvertible {
-    var description: String
-
-    init(_ description: String) {
-        self.description = description
-    }
-
-    static func system(_ operation: String) -> ProbeFailure {
-        ProbeFailure("\(operation): \(String(cString: strerror(errno)))")
-    }
-}
-
 /// Queries `server` over UDP for the addresses of `name`, with a one-second timeout.
 func lookUp(_ name: String, ipv4: Bool, at server: SocketAddress) throws -> [IPAddress] {
-    guard let parsed = DNSName(name) else { throw ProbeFailure("\(name) is not a DNS name") }
+    guard let parsed = DNSName(name) else { throw StepFailure("\(name) is not a DNS name") }
     var query = DNSMessage(id: .random(in: 1 ... .max), flags: .recursionDesired)
     query.questions = [DNSQuestion(parsed, ipv4 ? .a : .aaaa)]
-    let socket = try ProbeSocket(server.ip.isIPv4 ? AF_INET : AF_INET6, .datagram)
+    let socket = try ProbeSocket(.datagram, for: server.ip)
     try socket.connect(to: server)
     try socket.send(query.encoded())
     let reply = try DNSMessage(decoding: try socket.receive(limit: 4_096))
     guard reply.id == query.id, reply.isResponse, reply.code == .noError else {
-        throw ProbeFailure("\(name): DNS response code \(reply.code.rawValue)")
+        throw StepFailure("\(name): DNS response code \(reply.code.rawValue)")
     }
     return reply.answers.compactMap { record in
         if case .address(let ip) = record.data { ip } else { nil }
@@ -51,7 +38,7 @@ func echo(_ address: IPAddress) throws {
         packet[2] = UInt8(sum >> 8)
         packet[3] = UInt8(sum & 255)
     }
-    let socket = try ProbeSocket(isIPv4 ? AF_INET : AF_INET6, .icmp)
+    let socket = try ProbeSocket(.icmp, for: address)
     try socket.connect(to: SocketAddress(ip: address, port: 0))
     try socket.send(packet)
     for _ in 0..<64 {
@@ -65,7 +52,7 @@ func echo(_ address: IPAddress) throws {
             return
         }
     }
-    throw ProbeFailure("\(address): no echo reply among the received packets")
+    throw StepFailure("\(address): no echo reply among the received packets")
 }
 
 private func internetChecksum(_ bytes: [UInt8]) -> UInt16 {
@@ -83,7 +70,7 @@ final class ByteSink: Sendable {
     private let socket: ProbeSocket
 
     init(at address: SocketAddress) throws {
-        socket = try ProbeSocket(address.ip.isIPv4 ? AF_INET : AF_INET6, .stream)
+        socket = try ProbeSocket(.stream, for: address.ip)
         try socket.listen(at: address)
     }
 
@@ -104,7 +91,7 @@ final class ByteSink: Sendable {
 
 /// Sends zeros to `address` for `duration`.
 func sendZeros(to address: SocketAddress, for duration: Duration) throws {
-    let socket = try ProbeSocket(address.ip.isIPv4 ? AF_INET : AF_INET6, .stream)
+    let socket = try ProbeSocket(.stream, for: address.ip)
     try socket.connect(to: address)
     let block = [UInt8](repeating: 0, count: 1 << 17)
     let end = SystemClock.boot() + duration
@@ -121,7 +108,8 @@ final class ProbeSocket: Sendable {
 
     private let descriptor: Int32
 
-    init(_ family: Int32, _ kind: Kind) throws {
+    convenience init(_ kind: Kind, for address: IPAddress) throws {
+        let family = address.isIPv4 ? AF_INET : AF_INET6
         let (type, number): (Int32, Int32) =
             switch kind {
             case .datagram: (Int32(SOCK_DGRAM.rawValue), 0)
@@ -132,48 +120,44 @@ final class ProbeSocket: Sendable {
                     Int32(family == AF_INET ? IPPROTO_ICMP : IPPROTO_ICMPV6)
                 )
             }
-        descriptor = socket(family, type | Int32(SOCK_CLOEXEC.rawValue), number)
-        guard descriptor >= 0 else { throw ProbeFailure.system("socket") }
-        limitTime()
+        let descriptor = socket(family, type | Int32(SOCK_CLOEXEC.rawValue), number)
+        guard descriptor >= 0 else { throw StepFailure.system("socket") }
+        self.init(adopting: descriptor)
     }
 
-    private init(accepted: Int32) {
-        descriptor = accepted
-        limitTime()
-    }
-
-    deinit {
-        close(descriptor)
-    }
-
-    private func limitTime() {
+    private init(adopting descriptor: Int32) {
+        self.descriptor = descriptor
         var limit = timeval(tv_sec: 1, tv_usec: 0)
         let size = socklen_t(MemoryLayout<timeval>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, size)
         setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, size)
     }
 
+    deinit {
+        close(descriptor)
+    }
+
     func connect(to address: SocketAddress) throws {
         let status = withSystemAddress(address) { Glibc.connect(descriptor, $0, $1) }
-        guard status == 0 else { throw ProbeFailure.system("connect to \(address)") }
+        guard status == 0 else { throw StepFailure.system("connect to \(address)") }
     }
 
     func listen(at address: SocketAddress) throws {
         let status = withSystemAddress(address) { bind(descriptor, $0, $1) }
         guard status == 0, Glibc.listen(descriptor, 1) == 0 else {
-            throw ProbeFailure.system("listen on \(address)")
+            throw StepFailure.system("listen on \(address)")
         }
     }
 
     func accept() throws -> ProbeSocket {
         let connection = Glibc.accept(descriptor, nil, nil)
-        guard connection >= 0 else { throw ProbeFailure.system("accept") }
-        return ProbeSocket(accepted: connection)
+        guard connection >= 0 else { throw StepFailure.system("accept") }
+        return ProbeSocket(adopting: connection)
     }
 
     func send(_ bytes: [UInt8]) throws {
         let count = Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL))
-        guard count > 0 else { throw ProbeFailure.system("send") }
+        guard count > 0 else { throw StepFailure.system("send") }
     }
 
     func read(_ buffer: inout [UInt8]) -> Int {
@@ -184,7 +168,7 @@ final class ProbeSocket: Sendable {
         var buffer = [UInt8](repeating: 0, count: limit)
         let count = recv(descriptor, &buffer, limit, 0)
         guard count > 0 else {
-            throw errno == EAGAIN ? ProbeFailure("no response within 1 s") : .system("receive")
+            throw errno == EAGAIN ? StepFailure("no response within 1 s") : .system("receive")
         }
         return Array(buffer.prefix(count))
     }

@@ -1,7 +1,6 @@
 import Glibc
 import LinuxIO
 import ProcessSupport
-import Synchronization
 
 /// Starts a process in its own process group, so that Ctrl-C reaches only the demo.
 ///
@@ -51,45 +50,17 @@ func output(
 func onThread<Value: Sendable>(
     in namespace: String? = nil, _ body: @escaping @Sendable () throws -> Value
 ) async throws -> Value {
-    let box = OneResult<Value>()
-    let thread = try WorkerThread(name: "demo") {
-        box.fulfil(
-            Result {
-                if let namespace { try NetworkNamespace(named: namespace).enter() }
-                return try body()
-            })
-    }
-    let result = await box.wait()
-    thread.join()
-    return try result.get()
-}
-
-/// Passes one result from a thread to a task.
-private final class OneResult<Value: Sendable>: Sendable {
-    private enum State {
-        case empty
-        case waiting(CheckedContinuation<Result<Value, any Error>, Never>)
-        case full(Result<Value, any Error>)
-    }
-
-    private let state = Mutex(State.empty)
-
-    func fulfil(_ result: Result<Value, any Error>) {
-        state.withLock { state in
-            if case .waiting(let continuation) = state { continuation.resume(returning: result) }
-            state = .full(result)
-        }
-    }
-
-    func wait() async -> Result<Value, any Error> {
-        await withCheckedContinuation { continuation in
-            state.withLock { state in
-                if case .full(let result) = state {
-                    continuation.resume(returning: result)
-                } else {
-                    state = .waiting(continuation)
-                }
-            }
+    try await withCheckedThrowingContinuation { continuation in
+        do {
+            try WorkerThread(name: "demo") {
+                continuation.resume(
+                    with: Result {
+                        if let namespace { try NetworkNamespace(named: namespace).enter() }
+                        return try body()
+                    })
+            }.detach()
+        } catch {
+            continuation.resume(throwing: error)
         }
     }
 }

@@ -14,21 +14,21 @@ extension DemoRunner {
             await show.refresh()
             let clusters = show.statuses.compactMap { $0?.cluster }
             if let bad = clusters.first(where: { [.refused, .alarm].contains($0.phase) }) {
-                throw StepFailure(reason: "\(bad.phase.rawValue): \(bad.reason ?? "")")
+                throw StepFailure("\(bad.phase.rawValue): \(bad.reason ?? "")")
             }
             let founders = Set(clusters.compactMap(\.founder))
             guard clusters.count == show.lab.nodes.count,
                 clusters.allSatisfy({ $0.founder != nil }), let founder = founders.first
             else {
                 let reasons = clusters.compactMap(\.reason).filter { !$0.isEmpty }
-                throw StepFailure(reason: reasons.first ?? "no founder yet")
+                throw StepFailure(reasons.first ?? "no founder yet")
             }
             guard founders.count == 1 else {
-                throw StepFailure(reason: "\(founders.count) founders: \(founders.sorted())")
+                throw StepFailure("\(founders.count) founders: \(founders.sorted())")
             }
             let detail = try? await APIClient(show.lab.nodes[0].api).ask(ShowCluster())
             guard let claim = detail?.certificates.first(where: { $0.register == "claim" }) else {
-                throw StepFailure(reason: "the founder's claim is not certified yet")
+                throw StepFailure("the founder's claim is not certified yet")
             }
             let name = show.hostname(of: founder)
             return "\(name) in generation \(claim.generation), signed by \(claim.signers.count) "
@@ -49,16 +49,14 @@ extension DemoRunner {
                 let list = members.first, list.count == wantedServers
             else {
                 throw StepFailure(
-                    reason: "\(settled) of \(show.lab.nodes.count) nodes joined, "
+                    "\(settled) of \(show.lab.nodes.count) nodes joined, "
                         + "\(members.map(\.count).max() ?? 0) of \(wantedServers) servers")
             }
             guard clusters.allSatisfy({ ($0.agents ?? []).count == agents }) else {
-                throw StepFailure(reason: "some agents have not joined yet")
+                throw StepFailure("some agents have not joined yet")
             }
             for index in show.statuses.indices where show.isServer(index) {
-                try await probing {
-                    _ = try await show.etcdctl(on: index, ["endpoint", "health"])
-                }
+                _ = try await show.etcdctl(on: index, ["endpoint", "health"])
             }
             let names = list.map { show.hostname(of: $0) }.sorted().joined(separator: ", ")
             return "\(list.count) healthy (\(names)), \(counted(agents, "agent"))"
@@ -69,19 +67,16 @@ extension DemoRunner {
     mutating func shareValue() async throws -> String {
         let founder = statuses.first { $0?.cluster.phase == .ready }??.node.id
         guard let writer = statuses.firstIndex(where: { $0?.node.id == founder }) else {
-            throw StepFailure(reason: "no node reports that it is the founder")
+            throw StepFailure("no node reports that it is the founder")
         }
         let other = statuses.indices.first { $0 != writer && isServer($0) }
         let reader = other ?? writer
         return try await wait(upTo: .seconds(30)) { show in
-            var text = ""
-            try await probing {
-                _ = try await show.etcdctl(on: writer, ["put", "greeting", "hello from the mesh"])
-                text = try await show.etcdctl(
-                    on: reader, ["get", "greeting", "--print-value-only"])
-            }
+            _ = try await show.etcdctl(on: writer, ["put", "greeting", "hello from the mesh"])
+            let text = try await show.etcdctl(
+                on: reader, ["get", "greeting", "--print-value-only"])
             guard text.contains("hello from the mesh") else {
-                throw StepFailure(reason: "the value has not replicated yet")
+                throw StepFailure("the value has not replicated yet")
             }
             return "\(show.lab.nodes[writer].hostname) wrote it, "
                 + "\(show.lab.nodes[reader].hostname) read it"
@@ -103,7 +98,7 @@ extension DemoRunner {
         let node = lab.nodes[index]
         let lab = lab
         guard let ipv4 = statuses[index]?.node.ipv4 else {
-            throw ProbeFailure("\(node.hostname) has no IPv4 address")
+            throw StepFailure("\(node.hostname) has no IPv4 address")
         }
         let files = "\(node.state)/cluster"
         let command =
@@ -113,7 +108,12 @@ extension DemoRunner {
                 "--command-timeout", "5s",
             ] + arguments
         return try await onThread {
-            try lab.run(command, in: node, variables: ["ETCDCTL_API": "3"])
+            do throws(CommandFailure) {
+                return try lab.run(command, in: node, variables: ["ETCDCTL_API": "3"])
+            } catch {
+                // The step retries only this kind of error.
+                throw StepFailure(error.description)
+            }
         }
     }
 
@@ -121,7 +121,7 @@ extension DemoRunner {
     mutating func measure() async throws -> String {
         let last = lab.nodes.count - 1
         guard let target = addresses(of: last).first else {
-            throw StepFailure(reason: "no address")
+            throw StepFailure("no address")
         }
         screen.progress(current, "measuring for 3 s", nodes: nodeLines)
         if isInstalled("iperf3") {
@@ -168,10 +168,10 @@ extension DemoRunner {
                 let report = try decodeJSON(IperfReport.self, from: Array(text.utf8))
                 return describe(report.end.sum_received.bits_per_second / 1e6, "iperf3, TCP")
             } catch {
-                if attempt == 20 { throw StepFailure(reason: "iperf3: \(error)") }
+                if attempt == 20 { throw StepFailure("iperf3: \(error)") }
             }
         }
-        throw StepFailure(reason: "iperf3 did not start")
+        throw StepFailure("iperf3 did not start")
     }
 
     private func describe(_ megabits: Double, _ method: String) -> String {

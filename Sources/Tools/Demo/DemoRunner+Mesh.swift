@@ -17,13 +17,13 @@ extension DemoRunner {
         try await onThread { try lab.build() }
         let token = try await makeToken()
         let descriptor = open(tokenFile, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw ProbeFailure.system("create the token file") }
+        guard descriptor >= 0 else { throw StepFailure.system("create the token file") }
         write(bytes: Array(token.text.utf8), to: descriptor)
         close(descriptor)
         let location = lab.isDurable ? "" : ", with state on volatile storage"
         if cluster == .etcd, !lab.isDurable {
             throw StepFailure(
-                reason: "nodes cannot vote with their state directory on tmpfs or overlayfs; set "
+                "nodes cannot vote with their state directory on tmpfs or overlayfs; set "
                     + "TMPDIR to a directory on a persistent disk, or pass --cluster none")
         }
         return
@@ -46,7 +46,7 @@ extension DemoRunner {
                 let json = Array(text.drop { $0 != "{" }.utf8)
                 let digits = (try? decodeJSON([String: String].self, from: json))?["id"] ?? ""
                 guard let bytes = [UInt8](hex: digits), let id = Bytes32(bytes) else {
-                    throw StepFailure(reason: "`id --json` printed no node ID: \(text)")
+                    throw StepFailure("`id --json` printed no node ID: \(text)")
                 }
                 mode = .designated(NodeID(id))
             }
@@ -58,12 +58,7 @@ extension DemoRunner {
     }
 
     /// The path of this executable.
-    private var program: String {
-        var buffer = [CChar](repeating: 0, count: 4_096)
-        let count = readlink("/proc/self/exe", &buffer, buffer.count)
-        let bytes = buffer.prefix(max(0, count)).map { UInt8(bitPattern: $0) }
-        return String(decoding: bytes, as: UTF8.self)
-    }
+    private var program: String { SystemFile.linkTarget("/proc/self/exe") ?? "" }
 
     mutating func startNodes() async throws -> String {
         for node in lab.nodes {
@@ -80,7 +75,7 @@ extension DemoRunner {
             await show.refresh()
             let answering = show.statuses.count { $0 != nil }
             guard answering == show.lab.nodes.count else {
-                throw StepFailure(reason: "\(answering) of \(show.lab.nodes.count) running")
+                throw StepFailure("\(answering) of \(show.lab.nodes.count) running")
             }
             return "\(counted(answering, "process", "processes")), each with its own API socket"
         }
@@ -92,10 +87,10 @@ extension DemoRunner {
             let nodes = show.statuses.compactMap { $0?.node }
             let claimed = nodes.compactMap(\.ipv4)
             guard claimed.count == show.lab.nodes.count, Set(claimed).count == claimed.count else {
-                throw StepFailure(reason: "\(Set(claimed).count) distinct IPv4 addresses")
+                throw StepFailure("\(Set(claimed).count) distinct IPv4 addresses")
             }
             guard Set(nodes.compactMap(\.ipv6)).count == nodes.count else {
-                throw StepFailure(reason: "IPv6 addresses are missing")
+                throw StepFailure("IPv6 addresses are missing")
             }
             return claimed.joined(separator: ", ")
         }
@@ -108,7 +103,7 @@ extension DemoRunner {
             let counts = show.statuses.map { $0?.peers.count { $0.state == .alive } ?? 0 }
             guard counts.allSatisfy({ $0 == wanted }) else {
                 let seen = counts.map(String.init).joined(separator: ", ")
-                throw StepFailure(reason: "live peers per node: \(seen); expected \(wanted)")
+                throw StepFailure("live peers per node: \(seen); expected \(wanted)")
             }
             return "every node has \(counted(wanted, "live peer"))"
         }
@@ -123,11 +118,9 @@ extension DemoRunner {
                 let targets = show.statuses.indices.filter { $0 != index }
                     .flatMap { show.addresses(of: $0) }
                 guard targets.count == 2 * (show.lab.nodes.count - 1) else {
-                    throw StepFailure(reason: "addresses are missing")
+                    throw StepFailure("addresses are missing")
                 }
-                try await probing {
-                    try await onThread(in: node.namespace) { try targets.forEach(echo) }
-                }
+                try await onThread(in: node.namespace) { try targets.forEach(echo) }
                 count += targets.count
             }
             return "\(count) pings between all pairs, over IPv4 and IPv6"
@@ -145,21 +138,19 @@ extension DemoRunner {
             var count = 0
             for (index, node) in show.lab.nodes.enumerated() {
                 guard let own = show.addresses(of: index).first else {
-                    throw StepFailure(reason: "\(node.hostname) has no address")
+                    throw StepFailure("\(node.hostname) has no address")
                 }
                 let server = SocketAddress(ip: own, port: 53)
                 let wanted = show.lab.nodes.indices.map {
                     ("\(show.lab.nodes[$0].hostname).demo.internal", show.addresses(of: $0))
                 }
-                try await probing {
-                    try await onThread(in: node.namespace) {
-                        for (name, addresses) in wanted {
-                            let found =
-                                try lookUp(name, ipv4: true, at: server)
-                                + lookUp(name, ipv4: false, at: server)
-                            guard Set(found) == Set(addresses) else {
-                                throw ProbeFailure("\(name) resolves to \(found) on \(server)")
-                            }
+                try await onThread(in: node.namespace) {
+                    for (name, addresses) in wanted {
+                        let found =
+                            try lookUp(name, ipv4: true, at: server)
+                            + lookUp(name, ipv4: false, at: server)
+                        guard Set(found) == Set(addresses) else {
+                            throw StepFailure("\(name) resolves to \(found) on \(server)")
                         }
                     }
                 }
@@ -180,7 +171,7 @@ extension DemoRunner {
             let entries = try? await APIClient(reader.api).ask(
                 ListEntries(bucket: "demo", key: "greeting"))
             guard entries?.first?.value == value else {
-                throw StepFailure(reason: "\(reader.hostname) has not received the entry yet")
+                throw StepFailure("\(reader.hostname) has not received the entry yet")
             }
             return "\(writer.hostname) wrote it, \(reader.hostname) read it"
         }
@@ -190,16 +181,5 @@ extension DemoRunner {
     func addresses(of index: Int) -> [IPAddress] {
         let node = statuses[index]?.node
         return [node?.ipv4, node?.ipv6].compactMap { $0 }.compactMap { IPAddress($0) }
-    }
-}
-
-/// Converts a probe failure to a step failure, which the step can retry.
-func probing(_ body: () async throws -> Void) async throws {
-    do {
-        try await body()
-    } catch let failure as ProbeFailure {
-        throw StepFailure(reason: failure.description)
-    } catch let failure as CommandFailure {
-        throw StepFailure(reason: failure.description)
     }
 }

@@ -1,4 +1,5 @@
 import ClusterPlan
+import Glibc
 import HTTPAPI
 import LinuxIO
 import MeshBase
@@ -22,8 +23,16 @@ package struct DemoReport: Codable {
 }
 
 /// Why a step failed.
-struct StepFailure: Error {
-    var reason: String
+struct StepFailure: Error, CustomStringConvertible {
+    var description: String
+
+    init(_ description: String) {
+        self.description = description
+    }
+
+    static func system(_ operation: String) -> StepFailure {
+        StepFailure("\(operation): \(String(cString: strerror(errno)))")
+    }
 }
 
 /// Runs the demo's steps in order. They are implemented in DemoRunner+Mesh.swift and
@@ -102,10 +111,7 @@ struct DemoRunner {
 
     private func describe(_ error: any Error) -> String {
         if let signal = Interruption.signal { return "stopped by signal \(signal)" }
-        return switch error {
-        case let failure as StepFailure: failure.reason
-        default: "\(error)"
-        }
+        return "\(error)"
     }
 
     private var sinceStart: Double? {
@@ -124,10 +130,9 @@ struct DemoRunner {
             do {
                 return try await check(&self)
             } catch let failure as StepFailure {
-                screen.progress(current, failure.reason, nodes: nodeLines)
+                screen.progress(current, failure.description, nodes: nodeLines)
                 if SystemClock.boot() >= end {
-                    throw StepFailure(
-                        reason: "after \(rounded(limit.inSeconds, 0)) s: \(failure.reason)")
+                    throw StepFailure("after \(rounded(limit.inSeconds, 0)) s: \(failure)")
                 }
             }
             try await pause()
@@ -140,7 +145,7 @@ struct DemoRunner {
         for (node, child) in zip(lab.nodes, children) {
             guard let code = child.poll() else { continue }
             throw StepFailure(
-                reason: "\(node.hostname) exited with status \(code): \(lastLine(of: node.log))")
+                "\(node.hostname) exited with status \(code): \(lastLine(of: node.log))")
         }
         try await Task.sleep(for: .milliseconds(100))
     }

@@ -20,10 +20,6 @@ struct DemoStep: Codable, Hashable, Sendable {
     /// Seconds from the start of the last node until the step passed; absent for steps before the
     /// nodes start.
     var sinceStart: Double?
-
-    init(_ name: String) {
-        self.name = name
-    }
 }
 
 /// Shows the steps as they go: redrawn in place on a terminal, one line per event elsewhere.
@@ -37,7 +33,7 @@ struct DemoScreen {
     private var spinner = 0
 
     init(_ names: [String], silent: Bool) {
-        steps = names.map(DemoStep.init)
+        steps = names.map { DemoStep(name: $0) }
         isSilent = silent
         isTerminal = !silent && isatty(STDOUT_FILENO) == 1
     }
