@@ -4,12 +4,6 @@ import Glibc
 enum FileComparison {
     private static let chunkSize: Int = 65_536
 
-    static func isLink(_ path: String, to target: String) -> Bool {
-        var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
-        let count = readlink(path, &buffer, buffer.count)
-        return count > 0 && buffer.prefix(count).elementsEqual(target.utf8CString.dropLast())
-    }
-
     static func isFile(_ path: String, with bytes: [UInt8], mode: mode_t) -> Bool {
         isFile(path, size: bytes.count, mode: mode) { Array(bytes[$0]) }
     }

@@ -1,6 +1,7 @@
 import Configuration
 import Daemon
 import Glibc
+import LinuxIO
 import ProcessSupport
 import Storage
 
@@ -193,7 +194,7 @@ package struct Installation {
         let path = root + part.path
         return switch part.content {
         case .later: true
-        case .link(let target): FileComparison.isLink(path, to: target)
+        case .link(let target): SystemFile.linkTarget(path) == target
         case .bytes(let bytes, let mode): FileComparison.isFile(path, with: bytes, mode: mode)
         case .copy(let source, let mode): FileComparison.isFile(path, copyOf: source, mode: mode)
         }

@@ -83,7 +83,8 @@ package enum KairosProvider {
                 name == "k3s"
                 ? K3sVersion(output: output)?.text
                 : output.split(whereSeparator: \.isNewline).first.map(String.init)
-            return ProviderResponse(provider: name, version: version ?? "")
+            return ProviderResponse(
+                state: "success", data: #"{"provider":"\#(name)","version":"\#(version ?? "")"}"#)
         }
         return ProviderResponse(state: "non-applicable")
     }
@@ -167,12 +168,6 @@ package enum KairosProvider {
                     "\(rival) would bootstrap a second cluster", fix: "remove it from the image")
             }
         }
-    }
-}
-
-extension ProviderResponse {
-    fileprivate init(provider: String, version: String) {
-        self.init(state: "success", data: #"{"provider":"\#(provider)","version":"\#(version)"}"#)
     }
 }
 

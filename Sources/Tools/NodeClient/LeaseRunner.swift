@@ -9,11 +9,6 @@ import ProcessSupport
 
 /// A lease session: waits for the lease, runs the command and releases the lease.
 package final class LeaseRunner {
-    package enum End {
-        case ended(Int32)
-        case lost
-    }
-
     /// A slower response is useless for determining how long the lease is valid.
     package static let requestTimeout = Duration.seconds(2)
 
@@ -52,7 +47,7 @@ package final class LeaseRunner {
             }
     }
 
-    package func run() async throws -> End {
+    package func run() async throws -> LeasedJob.End {
         TerminationSignals.installHandlers()
         while true {
             let before = SystemClock.boot()
@@ -114,7 +109,7 @@ package final class LeaseRunner {
     }
 
     /// Returns the result if the session has ended.
-    private func check() async throws -> End? {
+    private func check() async throws -> LeasedJob.End? {
         if let signal = TerminationSignals.last {
             if let job {
                 job.terminate()
@@ -129,10 +124,7 @@ package final class LeaseRunner {
         }
         guard let end = job?.hasEnded() else { return nil }
         await releaseLease()
-        return switch end {
-        case .ended(let code): .ended(code)
-        case .lost: .lost
-        }
+        return end
     }
 
     private func releaseLease() async {

@@ -1,16 +1,16 @@
 import Glibc
+import LinuxIO
 import Operations
 import ProcessSupport
 
 /// Resolves a path for the node, which has a different working directory.
 package func absolutePath(_ path: String, option: String) throws -> String {
-    guard let real = realpath(path, nil) else {
+    guard let real = SystemFile.realPath(path) else {
         throw CommandFailure.usageError(
             option, "\(path): \(String(cString: strerror(errno)))",
             fix: "specify a file on this machine")
     }
-    defer { free(real) }
-    return String(cString: real)
+    return real
 }
 
 /// Prints the steps of a long-running operation as they complete.

@@ -63,8 +63,7 @@ struct DNSCommand: AsyncParsableCommand {
         var type: String
         @Argument(parsing: .remaining, help: "The record data, in zone file format.")
         var data: [String] = []
-        @Option(name: .long, help: "Set the record's TTL in seconds. (default: 20)") var ttl:
-            UInt32?
+        @Option(help: "Set the record's TTL in seconds. (default: 20)") var ttl: UInt32?
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 

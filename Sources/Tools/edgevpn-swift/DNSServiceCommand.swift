@@ -15,10 +15,10 @@ struct DNSServiceCommand: AsyncParsableCommand {
 
         @OptionGroup var service: ServiceOptions
         @Argument(help: "The port that the service listens on.") var port: UInt16
-        @Option(name: .long, help: "Add a KEY=VALUE pair to the TXT record. Can be repeated.")
+        @Option(help: "Add a KEY=VALUE pair to the TXT record. Can be repeated.")
         var text: [String] =
             []
-        @Option(name: .long, help: "Set the host that runs the service. (default: this machine)")
+        @Option(help: "Set the host that runs the service. (default: this machine)")
         var host: String?
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
@@ -62,7 +62,7 @@ struct DNSServiceCommand: AsyncParsableCommand {
 /// Identifies a service.
 struct ServiceOptions: ParsableArguments {
     @Argument(help: "The service type, for example _http._tcp.") var type: String
-    @Option(name: .long, help: "Set the service's display name. (default: this node's hostname)")
+    @Option(help: "Set the service's display name. (default: this node's hostname)")
     var name: String?
 
     func validate() throws {

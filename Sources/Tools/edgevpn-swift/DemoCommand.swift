@@ -13,20 +13,19 @@ struct DemoCommand: AsyncParsableCommand {
             afterward. Requires root. Exits with status 0 only if every step passes.
             """)
 
-    @Option(name: .long, help: "Start this many nodes, from 1 to 32.")
+    @Option(help: "Start this many nodes, from 1 to 32.")
     var nodes = 3
 
-    @Option(name: .long, help: "Select the datastore to bootstrap: etcd or none.")
+    @Option(help: "Select the datastore to bootstrap: etcd or none.")
     var cluster = "etcd"
 
     @Flag(
-        name: .long,
         help:
             "Leave the nodes running, and print the URL of the web page. Remove them later with --clean."
     )
     var keep = false
 
-    @Flag(name: .long, help: "Remove what earlier demos left behind, then exit.")
+    @Flag(help: "Remove what earlier demos left behind, then exit.")
     var clean = false
 
     @OptionGroup var output: OutputOptions

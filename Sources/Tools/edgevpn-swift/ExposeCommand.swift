@@ -32,7 +32,6 @@ struct ExposeCommand: AsyncParsableCommand {
                 valueName: "port"))
         var ports: [String]
         @Flag(
-            name: .long,
             help: """
                 Send the client's address to the service in a PROXY protocol version 1 header. \
                 Without it, all connections appear to come from 127.0.0.1.

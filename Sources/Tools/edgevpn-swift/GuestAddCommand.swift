@@ -19,7 +19,6 @@ struct GuestAddCommand: AsyncParsableCommand {
             valueName: "file"))
     var file: String?
     @Flag(
-        name: .long,
         help: "Let the guest reach the Internet through this machine, which must be an exit node.")
     var allowExit = false
     @OptionGroup var endpoint: GuestEndpointOption

@@ -45,9 +45,7 @@ struct GuestCommand: AsyncParsableCommand {
                 + "rest unchanged.")
 
         @Argument(help: "The guest's name.") var name: String
-        @Option(
-            name: .long,
-            help: "Connect the guest through this node. (default: the node that you query)")
+        @Option(help: "Connect the guest through this node. (default: the node that you query)")
         var via: String?
         @OptionGroup var endpoint: GuestEndpointOption
         @OptionGroup var node: APIOptions
@@ -83,7 +81,6 @@ struct GuestCommand: AsyncParsableCommand {
 /// The endpoint that a guest's client connects to.
 struct GuestEndpointOption: ParsableArguments {
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Set the address or DNS name that the app connects to. (default: the node's "
                 + "own address)",

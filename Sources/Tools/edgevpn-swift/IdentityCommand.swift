@@ -9,15 +9,11 @@ struct IdentityCommand: AsyncParsableCommand {
         commandName: "id",
         abstract: "Print this machine's node ID, creating its identity if needed.")
 
-    @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
+    @Option(help: ArgumentHelp("Use this state directory.", valueName: "dir"))
     var stateDir: String?
 
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
-
-    private struct Answer: Codable {
-        var id: String
-    }
 
     func run() async throws {
         let id: String
@@ -30,6 +26,6 @@ struct IdentityCommand: AsyncParsableCommand {
         } catch {
             throw CommandFailure.operating("\(error)", fix: error.fix)
         }
-        try output.show(Answer(id: id)) { id }
+        try output.show(["id": id]) { id }
     }
 }

@@ -61,7 +61,6 @@ struct UninstallCommand: ParsableCommand {
 /// `--root`, for installing into an image or another offline system.
 struct RootOptions: ParsableArguments {
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Operate on the system in this directory, such as an image, instead of the running "
                 + "system. Starts no service.",

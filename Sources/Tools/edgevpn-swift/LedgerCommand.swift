@@ -70,14 +70,9 @@ struct LedgerCommand: AsyncParsableCommand {
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
-        private struct Answer: Codable {
-            var bucket: String
-            var key: String
-        }
-
         func run() async throws {
             _ = try await node.ask(DeleteEntry(bucket: bucket, key: key))
-            try output.show(Answer(bucket: bucket, key: key)) { "\(bucket)/\(key) deleted" }
+            try output.show(["bucket": bucket, "key": key]) { "\(bucket)/\(key) deleted" }
         }
     }
 
@@ -94,7 +89,7 @@ struct LedgerCommand: AsyncParsableCommand {
 
         @Argument(help: "The bucket.") var bucket: String?
         @Argument(help: "The key.") var key: String?
-        @Option(name: .long, help: "Exit after printing this many lines.") var count: Int?
+        @Option(help: "Exit after printing this many lines.") var count: Int?
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 

@@ -11,7 +11,7 @@ import ProcessSupport
 
 /// `--json`, on every command that prints.
 struct OutputOptions: ParsableArguments {
-    @Flag(name: .long, help: "Print JSON instead of text.")
+    @Flag(help: "Print JSON instead of text.")
     var json = false
 
     /// Prints `value` as JSON, or else the result of `text`.
@@ -30,7 +30,6 @@ struct OutputOptions: ParsableArguments {
 /// `--api`, on every command that talks to a running node.
 struct APIOptions: ParsableArguments {
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Connect to the node's API at unix:PATH or HOST:PORT. You can also set EDGEVPN_API.",
             valueName: "address"))

@@ -20,14 +20,12 @@ struct PairAcceptCommand: AsyncParsableCommand {
     var code: String
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Send the token in this file. (default: EDGEVPN_TOKEN, then \(InstalledService.tokenFile))",
             valueName: "file"))
     var tokenFile: String?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Send the mesh-wide options in this file. (default: \(InstalledService.configFile), if it "
                 + "exists)",
@@ -35,14 +33,12 @@ struct PairAcceptCommand: AsyncParsableCommand {
     var config: String?
 
     @Flag(
-        name: .long,
         help: ArgumentHelp(
             "Send the token that `token grow` prints, for machines that join later and never "
                 + "vote."))
     var grow = false
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Contact the new machine at this address, on networks without multicast.",
             valueName: "host[:port]"))

@@ -21,26 +21,21 @@ struct PairWaitCommand: ParsableCommand {
         abstract: "Show a pairing code on a new machine and wait for the token.")
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Save the token to this file.", valueName: "file"))
     var tokenFile = InstalledService.tokenFile
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Save the options to this file.", valueName: "file"))
     var config = InstalledService.configFile
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Keep the code valid for this many minutes, from 1 to 1440.", valueName: "minutes"))
     var validFor = 10
 
-    @Flag(
-        name: .long,
-        help: "Show codes on the console until pairing succeeds. For use in a service.")
+    @Flag(help: "Show codes on the console until pairing succeeds. For use in a service.")
     var atBoot = false
 
     func run() throws {

@@ -21,15 +21,15 @@ struct PeersCommand: AsyncParsableCommand {
     @OptionGroup var targets: TargetOptions
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
-    @Flag(name: .long, help: "List every peer that is dead or has left, however many there are.")
+    @Flag(help: "List every peer that is dead or has left, however many there are.")
     var all = false
     @Flag(
         name: [.long, .short],
         help: "Add each peer's endpoint, the reason for its path, loss, handshake and traffic.")
     var verbose = false
-    @Flag(name: .long, help: "Refresh the list every second until interrupted.")
+    @Flag(help: "Refresh the list every second until interrupted.")
     var watch = false
-    @Flag(name: .long, help: "List the nodes that tried to join but are not members.")
+    @Flag(help: "List the nodes that tried to join but are not members.")
     var pending = false
 
     func run() async throws {

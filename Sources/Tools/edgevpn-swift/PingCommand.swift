@@ -19,13 +19,13 @@ struct PingCommand: AsyncParsableCommand {
     @Argument(help: "The peer's hostname, mesh IP address, node ID or node ID prefix.")
     var target: String
 
-    @Option(name: .long, help: "Send this many probes.")
+    @Option(help: "Send this many probes.")
     var count = 4
 
-    @Option(name: .long, help: "Wait this many milliseconds between probes.")
+    @Option(help: "Wait this many milliseconds between probes.")
     var interval = 1_000
 
-    @Option(name: .long, help: "Wait this many milliseconds for each response.")
+    @Option(help: "Wait this many milliseconds for each response.")
     var timeout = 1_000
 
     @OptionGroup var targets: TargetOptions

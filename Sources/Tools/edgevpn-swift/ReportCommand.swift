@@ -23,7 +23,7 @@ struct ReportCommand: AsyncParsableCommand {
             "Create this file, or pass - for standard output. (default: edgevpn-report-TIME.txt)",
             valueName: "file"), completion: .file())
     var outputFile: String?
-    @Flag(name: .long, help: "Replace IP addresses, hardware addresses and names with labels.")
+    @Flag(help: "Replace IP addresses, hardware addresses and names with labels.")
     var mask = false
     @OptionGroup var targets: TargetOptions
     @OptionGroup var node: ConfiguredNodeOptions

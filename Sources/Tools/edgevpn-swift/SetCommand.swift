@@ -84,14 +84,11 @@ struct ConfiguredNodeOptions: ParsableArguments {
 
     @OptionGroup var running: APIOptions
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Use the node with this configuration file. (default: /etc/edgevpn/config.yaml)",
             valueName: "file"))
     var config: String?
-    @Option(
-        name: .long,
-        help: ArgumentHelp("Use the node with this state directory.", valueName: "dir"))
+    @Option(help: ArgumentHelp("Use the node with this state directory.", valueName: "dir"))
     var stateDir: String?
 
     var loader: SettingsLoader { SettingsLoader(configFile: config, stateDirectory: stateDir) }

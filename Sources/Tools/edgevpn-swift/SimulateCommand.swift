@@ -29,42 +29,38 @@ struct SimulateCommand: AsyncParsableCommand {
             Exits with status 1 if an invariant is violated or a replay differs from a node's log.
             """)
 
-    @Option(name: .long, help: "Run the scenario that this seed generates.")
+    @Option(help: "Run the scenario that this seed generates.")
     var seed: UInt64?
 
-    @Option(name: .long, help: "Stop after this many events.")
+    @Option(help: "Stop after this many events.")
     var steps: Int?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Select the kind of scenario: founding (cluster bootstrap), crowds (bootstrap with "
                 + "more machines than the policy allows), leases, or nodes (complete nodes).",
             valueName: "kind"))
     var world = SimulationKind.founding
 
-    @Option(
-        name: .long, help: ArgumentHelp("Write every event to this file.", valueName: "file"))
+    @Option(help: ArgumentHelp("Write every event to this file.", valueName: "file"))
     var log: String?
 
-    @Option(
-        name: .long, help: ArgumentHelp("Replay the events in this file.", valueName: "file"))
+    @Option(help: ArgumentHelp("Replay the events in this file.", valueName: "file"))
     var replay: String?
 
-    @Option(name: .long, help: "Run this many seeds and list those that violate an invariant.")
+    @Option(help: "Run this many seeds and list those that violate an invariant.")
     var seeds: UInt64?
 
-    @Option(name: .long, help: "Start --seeds at this seed.")
+    @Option(help: "Start --seeds at this seed.")
     var first: UInt64 = 0
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Record finished batches of --seeds in this file, and skip them next time.",
             valueName: "file"))
     var progress: String?
 
-    @Option(name: .long, help: "Run this many scenarios in parallel.")
+    @Option(help: "Run this many scenarios in parallel.")
     var threads = 2
 
     @OptionGroup var output: OutputOptions

@@ -6,7 +6,6 @@ import ProcessSupport
 /// `--on`, on the commands that work for other machines.
 struct TargetOptions: ParsableArguments {
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Run the command on a machine, a list separated by commas, a policy group, or all.",
             valueName: "target"))
@@ -20,8 +19,7 @@ struct TargetOptions: ParsableArguments {
 
 /// `--api` and `--on`, on the commands that must not run on several machines at once.
 struct MachineOptions: ParsableArguments {
-    @Option(
-        name: .long, help: ArgumentHelp("Run the command on this machine.", valueName: "machine"))
+    @Option(help: ArgumentHelp("Run the command on this machine.", valueName: "machine"))
     var on: String?
     @OptionGroup var local: APIOptions
 

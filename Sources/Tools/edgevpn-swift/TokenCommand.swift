@@ -66,7 +66,6 @@ extension TokenCommand {
         var id: String
 
         @Option(
-            name: .long,
             help: ArgumentHelp(
                 "Read the admin key from this file, which `token new --admin-key` created.",
                 valueName: "file"))

@@ -9,7 +9,6 @@ import ProcessSupport
 /// `--token` and `--token-file`, for commands that read a token.
 struct TokenOptions: ParsableArguments {
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Use this token. Prefer --token-file or EDGEVPN_TOKEN, because other users can "
                 + "read the command line.",
@@ -17,7 +16,6 @@ struct TokenOptions: ParsableArguments {
     var token: String?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Read the token from this file. /dev/fd/N and /dev/stdin also work.", valueName: "file")
     )

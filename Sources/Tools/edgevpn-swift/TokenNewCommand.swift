@@ -18,11 +18,10 @@ struct TokenNewCommand: ParsableCommand {
               edgevpn-swift token new --no-bootstrap --dht off > token
             """)
 
-    @Option(name: .long, help: "Set the mesh name, which is the first label of its DNS zone.")
+    @Option(help: "Set the mesh name, which is the first label of its DNS zone.")
     var name = NewToken().name
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Elect the founder among this many machines, instead of using this machine.",
             valueName: "count"))
@@ -34,35 +33,30 @@ struct TokenNewCommand: ParsableCommand {
     var noFound = false
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Store the founder's identity in this state directory. Pass the same one to `up`.",
             valueName: "dir"))
     var stateDir: String?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Set the number of datastore servers, which must be odd. (default: 3, or 1 "
                 + "with --nodes 1 or 2)"))
     var servers: String?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Tolerate this many voters losing their disk, in total, before the cluster is "
                 + "bootstrapped. (default: 1, or 0 with --nodes 1)", valueName: "count"))
     var diskLosses: String?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Replace an unresponsive founder manually, or automatically after this many minutes.",
             valueName: "manual|minutes"))
     var takeover = NewToken().takeover
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Select which nodes can bootstrap the cluster: count, voters, designated:ID, "
                 + "single or external.",
@@ -70,19 +64,15 @@ struct TokenNewCommand: ParsableCommand {
     var genesis: String?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Set the mesh's IPv4 address range. (default: a rarely used range in 10.0.0.0/8)",
             valueName: "prefix"))
     var cidr: String?
 
-    @Option(
-        name: .long,
-        help: ArgumentHelp("Set the mesh's MTU, from 1280 to 9000.", valueName: "bytes"))
+    @Option(help: ArgumentHelp("Set the mesh's MTU, from 1280 to 9000.", valueName: "bytes"))
     var mtu = NewToken().mtu
 
     @Option(
-        name: .long,
         help: """
             Select the DHT for discovering nodes on other networks: off, private or public (the \
             BitTorrent DHT).
@@ -90,24 +80,21 @@ struct TokenNewCommand: ParsableCommand {
     var dht = NewToken().dht
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Add the address of a known member to the token. Can be repeated.",
             valueName: "host:port"))
     var peer: [String] = []
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Save the admin key to this new file. (default: a file in ~/.config/edgevpn)",
             valueName: "file"))
     var adminKey: String?
 
-    @Flag(name: .long, help: "Discard the admin key instead of saving it.")
+    @Flag(help: "Discard the admin key instead of saving it.")
     var noSaveKey = false
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Derive the mesh from the edgevpn or Kairos token in this file. The same token "
                 + "always gives the same mesh.",

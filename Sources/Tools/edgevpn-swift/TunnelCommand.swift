@@ -1,3 +1,4 @@
+import Administration
 import ArgumentParser
 import Configuration
 import Daemon
@@ -22,22 +23,18 @@ struct TunnelCommand: ParsableCommand {
             """)
 
     @Option(
-        name: .long,
         help: ArgumentHelp("Read the WireGuard configuration from this file.", valueName: "file"))
     var config: String
 
-    @Option(
-        name: .long, help: ArgumentHelp("Create an interface with this name.", valueName: "name"))
+    @Option(help: ArgumentHelp("Create an interface with this name.", valueName: "name"))
     var interface = TunnelRuntime.defaultInterfaceName
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Set the number of packet threads; 0 selects it automatically.", valueName: "count"))
     var shards = "0"
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Select the packet encryption library: \(cipherLibraryChoices). With auto, the "
                 + "fastest available library is used.", valueName: "library"))
@@ -54,14 +51,8 @@ struct TunnelCommand: ParsableCommand {
                 "--packet-cipher", "\(packetCipher) is not a supported encryption library",
                 fix: "use \(cipherLibraryChoices)")
         }
-        let bytes: [UInt8]
-        do throws(ReadFailure) {
-            bytes = try readFile(config, limit: TunnelConfiguration.sizeLimit + 1)
-        } catch {
-            throw CommandFailure.usageError(
-                "--config", "\(config) cannot be read: \(error.reason)",
-                fix: "specify a readable file")
-        }
+        let bytes = try readFile(
+            config, limit: TunnelConfiguration.sizeLimit + 1, option: "--config")
         let configuration: TunnelConfiguration
         do throws(ConfigErrors) {
             configuration = try TunnelConfiguration(parsing: bytes, path: config)

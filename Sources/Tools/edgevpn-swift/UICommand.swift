@@ -20,24 +20,21 @@ struct UICommand: AsyncParsableCommand {
               edgevpn-swift ui --listen 127.0.0.1:8080
             """)
 
-    @Flag(name: .long, help: "Create a login that cannot change anything.")
+    @Flag(help: "Create a login that cannot change anything.")
     var readOnly = false
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Serve the page on this address, with plain HTTP. (default: a free port on 127.0.0.1)",
             valueName: "address:port"))
     var listen: String?
-    @Flag(name: .long, help: "End all logins and sessions, and stop serving the page.")
+    @Flag(help: "End all logins and sessions, and stop serving the page.")
     var close = false
     @Flag(
-        name: .long,
         help:
             "Keep running, and confirm and sign here what the page proposes. Requires the admin key."
     )
     var admin = false
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "With --admin, read the mesh's token for invitations from this file.", valueName: "file"
         ))

@@ -21,7 +21,6 @@ struct UpCommand: AsyncParsableCommand {
     @OptionGroup var token: TokenOptions
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Read options from this YAML file and its drop-in files. (default: $EDGEVPN_CONFIG, "
                 + "if set)",

@@ -30,13 +30,7 @@ extension APIClient {
     }
 
     private static func entries(in file: String) throws(CommandFailure) -> [AdminEntry] {
-        let bytes: [UInt8]
-        do throws(ReadFailure) {
-            bytes = try readFile(file, limit: 2 * AdminLimits.logSize)
-        } catch {
-            throw .usageError(
-                "FILE", "\(file) cannot be read: \(error.reason)", fix: "specify a readable file")
-        }
+        let bytes = try readFile(file, limit: 2 * AdminLimits.logSize, option: "FILE")
         guard let entries = try? AdminEntry.decode(batch: bytes) else {
             throw .usageError(
                 "FILE", "\(file) is not an exported admin log, or is truncated",

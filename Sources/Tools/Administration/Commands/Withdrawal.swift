@@ -56,10 +56,7 @@ package struct Withdrawal: Encodable {
         machines: [String], throughSerial serial: UInt64?, issuers: [String], beforeEpoch: UInt32?,
         keyFile: String?, client: APIClient, prompt: Prompt
     ) async throws -> Withdrawal {
-        let key =
-            if let keyFile { try AdminKeyFile.read(keyFile) } else {
-                try await AdminKey.stored(for: client) { [$0.owner] + $0.admins }
-            }
+        let key = try await AdminKey.find(in: keyFile, for: client) { [$0.owner] + $0.admins }
         let trust = try await client.members()
         var withdrawal = try Withdrawal(
             machines: machines, throughSerial: serial, issuers: issuers, beforeEpoch: beforeEpoch,

@@ -4,16 +4,12 @@ import Operations
 import ProcessSupport
 
 extension AdminKey {
-    /// Reads `file`, or else finds the owner key of the node's mesh in the key store.
-    package static func owner(in file: String?, of client: APIClient) async throws -> AdminKey {
+    /// Reads `file`, or else finds one of the `accepted` keys in the key store, also for a node of
+    /// an earlier release. By default, only the owner key is accepted.
+    package static func find(
+        in file: String?, for client: APIClient, accepted: (TrustModel) -> [String] = { [$0.owner] }
+    ) async throws -> AdminKey {
         if let file { return try AdminKeyFile.read(file) }
-        return try await stored(for: client) { [$0.owner] }
-    }
-
-    /// Finds one of the `accepted` keys in the key store, also for a node of an earlier release.
-    static func stored(for client: APIClient, accepted: (TrustModel) -> [String]) async throws
-        -> AdminKey
-    {
         let store = AdminKeyStore.current
         if let trust = try await client.trustIfSupported() {
             return try store.find(meshID: trust.meshBytes, accepted: accepted(trust)).key

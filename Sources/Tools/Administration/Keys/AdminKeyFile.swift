@@ -11,13 +11,7 @@ package enum AdminKeyFile {
     package static func read(_ path: String, option: String = "--admin-key") throws(CommandFailure)
         -> AdminKey
     {
-        var bytes: [UInt8]
-        do throws(ReadFailure) {
-            bytes = try readFile(path, limit: 1_024)
-        } catch {
-            throw .usageError(
-                option, "\(path) cannot be read: \(error.reason)", fix: "specify a readable file")
-        }
+        var bytes = try readFile(path, limit: 1_024, option: option)
         defer { zeroize(&bytes) }
         let words = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)
         guard words.count == 1, words[0].hasPrefix(prefix),
@@ -48,12 +42,7 @@ package enum AdminKeyFile {
 
 /// Durably creates a file with mode 0600. Never overwrites one, and leaves none after an error.
 package func createFile(_ path: String, contents: [UInt8]) throws(CommandFailure) {
-    let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else {
-        throw .operating(
-            "\(path) cannot be created: \(String(cString: strerror(errno)))",
-            fix: "specify a file that does not exist yet, in a directory that you can write to")
-    }
+    let descriptor = try openNewFile(path)
     defer { close(descriptor) }
     errno = 0
     write(bytes: contents, to: descriptor)
@@ -66,4 +55,26 @@ package func createFile(_ path: String, contents: [UInt8]) throws(CommandFailure
     guard directory >= 0 else { return }
     fsync(directory)
     close(directory)
+}
+
+/// Creates a file with mode 0600 and returns its descriptor. Never overwrites one.
+package func openNewFile(_ path: String) throws(CommandFailure) -> Int32 {
+    let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    guard descriptor >= 0 else {
+        throw .operating(
+            "\(path) cannot be created: \(String(cString: strerror(errno)))",
+            fix: "specify a file that does not exist yet, in a directory that you can write to")
+    }
+    return descriptor
+}
+
+/// Reads at most `limit` bytes of a file that the operator specified with `option`.
+package func readFile(_ path: String, limit: Int, option: String) throws(CommandFailure) -> [UInt8]
+{
+    do throws(ReadFailure) {
+        return try readFile(path, limit: limit)
+    } catch {
+        throw .usageError(
+            option, "\(path) cannot be read: \(error.reason)", fix: "specify a readable file")
+    }
 }

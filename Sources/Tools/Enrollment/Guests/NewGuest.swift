@@ -1,3 +1,4 @@
+import Administration
 import Cryptography
 import Glibc
 import HTTPAPI
@@ -34,7 +35,7 @@ package struct NewGuest {
     package func add(through node: APIClient, printsJSON: Bool = false) async throws {
         // Validate the options before changing anything.
         try endpoint.check()
-        let target = try file.map(makeFile)
+        let target = try file.map(openNewFile)
         var isWritten = false
         defer {
             if let target { close(target) }
@@ -77,16 +78,6 @@ package struct NewGuest {
             if isatty(STDOUT_FILENO) == 1 { showPicture(configuration, secret.base64) }
         }
         for note in notes(access) { printError("note: \(note.printable)") }
-    }
-
-    private func makeFile(_ path: String) throws(CommandFailure) -> Int32 {
-        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw .operating(
-                "\(path) cannot be created: \(String(cString: strerror(errno)))",
-                fix: "specify a file that does not exist yet, in a directory that you can write to")
-        }
-        return descriptor
     }
 
     private func showPicture(_ configuration: GuestConfiguration, _ secret: String) {

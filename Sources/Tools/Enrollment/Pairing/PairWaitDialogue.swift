@@ -86,7 +86,7 @@ package struct PairWaitDialogue {
             let validity = Duration.seconds(60 * validFor)
             let expiry = SystemClock.boot() + validity
             var enrollee = Enrollee(
-                code: code, key: key, host: kernelHostname(), validity: validity,
+                code: code, key: key, host: machineHostname(), validity: validity,
                 at: SystemClock.boot())
             show(code)
             let end = wait(network, &enrollee, &random)
@@ -210,12 +210,6 @@ extension ServiceManager {
         guard let program = ChildCommand.find(question[0]) else { return false }
         return (try? ChildCommand.run([program] + question.dropFirst())) == 0
     }
-}
-
-/// Returns the kernel's hostname.
-func kernelHostname() -> String {
-    let name = (try? readFile("/proc/sys/kernel/hostname", limit: 256)) ?? []
-    return String(decoding: name.prefix { $0 != 10 }, as: UTF8.self)
 }
 
 /// Writes a line to standard output, unbuffered.

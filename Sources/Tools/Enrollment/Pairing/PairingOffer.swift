@@ -57,7 +57,7 @@ package struct PairingOffer {
         }
         guard
             let configurator = Configurator(
-                code: code, host: kernelHostname(), mesh: token.name, package: package)
+                code: code, host: machineHostname(), mesh: token.name, package: package)
         else {
             throw CommandFailure.operating(
                 "the token and options are too large to send", fix: "shorten the options")

@@ -10,23 +10,20 @@ extension NewToken {
     /// Adds every invalid option to `problems`.
     func request(_ problems: inout [ConfigError], isFounder: Bool) -> TokenRequest {
         var request = TokenRequest()
-        func refuse(_ option: String, _ message: String, _ fix: String) {
-            problems.append(ConfigError(path: option, message: message, fix: fix))
-        }
         request.name = name
         if !NetworkToken.isValidName(name) {
-            refuse(
+            problems.add(
                 "--name", "this is not a valid DNS label of at most 32 characters",
-                "use lowercase letters, digits and hyphens, with no hyphen at either end")
+                fix: "use lowercase letters, digits and hyphens, with no hyphen at either end")
         }
         if let cidr {
             request.ipv4Range = IPPrefix(cidr).flatMap {
                 NetworkToken.isValidAddressRange($0) ? $0 : nil
             }
             if request.ipv4Range == nil {
-                refuse(
+                problems.add(
                     "--cidr", "this is not an IPv4 range from /8 to /28",
-                    "use a range such as 10.1.0.0/16")
+                    fix: "use a range such as 10.1.0.0/16")
             }
         } else if edgevpnToken == nil {
             // A mesh derived from an edgevpn token must be deterministic.
@@ -37,21 +34,24 @@ extension NewToken {
         if let number = UInt16(mtu), (1_280...9_000).contains(number) {
             request.mtu = number
         } else {
-            refuse("--mtu", "this is not a number from 1280 to 9000", "1420 works on most networks")
+            problems.add(
+                "--mtu", "this is not a number from 1280 to 9000",
+                fix: "1420 works on most networks")
         }
         if let mode = DHTMode.allCases.first(where: { "\($0)" == dht }) {
             request.dht = mode
         } else {
-            refuse("--dht", "this is not a valid mode", "use off, private or public")
+            problems.add("--dht", "this is not a valid mode", fix: "use off, private or public")
         }
         request.peerHints = peer
         for hint in peer where splitHostPort(hint) == nil || hint.utf8.count > 255 {
-            refuse(
+            problems.add(
                 "--peer", "\(hint.prefix(60)) is not HOST:PORT",
-                "use a value such as vpn.example.org:7777")
+                fix: "use a value such as vpn.example.org:7777")
         }
         if peer.count > 16 {
-            refuse("--peer", "a token can list at most 16 peers", "remove some; a few are enough")
+            problems.add(
+                "--peer", "a token can list at most 16 peers", fix: "remove some; a few are enough")
         }
         request.policy = isFounder ? nil : policy(&problems)
         if isFounder { checkFounderOptions(&problems) }
@@ -61,19 +61,14 @@ extension NewToken {
     /// Rejects the election options, which do not apply to a sole founder.
     private func checkFounderOptions(_ problems: inout [ConfigError]) {
         if let servers, Int(servers).map({ [1, 3, 5, 7].contains($0) }) != true {
-            problems.append(
-                ConfigError(
-                    path: "--servers", message: "this is not an odd number up to 7",
-                    fix: "use 1, 3 or 5"))
+            problems.add("--servers", "this is not an odd number up to 7", fix: "use 1, 3 or 5")
         }
         for (option, isGiven) in [
             ("--disk-losses", diskLosses != nil), ("--takeover", takeover != "manual"),
         ] where isGiven {
-            problems.append(
-                ConfigError(
-                    path: option,
-                    message: "this option applies only when the machines elect the founder",
-                    fix: "add --nodes COUNT, or remove the option"))
+            problems.add(
+                option, "this option applies only when the machines elect the founder",
+                fix: "add --nodes COUNT, or remove the option")
         }
     }
 
@@ -81,9 +76,7 @@ extension NewToken {
         func number(_ option: String, _ text: String?) -> Int? {
             guard let text else { return nil }
             if let value = Int(text) { return value }
-            problems.append(
-                ConfigError(
-                    path: option, message: "this is not a number", fix: "use a number such as 3"))
+            problems.add(option, "this is not a number", fix: "use a number such as 3")
             return nil
         }
         let before = problems.count
@@ -97,12 +90,11 @@ extension NewToken {
             if let minutes = Int(takeover), (1...GenesisPolicy.takeoverMaximum).contains(minutes) {
                 takeoverRule = .minutes(minutes)
             } else {
-                problems.append(
-                    ConfigError(
-                        path: "--takeover",
-                        message: "this is neither manual nor a number of minutes up to "
-                            + "\(GenesisPolicy.takeoverMaximum)",
-                        fix: "use manual, or a number such as 30"))
+                problems.add(
+                    "--takeover",
+                    "this is neither manual nor a number of minutes up to "
+                        + "\(GenesisPolicy.takeoverMaximum)",
+                    fix: "use manual, or a number such as 30")
             }
         }
         guard areNumbers else { return nil }
@@ -112,10 +104,9 @@ extension NewToken {
                 ("--takeover", takeover == "manual" ? nil : takeover),
             ].filter { $0.1 != nil }
             for (option, _) in given {
-                problems.append(
-                    ConfigError(
-                        path: option, message: "a bootstrap policy needs the number of machines",
-                        fix: "add --nodes COUNT"))
+                problems.add(
+                    option, "a bootstrap policy needs the number of machines",
+                    fix: "add --nodes COUNT")
             }
             return nil
         }
@@ -123,25 +114,21 @@ extension NewToken {
             mode: mode, voterLimit: limit, diskLosses: losses, servers: serverCount,
             takeover: takeoverRule)
         if takeoverRule != .manual, policy.problems.isEmpty, policy.quorum >= policy.voterLimit {
-            problems.append(
-                ConfigError(
-                    path: "--takeover",
-                    message: "a takeover would need all \(limit) voters, including the "
-                        + "unresponsive founder",
-                    fix: "lower --disk-losses, raise --nodes, or use --takeover manual"))
+            problems.add(
+                "--takeover",
+                "a takeover would need all \(limit) voters, including the "
+                    + "unresponsive founder",
+                fix: "lower --disk-losses, raise --nodes, or use --takeover manual")
         }
         if mode == .voters, adminKey == nil {
-            problems.append(
-                ConfigError(
-                    path: "--admin-key",
-                    message: "--genesis voters needs an admin key to authorize each voter",
-                    fix: "add --admin-key FILE"))
+            problems.add(
+                "--admin-key", "--genesis voters needs an admin key to authorize each voter",
+                fix: "add --admin-key FILE")
         }
         for problem in policy.problems {
-            problems.append(
-                ConfigError(
-                    path: problem.option, message: problem.text,
-                    fix: "see `edgevpn-swift token new --help`"))
+            problems.add(
+                problem.option, problem.text,
+                fix: "see `edgevpn-swift token new --help`")
         }
         return policy
     }
@@ -153,10 +140,9 @@ extension NewToken {
             if let bytes = [UInt8](hex: String(digits)), let id = Bytes32(bytes) {
                 return .designated(NodeID(id))
             }
-            problems.append(
-                ConfigError(
-                    path: "--genesis", message: "a node ID must have 64 hexadecimal digits",
-                    fix: "run `edgevpn-swift id` on that machine"))
+            problems.add(
+                "--genesis", "a node ID must have 64 hexadecimal digits",
+                fix: "run `edgevpn-swift id` on that machine")
             return .count
         }
         switch genesis {
@@ -164,12 +150,17 @@ extension NewToken {
         case "single": return .single
         case "external": return .external
         default:
-            problems.append(
-                ConfigError(
-                    path: "--genesis", message: "this is not a valid mode",
-                    fix: "use count, voters, designated:ID, single or external"))
+            problems.add(
+                "--genesis", "this is not a valid mode",
+                fix: "use count, voters, designated:ID, single or external")
             return .count
         }
     }
 
+}
+
+extension [ConfigError] {
+    mutating func add(_ option: String, _ message: String, fix: String) {
+        append(ConfigError(path: option, message: message, fix: fix))
+    }
 }

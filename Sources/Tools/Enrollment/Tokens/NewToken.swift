@@ -34,17 +34,14 @@ package struct NewToken {
         let namesFounder = nodes == nil && genesis == nil && edgevpnToken == nil && !noFound
         let request = request(&problems, isFounder: namesFounder && geteuid() == 0)
         if edgevpnToken != nil, adminKey != nil {
-            problems.append(
-                ConfigError(
-                    path: "--admin-key",
-                    message: "a mesh derived from an edgevpn token has no admin key",
-                    fix: "remove either --admin-key or --edgevpn-token"))
+            problems.add(
+                "--admin-key", "a mesh derived from an edgevpn token has no admin key",
+                fix: "remove either --admin-key or --edgevpn-token")
         }
         if !savesKey, adminKey != nil {
-            problems.append(
-                ConfigError(
-                    path: "--no-save-key", message: "this option contradicts --admin-key",
-                    fix: "remove one of the two"))
+            problems.add(
+                "--no-save-key", "this option contradicts --admin-key", fix: "remove one of the two"
+            )
         }
         guard problems.isEmpty else { throw CommandFailure.invalid(problems) }
         if let edgevpnToken {
@@ -70,14 +67,7 @@ package struct NewToken {
     }
 
     private func derived(from file: String, _ request: TokenRequest) throws -> NetworkToken {
-        var bytes: [UInt8]
-        do throws(ReadFailure) {
-            bytes = try readFile(file, limit: 65_536)
-        } catch {
-            throw CommandFailure.usageError(
-                "--edgevpn-token", "\(file) cannot be read: \(error.reason)",
-                fix: "specify a readable file")
-        }
+        var bytes = try readFile(file, limit: 65_536, option: "--edgevpn-token")
         defer { zeroize(&bytes) }
         let text = String(decoding: bytes, as: UTF8.self)
         guard let token = try EdgevpnToken.token(from: text, request: request) else {

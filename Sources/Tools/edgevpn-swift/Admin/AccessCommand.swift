@@ -50,7 +50,7 @@ struct AccessCommand: AsyncParsableCommand {
         @Argument(help: "The policy file, or - for standard input.")
         var file: String
 
-        @Flag(name: .long, help: "Check without a node, and assume that the machines exist.")
+        @Flag(help: "Check without a node, and assume that the machines exist.")
         var offline = false
 
         @OptionGroup var node: APIOptions

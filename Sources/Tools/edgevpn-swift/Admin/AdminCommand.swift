@@ -38,7 +38,6 @@ struct AdminCommand: AsyncParsableCommand {
         var key: String
 
         @Option(
-            name: .long,
             help: ArgumentHelp(
                 "Keep these entries of the admin, all or none. Required with --yes.",
                 valueName: "entries"))
@@ -65,7 +64,6 @@ struct AdminCommand: AsyncParsableCommand {
         @Argument(help: "The new file for the owner key.") var file: String
 
         @Option(
-            name: .long,
             help: ArgumentHelp(
                 "Keep only these entries of the admin log. (default: all)", valueName: "entries"))
         var keep: [String] = []

@@ -4,7 +4,6 @@ import ArgumentParser
 /// `--admin-key`, on every command that signs.
 struct AdminKeyOptions: ParsableArguments {
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Read the admin key from this file. (default: the mesh's key in ~/.config/edgevpn)",
             valueName: "file"))
@@ -31,17 +30,16 @@ struct AdminOptions: ParsableArguments {
 
 /// `--dry-run`, on every command that signs.
 struct DryRunOptions: ParsableArguments {
-    @Flag(name: .long, help: "Show what the command would change, and change nothing.")
+    @Flag(help: "Show what the command would change, and change nothing.")
     var dryRun = false
 }
 
 /// How the operator approves a command's plan.
 struct ConsentOptions: ParsableArguments {
     @OptionGroup var plan: DryRunOptions
-    @Flag(name: .long, help: "Do not ask for confirmation.")
+    @Flag(help: "Do not ask for confirmation.")
     var yes = false
-    @Flag(
-        name: .long, help: "Continue although the plan has a serious risk.")
+    @Flag(help: "Continue although the plan has a serious risk.")
     var force = false
 
     var prompt: Prompt {

@@ -24,7 +24,7 @@ struct InviteCommand: AsyncParsableCommand {
             commandName: "new",
             abstract: "Print a new invitation on one line. Requires the admin key.")
 
-        @Option(name: .long, help: ArgumentHelp("Admit this many machines.", valueName: "count"))
+        @Option(help: ArgumentHelp("Admit this many machines.", valueName: "count"))
         var uses = 1
 
         @Option(
@@ -35,21 +35,18 @@ struct InviteCommand: AsyncParsableCommand {
         var lifetime = "1h"
 
         @Option(
-            name: .long,
             help: ArgumentHelp(
                 "Let this member grant a share of the uses. It must be online when a machine "
                     + "joins. Can be repeated. (default: the local node)", valueName: "machine"))
         var sponsor: [String] = []
 
         @Option(
-            name: .long,
             help: ArgumentHelp(
                 "Put the machines into this group of the access policy. Can be repeated. "
                     + "(default: by-token)", valueName: "name"))
         var group: [String] = []
 
         @Option(
-            name: .long,
             help: ArgumentHelp(
                 "Read the mesh's token from this file. (default: EDGEVPN_TOKEN, then "
                     + "\(InstalledService.tokenFile))", valueName: "file"))
@@ -113,7 +110,6 @@ extension TokenCommand {
 
 struct ClosingOptions: ParsableArguments {
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Keep only these members and the local node. Other members that joined the same way "
                 + "become pending. (default: keep all)", valueName: "a,b"))

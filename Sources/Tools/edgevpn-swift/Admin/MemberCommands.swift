@@ -12,7 +12,6 @@ struct AdmitCommand: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The full IDs of the nodes.", valueName: "id"))
     var ids: [String]
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Put the machines into this group of the access policy, even if they are members. Can "
                 + "be repeated. (default: the groups of their invitation)", valueName: "name"))

@@ -23,16 +23,14 @@ struct RevokeCommand: AsyncParsableCommand {
     var machines: [String]
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Keep these members and the local node, and revoke all others. Required with --yes.",
             valueName: "a,b"))
     var keep: [String] = []
-    @Flag(name: .long, help: "Close every open invitation too, in case the machine has one.")
+    @Flag(help: "Close every open invitation too, in case the machine has one.")
     var closeInvitations = false
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Wait up to this long for the members and the datastore to apply the revocation.",
             valueName: "seconds"))

@@ -24,7 +24,6 @@ struct WithdrawCommand: AsyncParsableCommand {
     var machines: [String] = []
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Revoke only certificates up to this serial number. (default: all of the "
                 + "machine's certificates)",
@@ -32,14 +31,12 @@ struct WithdrawCommand: AsyncParsableCommand {
     var serial: UInt64?
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Revoke the issuer with this public key, and every machine that it certified.",
             valueName: "id"))
     var issuer: [String] = []
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Revoke all certificates from epochs before this one.", valueName: "number"))
     var beforeEpoch: UInt32?

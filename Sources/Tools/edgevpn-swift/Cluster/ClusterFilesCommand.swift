@@ -29,7 +29,7 @@ extension ClusterCommand {
                 starts the service later.
                 """)
 
-        @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
+        @Option(help: ArgumentHelp("Use this state directory.", valueName: "dir"))
         var stateDir: String?
         @Option(
             name: .customLong("k3s-data-dir"),
@@ -42,7 +42,7 @@ extension ClusterCommand {
                 "Use this K3s configuration directory. (default: /etc/rancher/k3s)",
                 valueName: "dir"))
         var k3sConfigDir: String?
-        @Flag(name: .long, help: "Check for the k3s-agent service instead of the server.")
+        @Flag(help: "Check for the k3s-agent service instead of the server.")
         var agent = false
         @OptionGroup var output: OutputOptions
 
@@ -85,7 +85,7 @@ extension ClusterCommand {
                 kubectl uses the identity of that machine.
                 """)
 
-        @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
+        @Option(help: ArgumentHelp("Use this state directory.", valueName: "dir"))
         var stateDir: String?
         @Option(
             name: .customLong("k3s-config-dir"),

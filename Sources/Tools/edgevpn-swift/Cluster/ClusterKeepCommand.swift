@@ -29,7 +29,7 @@ extension ClusterCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let admin = try await AdminKey.owner(in: key.adminKey, of: node.client())
+            let admin = try await AdminKey.find(in: key.adminKey, for: node.client())
             let client = try node.client()
             let members = try await client.members()
             let cluster = try await client.ask(ShowCluster())

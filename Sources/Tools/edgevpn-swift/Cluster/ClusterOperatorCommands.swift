@@ -69,14 +69,14 @@ extension ClusterCommand {
         @OptionGroup var plan: DryRunOptions
         @OptionGroup var key: AdminKeyOptions
 
-        @Flag(name: .long, help: "Reset even if the cluster is ready.")
+        @Flag(help: "Reset even if the cluster is ready.")
         var evenIfReady = false
 
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let admin = try await AdminKey.owner(in: key.adminKey, of: node.client())
+            let admin = try await AdminKey.find(in: key.adminKey, for: node.client())
             let status = try await node.ask(ShowCluster())
             let reset = try admin.reset(status, evenIfReady: evenIfReady)
             guard !plan.dryRun else {

@@ -23,13 +23,12 @@ extension ClusterCommand {
         var snapshot: String?
 
         @Option(
-            name: .long,
             help: ArgumentHelp(
                 "Continue without this stopped or lost server. Repeat for each server.",
                 valueName: "machine"))
         var without: [String] = []
 
-        @Flag(name: .long, help: "Accept a snapshot of another cluster. Plain etcd only.")
+        @Flag(help: "Accept a snapshot of another cluster. Plain etcd only.")
         var allowForeign = false
 
         @OptionGroup var node: APIOptions

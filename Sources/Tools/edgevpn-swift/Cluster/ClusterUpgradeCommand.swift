@@ -22,9 +22,7 @@ extension ClusterCommand {
                 valueName: "file"))
         var file: String
 
-        @Flag(
-            name: .long,
-            help: "Allow a downgrade to an earlier minor version, or skipping a minor version.")
+        @Flag(help: "Allow a downgrade to an earlier minor version, or skipping a minor version.")
         var anyVersion = false
 
         @OptionGroup var node: APIOptions

@@ -122,7 +122,6 @@ struct WaitForCommand: AsyncParsableCommand {
     var condition: String
 
     @Option(
-        name: .long,
         help: ArgumentHelp(
             "Time out after this many seconds; 0 waits forever.", valueName: "seconds"))
     var timeout = 0
