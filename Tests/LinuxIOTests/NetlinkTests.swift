@@ -49,9 +49,7 @@ struct NetlinkTests {
             try ip("link add left type veth peer name right")
             let netlink = try Netlink()
             let left = try #require(netlink.index(of: "left"))
-            #expect(netlink.name(of: left) == "left")
             #expect(netlink.index(of: "nothing") == nil)
-            #expect(netlink.name(of: 4_000_000) == nil)
 
             try netlink.setMTU(1420, of: left)
             try netlink.bringUp(left)

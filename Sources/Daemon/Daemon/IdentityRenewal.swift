@@ -86,8 +86,8 @@ package enum IdentityRenewal {
         } catch {
             throw .copiedDatastore("\(error)")
         }
-        return try wrapStorage { () throws(StorageError) in try CopiedState.moveAside(in: directory)
+        return try wrapStorage { () throws(StorageError) in
+            try CopiedState.moveAside(in: directory)
         }
     }
-
 }

@@ -386,7 +386,6 @@ extension NodeService {
             throw .storage(error)
         }
     }
-
 }
 
 /// Wraps a storage error in a ``NodeServiceError``.

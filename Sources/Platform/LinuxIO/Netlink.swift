@@ -63,13 +63,6 @@ extension Netlink {
         return index == 0 ? nil : index
     }
 
-    /// Returns the interface's name, or `nil` if it does not exist.
-    package func name(of index: UInt32) -> String? {
-        var buffer = [CChar](repeating: 0, count: Int(IF_NAMESIZE))
-        guard if_indextoname(index, &buffer) != nil else { return nil }
-        return String(decoding: buffer.prefix { $0 != 0 }.map { UInt8($0) }, as: UTF8.self)
-    }
-
     package func bringUp(_ index: UInt32) throws(NetlinkError) {
         try changeLink(index, "bring interface \(index) up") { change in
             rtnl_link_set_flags(change, UInt32(IFF_UP))

@@ -9,14 +9,8 @@ struct HandshakeLoad: Sendable {
     private var windowStart: BootInstant = .zero
     private var counted = 0
     private var loadedUntil: BootInstant = .zero
-    private var buckets: [IPAddress: Bucket] = [:]
+    private var buckets: [IPAddress: RateLimit] = [:]
     private var sweptAt: BootInstant = .zero
-
-    private struct Bucket {
-        var limit = RateLimit()
-        /// When the source last earned a token or had all of them. The sweep counts from here.
-        var refilledAt: BootInstant
-    }
 
     /// - Parameter threshold: messages a second above which ``isUnderLoad(at:)`` turns true.
     init(threshold: Int) {
@@ -44,19 +38,14 @@ struct HandshakeLoad: Sendable {
         guard buckets[key] != nil || buckets.count < HandshakePolicy.maximumSources else {
             return false
         }
-        let interval = HandshakePolicy.sourceInterval
-        var bucket = buckets[key] ?? Bucket(refilledAt: now)
-        defer { buckets[key] = bucket }
-        let partial = (now - bucket.refilledAt).clampedNanoseconds % interval.clampedNanoseconds
-        bucket.refilledAt = bucket.limit.isEmpty(at: now) ? now : now - .nanoseconds(partial)
-        return bucket.limit.spend(at: now, interval: interval, burst: HandshakePolicy.sourceBurst)
+        return buckets[key, default: RateLimit()].spend(
+            at: now, interval: HandshakePolicy.sourceInterval, burst: HandshakePolicy.sourceBurst)
     }
 
     /// Removes sources whose bucket has refilled.
     private mutating func sweep(at now: BootInstant) {
         guard now - sweptAt >= .seconds(1) else { return }
         sweptAt = now
-        let refill = HandshakePolicy.sourceInterval * HandshakePolicy.sourceBurst
-        buckets = buckets.filter { now - $0.value.refilledAt < refill }
+        buckets = buckets.filter { !$0.value.isEmpty(at: now) }
     }
 }

@@ -12,11 +12,13 @@ struct PeerActivity: Sendable {
     var lastReceived: BootInstant?
 
     init(_ sessions: [EstablishedSession]) {
-        let all = sessions.map(\.session.activity)
-        lastDataSent = all.compactMap(\.lastDataSent).max()
-        lastSent = all.compactMap(\.lastSent).max()
-        lastDataReceived = all.compactMap(\.lastDataReceived).max()
-        lastReceived = all.compactMap(\.lastReceived).max()
+        for established in sessions {
+            let activity = established.session.activity
+            lastDataSent = later(lastDataSent, activity.lastDataSent)
+            lastSent = later(lastSent, activity.lastSent)
+            lastDataReceived = later(lastDataReceived, activity.lastDataReceived)
+            lastReceived = later(lastReceived, activity.lastReceived)
+        }
     }
 }
 
@@ -93,4 +95,10 @@ extension EstablishedSession {
         if let received = activity.lastReceived, received >= receiveLimit { return true }
         return false
     }
+}
+
+private func later(_ first: BootInstant?, _ second: BootInstant?) -> BootInstant? {
+    guard let first else { return second }
+    guard let second else { return first }
+    return max(first, second)
 }

@@ -4,11 +4,11 @@ import Configuration
 // Creates the command-line options of `up` from their NodeOption definitions.
 
 extension NodeOption {
-    /// - Parameter choices: accepted values to insert into the help.
     /// The parser creates every option several times.
     private static let descriptions: [NodeOption: String] = Dictionary(
         uniqueKeysWithValues: allCases.map { ($0, $0.description(listing: nil)) })
 
+    /// - Parameter choices: accepted values to insert into the help.
     fileprivate func argumentHelp(choices: String? = nil) -> ArgumentHelp {
         guard !help.isEmpty else { return .hidden }
         let cached = choices == nil ? Self.descriptions[self] : nil

@@ -3,7 +3,6 @@ import MeshBase
 /// A cluster health issue to report to the operator. Code inspects ``issue``; the text is derived
 /// from it.
 package struct ClusterFinding: Hashable, Sendable {
-
     package enum Issue: Hashable, Sendable {
         /// The responsive servers are not a majority of the voters.
         case quorumLost(answering: Int, voters: Int)

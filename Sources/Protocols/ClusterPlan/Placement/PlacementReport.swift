@@ -153,5 +153,4 @@ extension ClusterHealthState {
                 + (command ?? "run `edgevpn-swift cluster leave` on one server")
         }
     }
-
 }
