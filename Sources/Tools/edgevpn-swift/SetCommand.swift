@@ -29,7 +29,7 @@ struct SetCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let flags = settable.flags.merging(startOnly.passedSettings) { $1 }
+        let flags = settable.flags.merging(startOnly.flags) { $1 }
         guard !flags.isEmpty else {
             throw CommandFailure.usageError(
                 "set", "no option was given", fix: "`edgevpn-swift set --help` lists the options")

@@ -53,6 +53,8 @@ struct ConfigCommandTests {
             #expect(changed.output.contains("applied: hostname\nrestart the node to apply: listen"))
             try await waitForStatus("hostname  web")
             #expect(try await ask("set --cluster exec:/bin/true").status == 2)
+            let startOnly = try await ask("set --ephemeral --log-level debug")
+            #expect(startOnly.status == 2 && startOnly.output.contains("only at the start"))
 
             _ = try lab.file("node.d/a.yaml", "log-level: debug\nrelay: \(token)\n")
             #expect(try await host.attempt([program, "config", "check", file]).status == 2)
