@@ -68,7 +68,7 @@ struct PublishedNamesTests {
             ("HTTPS", "1 . port=x"), ("HTTPS", "1 . port=1 port=2"), ("HTTPS", "1 . alpn"),
             ("TYPE65280", "abc"), ("TYPE65280", "\\# 4 0a0b0c"), ("A", "\\# 3 0a0b0c"),
             ("NS", "alpha"), ("SOA", "a b 1 2 3 4 5"), ("TYPE41", "\\# 0"), ("TYPE255", "\\# 0"),
-            ("DNSKEY", "\\# 4 00000000"),
+            ("DNSKEY", "\\# 4 00000000"), ("TLSA", "3 1 1 -0"),
             ("TYPE65280", "\\# 9223372036854775807 0a0b0c"), ("TYPE65280", "\\# -1 0a"),
             ("SVCB", "1 . key9=\(String(repeating: "x", count: 70_000))"),
         ])

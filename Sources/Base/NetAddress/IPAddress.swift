@@ -173,7 +173,7 @@ private func parseIPv6(_ text: String) -> (UInt64, UInt64)? {
             if sawGap { after += pair } else { before += pair }
             break
         }
-        guard (1...4).contains(group.utf8.count), group.utf8.first != UInt8(ascii: "+"),
+        guard (1...4).contains(group.utf8.count), group.first?.isHexDigit == true,
             let value = UInt16(group, radix: 16)
         else { return nil }
         if sawGap { after.append(value) } else { before.append(value) }

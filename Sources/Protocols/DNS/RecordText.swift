@@ -224,16 +224,7 @@ struct RecordToken {
         }
     }
 
-    func hexBytes() -> [UInt8]? {
-        guard bytes.count.isMultiple(of: 2) else { return nil }
-        var result: [UInt8] = []
-        for index in stride(from: 0, to: bytes.count, by: 2) {
-            let pair = String(decoding: bytes[index..<index + 2], as: UTF8.self)
-            guard let value = UInt8(pair, radix: 16), !pair.hasPrefix("+") else { return nil }
-            result.append(value)
-        }
-        return result
-    }
+    func hexBytes() -> [UInt8]? { [UInt8](hex: String(decoding: bytes, as: UTF8.self)) }
 }
 
 /// A cursor over the tokens of one record.
