@@ -24,8 +24,10 @@ let optimizedForSize: Set<String> = [
 /// docs/development/decisions/0002-what-the-daemon-links.md.
 func optimization(for name: String) -> [SwiftSetting] {
     guard !optimizedForSpeed.contains(name) else { return settings }
-    let skipped = optimizedForSize.contains(name) ? [] : ["-Xfrontend", "-disable-sil-perf-optzns"]
-    return settings + [.unsafeFlags(["-Osize"] + skipped, .when(configuration: .release))]
+    // With one object for the module, LLVM merges similar functions from different files.
+    var flags = ["-Osize", "-Xfrontend", "-enable-single-module-llvm-emission"]
+    if !optimizedForSize.contains(name) { flags += ["-Xfrontend", "-disable-sil-perf-optzns"] }
+    return settings + [.unsafeFlags(flags, .when(configuration: .release))]
 }
 
 /// - Parameter path: `Group/Name`, below Sources.

@@ -101,7 +101,8 @@ package actor NodeRuntime {
         thread.asUnownedSerialExecutor()
     }
 
-    init(_ parts: NodeComponents) {
+    init(_ parts: consuming NodeComponents) {
+        let configuration = parts.node.configuration
         thread = parts.thread
         node = parts.node
         store = parts.store
@@ -119,7 +120,6 @@ package actor NodeRuntime {
         gatewaySockets = parts.gatewaySockets
         logger = parts.logger
         foundingLog = parts.foundingLog
-        let configuration = parts.node.configuration
         startup = StartupProgress(
             wantsCluster: configuration.clusterKind != .none && configuration.clusterRole != .none,
             at: SystemClock.boot())

@@ -317,8 +317,8 @@ private final class RuntimeBox: @unchecked Sendable {
     }
 }
 
-/// The components of a ``NodeRuntime``.
-struct NodeComponents {
+/// The components of a ``NodeRuntime``. The code to copy them would take over 100 kB.
+struct NodeComponents: ~Copyable {
     let thread: ControlThread
     let node: Node
     let store: NodeStore

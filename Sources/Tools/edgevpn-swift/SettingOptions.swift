@@ -3,9 +3,10 @@ import ClusterHost
 import Configuration
 
 // The flags of `up`, in the order of the help. Each option is described where it is defined.
+// The groups are classes, because the code that copies such large structs takes 0.7 MB.
 
 /// The options that `set` can store.
-struct SettableOptions: ParsableArguments {
+final class SettableOptions: ParsableArguments {
     @Option(.address) var address: Setting?
     @Option(.hostname) var hostname: Setting?
     @Option(.site) var site: Setting?
@@ -61,7 +62,7 @@ struct SettableOptions: ParsableArguments {
 }
 
 /// The options that `set` rejects.
-struct StartOnlyOptions: ParsableArguments {
+final class StartOnlyOptions: ParsableArguments {
     @Option(.owner) var owner: Setting?
     @Option(.interface) var interface: Setting?
     @Flag(.ephemeral) var ephemeral: Bool?

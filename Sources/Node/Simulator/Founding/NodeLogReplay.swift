@@ -6,7 +6,7 @@ import MeshNode
 
 /// Replays a real node's bootstrap log through the same state machines, and compares their actions
 /// and state with the log up to the first difference.
-package struct NodeLogReplay {
+package final class NodeLogReplay {
     /// The first line where the replay differs from the log.
     package struct Difference: Encodable, Hashable, Sendable {
         /// The line number, starting at 1.
@@ -94,7 +94,7 @@ package struct NodeLogReplay {
         ]
     }
 
-    private mutating func read(_ line: Substring, number: Int) throws(LogParseError) {
+    private func read(_ line: Substring, number: Int) throws(LogParseError) {
         switch line.first {
         case nil, "#": return
         case "+":
@@ -121,7 +121,7 @@ package struct NodeLogReplay {
         }
     }
 
-    private mutating func play(_ step: Step) {
+    private func play(_ step: Step) {
         now = step.time
         steps += 1
         signer.load(step.signatures)
@@ -154,7 +154,7 @@ package struct NodeLogReplay {
         tracePhaseChanges()
     }
 
-    private mutating func feedCluster(
+    private func feedCluster(
         _ input: ClusterInput, _ random: inout SeededGenerator, _ state: inout Fingerprint
     ) -> [String] {
         var actions: [ClusterAction] = []
@@ -172,7 +172,7 @@ package struct NodeLogReplay {
             + (refusal.map { [NodeLogText.refusal($0.text)] } ?? [])
     }
 
-    private mutating func compare(_ step: Step, _ outcome: [String]) {
+    private func compare(_ step: Step, _ outcome: [String]) {
         for (index, written) in step.outcome.enumerated() {
             let replayed = index < outcome.count ? outcome[index] : "no further output"
             guard written.text != replayed else { continue }
@@ -191,7 +191,7 @@ package struct NodeLogReplay {
 // MARK: - Trace
 
 extension NodeLogReplay {
-    private mutating func tell(_ text: String) {
+    private func tell(_ text: String) {
         let milliseconds = (now - start).clampedNanoseconds / 1_000_000
         let fraction = "\(milliseconds % 1_000 + 1_000)".dropFirst()
         story.append("\(milliseconds / 1_000).\(fraction) s: \(text)")
@@ -199,7 +199,7 @@ extension NodeLogReplay {
 
     private func name(_ node: NodeID) -> String { hostnames[node] ?? node.short }
 
-    private mutating func tracePhaseChanges() {
+    private func tracePhaseChanges() {
         let (phase, reason) = founding.standing
         if phase != told.founding {
             told.founding = phase
@@ -215,7 +215,7 @@ extension NodeLogReplay {
         }
     }
 
-    private mutating func tell(_ input: FoundingInput) {
+    private func tell(_ input: FoundingInput) {
         switch input {
         case .voterSeen(let voter): tell("\(name(voter)) is a voter")
         case .reachable(let nodes):
@@ -239,7 +239,7 @@ extension NodeLogReplay {
         nodes.map { name($0) }.joined(separator: ", ")
     }
 
-    private mutating func tell(_ action: FoundingAction) {
+    private func tell(_ action: FoundingAction) {
         switch action {
         case .startDatastore(let generation, _): tell("the node may start generation \(generation)")
         case .stopDatastore(let reason): tell("the datastore must stop: \(reason)")
@@ -267,7 +267,7 @@ extension NodeLogReplay {
         return "\(what) (\(certificate.votes.count) votes)"
     }
 
-    private mutating func tell(_ input: ClusterInput) {
+    private func tell(_ input: ClusterInput) {
         switch input {
         case .peers(let peers):
             for peer in peers { hostnames[peer.id] = peer.hostname }
@@ -284,7 +284,7 @@ extension NodeLogReplay {
         }
     }
 
-    private mutating func tell(_ action: ClusterAction) {
+    private func tell(_ action: ClusterAction) {
         switch action {
         case .host(.probe), .host(.shareSecret), .host(.acceptSecret), .send, .publish, .dropped:
             break
