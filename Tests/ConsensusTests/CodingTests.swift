@@ -122,4 +122,13 @@ struct CodingTests {
         #expect(proofs.map { $0 == nil } == [true, true, true, false])
         #expect(proofs.last??.statement.value == new)
     }
+
+    @Test("A stored voter list needs a generation above 0", arguments: [UInt8(0), 1])
+    func storedVoterGeneration(generation: UInt8) {
+        let manager = LeaseManager(
+            configuration: LeaseConfiguration(meshID: testMesh, node: nodeID(0), mayVote: true),
+            record: nil, voters: [1, 0, 0, 0, generation] + nodeID(3).bytes.bytes + [0, 0],
+            at: .zero, signer: KeyedHashSigner(node: nodeID(0)))
+        #expect(manager.voters == (generation == 0 ? [] : [nodeID(3)]))
+    }
 }

@@ -142,6 +142,7 @@ struct VoterChain: Hashable, Sendable {
         var reader = ByteReader(bytes)
         guard try reader.readByte() == Self.layoutVersion else { throw .field("layout version") }
         generation = try reader.readUInt32()
+        guard generation > 0 else { throw .field("generation") }
         founder = try reader.readNodeID()
         let count = Int(try reader.readUInt16())
         guard count <= CertifiedVoters.chainLimit else { throw .field("link count") }
