@@ -8,16 +8,17 @@ import PackageDescription
 let settings: [SwiftSetting] =
     Context.environment["CI"] == nil ? [] : [.treatAllWarnings(as: .error)]
 
-/// The modules that handle every packet or query.
+/// The modules that compute for every packet or query.
 let optimizedForSpeed: Set<String> = [
-    "MeshBase", "NetAddress", "Cryptography", "WireGuard", "AccessPolicy", "DNS", "LinuxIO",
-    "DataPlane", "Transport", "DNSService", "BridgedSockets", "PortForwarding",
+    "MeshBase", "NetAddress", "Cryptography", "WireGuard", "AccessPolicy", "DNS", "DataPlane",
+    "DNSService",
 ]
 
-/// The modules that handle every control message.
+/// The modules that handle every control message, or pass packets to system calls.
 let optimizedForSize: Set<String> = [
     "Kademlia", "PathDiscovery", "Membership", "AdminLog", "Ledger", "Consensus", "ClusterPlan",
-    "Proxy", "MeshNode", "Simulator", "Storage", "Runtime",
+    "Proxy", "MeshNode", "Simulator", "Storage", "Runtime", "LinuxIO", "Transport",
+    "BridgedSockets", "PortForwarding",
 ]
 
 /// Swift's own optimizer takes most of a release build, so the other modules use only LLVM's. See
