@@ -225,7 +225,7 @@ struct DNSServerTests {
 
     @Test("TCP connections over the limit evict the longest idle ones")
     func connectionLimitEvictsLongestIdle() throws {
-        let counts = try inNewNamespace {
+        let (opened, closed) = try inNewNamespace {
             let server = try makeServer(at: "127.0.0.1:5300", upstreams: [], table: meshTable())
             defer { server.stop() }
             var open: [StreamSocket] = []
@@ -233,16 +233,22 @@ struct DNSServerTests {
                 open.append(try StreamSocket(connectingTo: try address("127.0.0.1:5300")))
                 // One query on each shows that it was accepted.
                 let answered = try runQuery(on: open[open.count - 1])
-                guard answered else { return (open.count, 0) }
+                guard answered else { return (open.count, [Int]()) }
             }
-            let closed = open.filter { socket in
+            // A FIN can be late: a child of another test shares the server's sockets until it execs.
+            for socket in open.prefix(50) {
+                let poller = try ReadinessPoller()
+                try poller.add(socket.descriptor, .input, token: 1)
+                _ = poller.wait(milliseconds: 1_000)
+            }
+            let closed = open.indices.filter { index in
                 var buffer: [UInt8] = []
-                return socket.receive(into: &buffer, limit: 16) == .ended
+                return open[index].receive(into: &buffer, limit: 16) == .ended
             }
-            return (open.count, closed.count)
+            return (open.count, closed)
         }
-        #expect(counts.0 == 150)
-        #expect(counts.1 == 50, "the connections above the bound make the longest idle ones go")
+        #expect(opened == 150)
+        #expect(closed == Array(0..<50))
     }
 }
 
