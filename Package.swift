@@ -491,7 +491,11 @@ let package = Package(
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
                 "mesh-client", "AccessFixtures", "AccessPolicy", "HTTPAPI", logging,
-            ], exclude: ["HostileMember", "Lab/remove-labs.sh", "Routing/access_probe.py"]),
+            ],
+            exclude: [
+                "HostileMember", "Discovery/libtorrent_node.py", "Lab/remove-labs.sh",
+                "Routing/access_probe.py",
+            ]),
         tests(
             "SandboxTests",
             values + [

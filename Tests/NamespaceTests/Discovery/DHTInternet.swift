@@ -28,13 +28,12 @@ struct LibtorrentSwarm: Sendable {
         guard check.status == 0 else {
             throw LabFailure("libtorrent is missing: apt-get install python3-libtorrent")
         }
-        _ = try nat.mesh.lab.file("libtorrent-node.py", LibtorrentSwarm.program)
     }
 
     static func address(_ index: Int) -> String { "45.19.\(index).2:6881" }
 
     /// Starts nodes at the addresses with these indices. They bootstrap from `contacts` and each
-    /// other, then run the commands in `words` in order.
+    /// other, then run the commands in `words` in order. libtorrent_node.py lists the commands.
     ///
     /// - Parameter isStrict: use libtorrent's defaults, which require IDs derived from addresses
     ///   and allow one node per network.
@@ -43,152 +42,15 @@ struct LibtorrentSwarm: Sendable {
         _ words: [String]
     ) throws -> LabProcess {
         let own = indices.map(LibtorrentSwarm.address)
+        let script =
+            URL(filePath: #filePath).deletingLastPathComponent().path + "/libtorrent_node.py"
         return try host.start(
             [
-                "/usr/bin/python3", "\(host.lab.directory)/libtorrent-node.py",
+                "/usr/bin/python3", script,
                 isStrict ? "strict" : "lenient", own.joined(separator: ","),
                 (own + contacts).joined(separator: ","),
             ] + words)
     }
-
-    /// Commands: `size=N` waits for N nodes in the first node's routing table.
-    /// `put=SEED,PUBLIC,SALT,TEXT`, `get=PUBLIC,SALT,TEXT` (which waits for exactly that text),
-    /// `iput=TEXT`, `iget=TARGET`, `announce=HASH` and `peers=HASH` (or `peers=HASH,PEER` to wait
-    /// for that peer) retry until they succeed. `hold` keeps running.
-    private static let program = """
-        import hashlib, sys, time
-        import libtorrent as lt
-
-        mode, own, contacts = sys.argv[1], sys.argv[2].split(","), sys.argv[3].split(",")
-        kinds = lt.alert.category_t
-        options = {
-            "enable_dht": True, "dht_bootstrap_nodes": "", "enable_lsd": False,
-            "enable_upnp": False, "enable_natpmp": False,
-            "alert_mask": kinds.dht_notification | kinds.dht_operation_notification
-            | kinds.error_notification,
-        }
-        if mode == "lenient":
-            options.update({
-                "dht_upload_rate_limit": 1000000, "dht_block_ratelimit": 1000,
-                "dht_block_timeout": 1,
-            })
-            for name in ["dht_restrict_routing_ips", "dht_restrict_search_ips",
-                         "dht_enforce_node_id", "dht_prefer_verified_node_ids",
-                         "dht_ignore_dark_internet"]:
-                options[name] = False
-        sessions = [lt.session({**options, "listen_interfaces": address}) for address in own]
-        first = sessions[0]
-
-        start = time.time()
-
-        def say(*words):
-            print(*words, f"after {time.time() - start:.1f} s", flush=True)
-
-        def expanded(seed):
-            half = bytearray(hashlib.sha512(seed).digest())
-            half[0] &= 248
-            half[31] = half[31] & 63 | 64
-            return bytes(half)
-
-        def introduce():
-            for session in sessions:
-                for contact in contacts:
-                    ip, port = contact.rsplit(":", 1)
-                    session.add_dht_node((ip, int(port)))
-
-        def await_alert(kind, accept, seconds):
-            end = time.time() + seconds
-            while time.time() < end:
-                first.wait_for_alert(100)
-                for alert in first.pop_alerts():
-                    if type(alert).__name__ == kind and accept(alert):
-                        return alert
-            return None
-
-        def until(begin, kind, accept):
-            while True:
-                begin()
-                alert = await_alert(kind, accept, 8)
-                if alert:
-                    return alert
-                say("again")
-                # It forgets who does not answer once.
-                introduce()
-
-        # Every put ends with one alert. Whoever does not wait for it takes it for the next put's.
-        # A node is told of itself by others and keeps what it puts: one success may be its own, and
-        # one more is too few where packets are lost. Where the former value was not seen, its number
-        # is given once more.
-        def put(begin, former=None):
-            while True:
-                begin()
-                alert = await_alert("dht_put_alert", lambda a: True, 60)
-                if alert is None:
-                    sys.exit("a put did not end")
-                if alert.num_success > 2 and (former is None or alert.seq > former):
-                    return alert
-                say("again")
-                introduce()
-
-        for _ in range(2):
-            introduce()
-            time.sleep(0.5)
-        number = 0
-        announce = lambda: None
-        for word in sys.argv[4:]:
-            name, _, rest = word.partition("=")
-            args = rest.split(",")
-            if name == "size":
-                while first.status().dht_nodes < int(args[0]):
-                    introduce()
-                    time.sleep(0.3)
-                say("size", first.status().dht_nodes)
-            elif name == "put":
-                private = expanded(bytes.fromhex(args[0]))
-                public = bytes.fromhex(args[1])
-                alert = put(lambda: first.dht_put_mutable_item(
-                    private, public, args[3].encode(), args[2].encode()), number)
-                number = alert.seq
-                say("put", alert.num_success)
-            elif name == "get":
-                public = bytes.fromhex(args[0])
-                text = lambda a: a.item["value"] if isinstance(a.item, dict) else a.item
-                alert = until(
-                    lambda: first.dht_get_mutable_item(public, args[1].encode()),
-                    "dht_mutable_item_alert",
-                    lambda a: a.authoritative and text(a) == args[2].encode())
-                say("got", alert.seq, text(alert))
-            elif name == "iput":
-                alert = put(lambda: first.dht_put_immutable_item(args[0].encode()))
-                say("iput", alert.num_success)
-            elif name == "iget":
-                target = lt.sha1_hash(bytes.fromhex(args[0]))
-                alert = until(
-                    lambda: first.dht_get_immutable_item(target),
-                    "dht_immutable_item_alert", lambda a: "uninit" not in a.message())
-                say("iget", alert.message())
-            elif name == "announce":
-                torrent = lt.parse_magnet_uri("magnet:?xt=urn:btih:" + args[0])
-                torrent.save_path = "."
-                handle = first.add_torrent(torrent)
-                announce = handle.force_dht_announce
-                announce()
-                say("announced")
-            elif name == "peers":
-                target = lt.sha1_hash(bytes.fromhex(args[0]))
-                alert = until(
-                    lambda: first.dht_get_peers(target),
-                    "dht_get_peers_reply_alert",
-                    lambda a: {f"{ip}:{port}" for ip, port in a.peers()} >= set(args[1:])
-                    and len(a.peers()) > 0)
-                say("peers", " ".join(f"{ip}:{port}" for ip, port in alert.peers()))
-            elif name == "hold":
-                say("holding")
-                while True:
-                    # It says nothing of how an announcement went.
-                    await_alert("", lambda a: False, 5)
-                    announce()
-        """
 }
 
 /// Sends raw KRPC to one address from a socket on a lab machine.

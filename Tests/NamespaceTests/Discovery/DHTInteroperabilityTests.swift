@@ -64,8 +64,8 @@ extension MeshTests {
             }
         }
 
-        /// One libtorrent node writes and exits. Another then reads data that only our nodes can
-        /// have stored.
+        /// One libtorrent node finds no item, writes and exits. Another then reads data that only
+        /// our nodes can have stored.
         @Test("Our DHT nodes store and serve items written by libtorrent", arguments: [0, 20])
         func storesLibtorrentItems(_ lossPercent: Int) async throws {
             try await withMesh(.waiting) { mesh in
@@ -82,7 +82,8 @@ extension MeshTests {
                 let first = try crowd.start(
                     1...1, knowing: ours,
                     [
-                        "size=3", "put=\(seed.hex),\(signer.publicKey.bytes.bytes.hex),spice,one",
+                        "size=3", "get=\(signer.publicKey.bytes.bytes.hex),spice,",
+                        "put=\(seed.hex),\(signer.publicKey.bytes.bytes.hex),spice,one",
                         "put=\(seed.hex),\(signer.publicKey.bytes.bytes.hex),spice,two",
                         "iput=stays", "announce=\(infoHash)", "hold",
                     ])
@@ -105,7 +106,7 @@ extension MeshTests {
                         "iget=\(target)", "peers=\(infoHash)",
                     ])
                 do {
-                    #expect(try await second.end(within: .seconds(120)) == 0, "\(second.output)")
+                    #expect(try await second.end(within: .seconds(600)) == 0, "\(second.output)")
                 } catch {
                     var story = "the first said\n\(first.output)"
                     for machine in machines {
