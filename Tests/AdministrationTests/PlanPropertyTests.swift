@@ -23,7 +23,7 @@ func planEqualsOutcome(seed: UInt64) throws {
         let expected = Observation(node).applying(plan)
 
         try #require(
-            mesh.world.perform(on: 0) { $0.submit(command, at: $1, into: &$2) }?.rejected == [:])
+            mesh.world.perform(on: 0) { $0.trust.submit(command, &$0.context) }?.rejected == [:])
         #expect(mesh.world.node(of: 0).map(Observation.init) == expected, "\(plan.lines)")
         mesh.world.run(until: mesh.world.now + .seconds(3))
         #expect(

@@ -79,8 +79,9 @@ struct ActionOrderTests {
         try #require(world.run(until: world.now + .seconds(30)) { $0.isFullyConnected })
         var node = try #require(world.node(of: 0))
         var actions: [NodeAction] = []
-        try node.put(
-            bucket: "users", key: "key", value: [1], at: world.clock(of: 0), into: &actions)
+        try node.perform(at: world.clock(of: 0), into: &actions) {
+            try $0.records.put(bucket: "users", key: "key", value: [1], &$0.context)
+        }
         let write = actions.firstIndex {
             if case .persist(.ledgerEntry) = $0 { true } else { false }
         }

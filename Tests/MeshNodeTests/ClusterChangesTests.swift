@@ -36,7 +36,7 @@ struct ClusterChangesTests {
             world.run(until: world.now + .milliseconds(5))
         }
         let (node, now) = (try #require(world.node(of: 3)), world.clock(of: 3).boot)
-        try #require(node.clusterFindings(at: now).map(\.issue) == [.starting])
+        try #require(node.clusterHealth(at: now).findings.map(\.issue) == [.starting])
         let log = (0..<60).flatMap { observer.observe(node, at: now + .seconds($0)) }
         #expect(log.allSatisfy { $0.level == .notice }, "\(log)")
     }

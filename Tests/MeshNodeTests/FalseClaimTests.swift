@@ -96,7 +96,7 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
     let entry = LedgerEntry.policy(
         key: "withdrawn-1", value: list.encode(),
         meshID: try #require(world.node(of: 0)).configuration.token.meshID, rootKey: world.rootKey)
-    let isTaken = world.perform(on: 0) { $0.adopt(entry, at: $1, into: &$2) == nil }
+    let isTaken = world.perform(on: 0) { $0.records.adopt(entry, &$0.context) == nil }
     #expect(isTaken == true)
     world.run(until: world.now + .seconds(10))
 }
@@ -130,7 +130,7 @@ struct FalseClaimTests {
         let (world, token) = try connectedPair(seed: 13)
         let key = StaticPrivateKey(SecretBytes(Bytes32(word0: 7, word1: 0, word2: 0, word3: 1)))
         _ = try world.perform(on: 0) {
-            try $0.addGuest("phone", key: key.publicKey, at: $1, into: &$2)
+            try $0.addGuest("phone", key: key.publicKey)
         }
         var liar = try Liar(1, token: token, tunnelKey: key.publicKey)
         try deliver(liar.entries(claiming: nil), to: 0, in: world)
@@ -156,12 +156,12 @@ struct FalseClaimTests {
     func revocationRemovesDNSRecords() throws {
         let (world, _) = try connectedPair(seed: 14)
         _ = try world.perform(on: 1) {
-            try $0.publish(name: "www", type: "TXT", data: "a", ttl: nil, at: $1, into: &$2)
+            try $0.publish(name: "www", type: "TXT", data: "a", ttl: nil)
         }
         world.run(until: world.now + .seconds(5))
-        #expect(world.node(of: 0)?.nameRecords.count == 1)
+        #expect(world.node(of: 0)?.records.nameRecords.count == 1)
         try withdraw(try #require(world.status(of: 1)).id, in: world)
-        #expect(world.node(of: 0)?.nameRecords.count == 0)
+        #expect(world.node(of: 0)?.records.nameRecords.count == 0)
     }
 
     @Test("A large DNS table is rebuilt once for a burst of changes")
@@ -179,15 +179,18 @@ struct FalseClaimTests {
             restored: RestoredState(ledgerEntries: entries.map { $0.encode() }), seed: .zero,
             at: now, into: &actions)
         for number in 0..<40 {
-            try node.put(bucket: "dns", key: "own\(number)", value: lines, at: now, into: &actions)
+            try node.perform(at: now, into: &actions) {
+                try $0.records.put(bucket: "dns", key: "own\(number)", value: lines, &$0.context)
+            }
         }
         now.boot = now.boot + .seconds(1)
         node.receive(.timeout, at: now, into: &actions)
         now.boot = now.boot + .seconds(1)
         actions = []
         for number in 0..<20 {
-            _ = try node.publish(
-                name: "www\(number)", type: "TXT", data: "a", ttl: nil, at: now, into: &actions)
+            _ = try node.perform(at: now, into: &actions) {
+                try $0.publish(name: "www\(number)", type: "TXT", data: "a", ttl: nil)
+            }
         }
         #expect(actions.count { if case .namesChanged = $0 { true } else { false } } == 1)
         let end = now.boot + .milliseconds(200)
@@ -195,7 +198,7 @@ struct FalseClaimTests {
             now.boot = max(now.boot, due)
             node.receive(.timeout, at: now, into: &actions)
         }
-        #expect(node.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
+        #expect(node.records.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
     }
 
     @Test("Rebuilds of a small DNS table are rate limited")
@@ -205,9 +208,9 @@ struct FalseClaimTests {
         var actions: [NodeAction] = []
         for number in 0..<200 {
             let lines = (0..<62).map { "TXT \(number)-\($0)" }.joined(separator: "\n")
-            try node.put(
-                bucket: "dns", key: "www", value: Array(lines.utf8), at: world.clock(of: 0),
-                into: &actions)
+            try node.perform(at: world.clock(of: 0), into: &actions) {
+                try $0.records.put(bucket: "dns", key: "www", value: Array(lines.utf8), &$0.context)
+            }
         }
         let tables = actions.count { if case .namesChanged = $0 { true } else { false } }
         #expect((2...65).contains(tables))
@@ -219,7 +222,7 @@ struct FalseClaimTests {
         let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)
         for key in ["www", "db"] {
             try world.perform(on: 1) {
-                try $0.put(bucket: "dns", key: key, value: lines, at: $1, into: &$2)
+                try $0.records.put(bucket: "dns", key: key, value: lines, &$0.context)
             }
         }
         var liars = try (UInt64(1)...60).map { try Liar($0, token: token) }
@@ -230,18 +233,18 @@ struct FalseClaimTests {
         }
         world.run(until: world.now + .seconds(5))
         let full = try #require(world.node(of: 0))
-        #expect(full.nameRecords.count { $0.isServed && !$0.name.hasPrefix("x") } == 2 * 64)
-        #expect(full.nameRecords.count { $0.name.hasPrefix("x") } == 55 * 64)
+        #expect(full.records.nameRecords.count { $0.isServed && !$0.name.hasPrefix("x") } == 2 * 64)
+        #expect(full.records.nameRecords.count { $0.name.hasPrefix("x") } == 55 * 64)
         #expect(full.warnings.contains { $0.contains("and of 4 more are not served") })
 
-        let served = Set(full.nameRecords.map(\.author))
+        let served = Set(full.records.nameRecords.map(\.author))
         for index in liars.indices where served.contains(liars[index].node) {
             try deliver(
                 [liars[index].write("dns", "x\(index)", Array("TXT a".utf8))], to: 0, in: world)
         }
         world.run(until: world.now + .seconds(5))
         let relieved = try #require(world.node(of: 0))
-        #expect(relieved.nameRecords.count { $0.isServed } == (2 + 5) * 64 + 55)
+        #expect(relieved.records.nameRecords.count { $0.isServed } == (2 + 5) * 64 + 55)
         #expect(!relieved.warnings.contains { $0.contains("not served") })
     }
 
@@ -291,7 +294,8 @@ struct FalseClaimTests {
                 let peer = try #require(world.status(of: 1 - index)).id
                 #expect(node.ipv4 == addresses[index], moment)
                 #expect(node.members[peer]?.ipv4 == addresses[1 - index], moment)
-                let reserved = addresses + [try #require(node.serviceAddress)]
+                let reserved =
+                    addresses + [try #require(node.cluster.routedServiceAddress(node.machines))]
                 let given = node.guestStatus(at: world.now).flatMap(\.addresses).filter(\.isIPv4)
                 #expect(given.count == 13 && Set(given).isDisjoint(with: reserved), moment)
             }

@@ -28,7 +28,7 @@ struct RemoteAccessTests {
         world.run(until: world.now + .seconds(60))
         let members = try (0..<6).map { try #require(world.node(of: $0)).configuration.certificate }
         let (stranger, guest) = (key(1), key(2))
-        _ = try world.perform(on: 0) { try $0.addGuest("phone", key: guest, at: $1, into: &$2) }
+        _ = try world.perform(on: 0) { try $0.addGuest("phone", key: guest) }
         for (index, access) in [(2, MachineAccess.read), (3, .write), (4, .write), (5, .kubectl)] {
             try administer { try $0.grant(access.rawValue, to: members[index].nodeID) }
         }
@@ -78,7 +78,7 @@ struct RemoteAccessTests {
             AdminSigner(
                 key: world.rootKey, meshID: node.configuration.token.meshID,
                 state: node.adminLog.state, now: world.clock(of: 0).wall))
-        #expect(world.perform(on: 0) { $0.submit(command, at: $1, into: &$2) }?.rejected == [:])
+        #expect(world.perform(on: 0) { $0.trust.submit(command, &$0.context) }?.rejected == [:])
     }
 
     /// Sends a call for every route to machine 0, and returns the routes that it would run.

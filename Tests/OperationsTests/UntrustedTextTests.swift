@@ -14,10 +14,10 @@ struct UntrustedTextTests {
         try await withNode { node in
             var report = MaintenanceReport()
             report.version = Self.text
-            try await node.runtime.perform { [report] state, now, actions in
-                try state.put(
-                    bucket: "cluster", key: MaintenanceReport.key, value: report.encoded, at: now,
-                    into: &actions)
+            try await node.runtime.perform { [report] state in
+                try state.records.put(
+                    bucket: "cluster", key: MaintenanceReport.key, value: report.encoded,
+                    &state.context)
             }
             let response = await node.ask("GET", "/v1/cluster/upkeep")
             let model = try decodeJSON(UpkeepModel.self, from: response.body)

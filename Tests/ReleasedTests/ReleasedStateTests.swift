@@ -84,8 +84,8 @@ struct ReleasedStateTests {
                 ])
             #expect(
                 node.members.keys.allSatisfy { node.machines.facts(of: $0).release == .unnumbered })
-            #expect(!node.everyMemberSupports(.skipsUnknown, at: Self.now))
-            let founding = node.foundingView
+            #expect(!node.members.allSupport(.skipsUnknown, at: Self.now.boot))
+            let founding = node.cluster.founding.view
             #expect(founding.phase == .ready && founding.alarm == nil && founding.generation == 1)
             #expect(founding.votersSeen.count == 3)
             #expect(node.status(at: Self.now.boot).leaseVoters.map(\.description) == [Self.machine])

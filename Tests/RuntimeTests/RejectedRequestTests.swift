@@ -37,13 +37,13 @@ struct RejectedRequestTests {
         }
         async let end: Void = service.run()
         await #expect(throws: FoundingCommandError.self) {
-            try await service.runtime.perform { state, now, actions throws(FoundingCommandError) in
-                try state.execute(.takeOver, at: now, into: &actions)
+            try await service.runtime.perform { state throws(FoundingCommandError) in
+                try state.cluster.execute(.takeOver, &state.context)
             }
         }
         await #expect(throws: ClusterRemoveError.self) {
-            try await service.runtime.perform { state, now, actions throws(ClusterRemoveError) in
-                _ = try state.removeFromCluster("nobody", at: now, into: &actions)
+            try await service.runtime.perform { state throws(ClusterRemoveError) in
+                _ = try state.cluster.remove("nobody", &state.context)
             }
         }
         await service.runtime.leave()

@@ -154,7 +154,7 @@ struct CloneSimulationTests {
         let reset = FoundingReset(
             generation: 2, meshID: token.meshID, policyHash: try #require(token.policy?.hash)
         ) { world.rootKey.sign($0).bytes }
-        try world.perform(on: 1) { try $0.execute(.reset(reset.encoded), at: $1, into: &$2) }
+        try world.perform(on: 1) { try $0.cluster.execute(.reset(reset.encoded), &$0.context) }
         world.run(until: world.now + .seconds(30))
         let isOne = world.run(until: world.now + .seconds(1_300)) { $0.clusterMembers == (3, 1) }
         #expect(isOne, "\(world.traceTail())")

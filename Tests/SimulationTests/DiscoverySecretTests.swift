@@ -108,7 +108,7 @@ struct DiscoverySecretTests {
         for byte in [2, 3] as [UInt8] { try world.administer { try $0.rotate(to: secret(byte)) } }
         try world.require("the others fall back", within: 85) { publishing($0) == [0, 1] }
         if isForgotten {
-            let version = try #require(world.node(of: 0)).ledgerVersion(of: absent)
+            let version = try #require(world.node(of: 0)).records.ledger.version(of: absent)
             try world.administer { try $0.forget(absent, through: version) }
             try world.require("forgetting ends that", within: 2) { publishing($0).isEmpty }
         }

@@ -22,7 +22,7 @@ struct ForgettingTests {
     }
 
     private func forget(_ machine: NodeID, in world: Simulation, through: UInt64? = nil) throws {
-        let version = try through ?? #require(world.node(of: 0)).ledgerVersion(of: machine)
+        let version = try through ?? #require(world.node(of: 0)).records.ledger.version(of: machine)
         try world.administer { try $0.forget(machine, through: version) }
     }
 
@@ -30,19 +30,19 @@ struct ForgettingTests {
     private func isShown(_ machine: NodeID, on nodes: [Int], _ world: Simulation) -> Bool {
         nodes.compactMap(world.node).contains { node in
             node.members[machine] != nil || node.hostnames[machine] != nil
-                || node.nameRecords.contains { $0.author == machine }
+                || node.records.nameRecords.contains { $0.author == machine }
                 || node.ledgerEntries(bucket: nil).contains { $0.owner == machine }
         }
     }
 
     /// The number of entries in a node's ledger, including hidden ones.
     private func storedEntries(_ index: Int, _ world: Simulation) -> Int {
-        world.node(of: index).map { Array($0.durableLedgerEntries).count } ?? 0
+        world.node(of: index).map { Array($0.records.ledger.encodedEntries).count } ?? 0
     }
 
     private func publishName(on index: Int, _ world: Simulation) throws {
         _ = try world.perform(on: index) {
-            try $0.publish(name: "db", type: "A", data: "10.9.9.9", ttl: nil, at: $1, into: &$2)
+            try $0.publish(name: "db", type: "A", data: "10.9.9.9", ttl: nil)
         }
         world.run(until: world.now + .seconds(2))
     }
@@ -68,7 +68,7 @@ struct ForgettingTests {
 
         world.crash(2, downTime: .zero)
         try world.require("it returns", within: 30) { $0.outstandingProblems.isEmpty }
-        #expect(world.node(of: 0)?.nameRecords.map(\.author) == [gone])
+        #expect(world.node(of: 0)?.records.nameRecords.map(\.author) == [gone])
         world.run(until: world.now + .seconds(5))
         world.shutDown(2)
         world.crash(0, downTime: .zero)

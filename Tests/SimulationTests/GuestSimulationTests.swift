@@ -48,24 +48,15 @@ private struct Phone {
             let own = route.receiving.first(where: { $0.localIndex == session.remoteIndex })
         else { return false }
         if route.sending !== own {
-            _ = world.perform(on: index) { node, now, actions in
-                node.receive(
-                    .sessionConfirmed(localIndex: own.localIndex), at: now, into: &actions)
-            }
+            world.receive(.sessionConfirmed(localIndex: own.localIndex), on: index)
         }
         return true
     }
 
     private func tell(_ datagram: [UInt8], to index: Int, of world: Simulation) -> [[UInt8]] {
-        world.perform(on: index) { node, now, actions in
-            node.receive(.datagram(datagram, from: address), at: now, into: &actions)
-            return actions.compactMap { action in
-                guard case .send(let bytes, let target) = action, target == address else {
-                    return nil
-                }
-                return bytes
-            }
-        } ?? []
+        world.receive(.datagram(datagram, from: address), on: index).compactMap {
+            if case .send(let bytes, address) = $0 { bytes } else { nil }
+        }
     }
 }
 
@@ -78,8 +69,8 @@ struct GuestSimulationTests {
     }
 
     private func add(_ phone: Phone, on index: Int, of world: Simulation) throws -> GuestStatus {
-        let status = try world.perform(on: index) { node, now, actions in
-            try node.addGuest("phone", key: phone.key.publicKey, at: now, into: &actions)
+        let status = try world.perform(on: index) { node in
+            try node.addGuest("phone", key: phone.key.publicKey)
         }
         return try #require(status)
     }
@@ -105,8 +96,8 @@ struct GuestSimulationTests {
         func add(_ number: UInt64) throws {
             let secret = SecretBytes(Bytes32(word0: number, word1: 0, word2: 0, word3: 1))
             let key = StaticPrivateKey(secret).publicKey
-            _ = try world.perform(on: 0) { node, now, actions in
-                try node.addGuest("phone\(number)", key: key, at: now, into: &actions)
+            _ = try world.perform(on: 0) { node in
+                try node.addGuest("phone\(number)", key: key)
             }
         }
         for number in 1...40 { try add(UInt64(number)) }
@@ -144,8 +135,8 @@ struct GuestSimulationTests {
         let status = try #require(world.status(of: 1))
         #expect(guests(world, 0).first?.server == status.id)
 
-        _ = try world.perform(on: 2) { node, now, actions in
-            try node.removeGuest("phone", at: now, into: &actions)
+        _ = try world.perform(on: 2) { node in
+            try node.removeGuest("phone")
         }
         let isGone = world.run(until: world.now + .seconds(5)) { world in
             (0..<3).allSatisfy {
@@ -166,8 +157,8 @@ struct GuestSimulationTests {
         #expect(world.run(until: world.now + .seconds(5)) { !guests($0, 2).isEmpty })
         world.split([0])
         world.run(until: world.now + .seconds(5))
-        _ = try world.perform(on: 1) { node, now, actions in
-            try node.removeGuest("phone", at: now, into: &actions)
+        _ = try world.perform(on: 1) { node in
+            try node.removeGuest("phone")
         }
         #expect(world.run(until: world.now + .seconds(5)) { guests($0, 2).isEmpty })
         // The isolated member still serves the guest, because it has not received the removal.
@@ -190,7 +181,7 @@ struct GuestSimulationTests {
             key: "withdrawn-\(member.short)", value: list.encode(),
             meshID: try #require(world.node(of: index)).configuration.token.meshID,
             rootKey: world.rootKey)
-        #expect(world.perform(on: index) { $0.adopt(entry, at: $1, into: &$2) == nil } == true)
+        #expect(world.perform(on: index) { $0.records.adopt(entry, &$0.context) == nil } == true)
     }
 
     /// Machine 0 adds `count` guests and goes down. Machine 1 then removes all but one.
@@ -200,7 +191,7 @@ struct GuestSimulationTests {
             let secret = SecretBytes(Bytes32(word0: number, word1: 9, word2: 0, word3: 1))
             _ = try world.perform(on: 0) {
                 try $0.addGuest(
-                    "phone\(number)", key: StaticPrivateKey(secret).publicKey, at: $1, into: &$2)
+                    "phone\(number)", key: StaticPrivateKey(secret).publicKey)
             }
         }
         func waitForGuests(_ count: Int) -> Bool {
@@ -211,7 +202,7 @@ struct GuestSimulationTests {
         try #require(waitForGuests(Int(count)))
         world.crash(0)
         for number in 2...count {
-            _ = try world.perform(on: 1) { try $0.removeGuest("phone\(number)", at: $1, into: &$2) }
+            _ = try world.perform(on: 1) { try $0.removeGuest("phone\(number)") }
         }
         try #require(waitForGuests(1))
         return world
@@ -250,7 +241,7 @@ struct GuestSimulationTests {
         let removal = try #require(
             world.node(of: 1)?.ledgerEntries(bucket: "guest").first { $0.owner == remover })
         try world.perform(on: 1) {
-            try $0.delete(bucket: "guest", key: removal.key, at: $1, into: &$2)
+            try $0.records.delete(bucket: "guest", key: removal.key, &$0.context)
         }
         #expect(!world.run(until: world.now + .seconds(10)) { guests($0, 2).count > 1 })
     }
@@ -271,7 +262,7 @@ struct GuestSimulationTests {
         func add(on index: Int, allowsExit: Bool) throws {
             _ = try world.perform(on: index) {
                 try $0.addGuest(
-                    "phone", key: phone.key.publicKey, allowsExit: allowsExit, at: $1, into: &$2)
+                    "phone", key: phone.key.publicKey, allowsExit: allowsExit)
             }
         }
         #expect(throws: GuestProblem.noExit) { try add(on: 2, allowsExit: true) }
@@ -304,13 +295,13 @@ struct GuestSimulationTests {
         for index in 0..<4 { #expect(world.node(of: index)?.ipv4 != ipv4) }
         #expect(throws: GuestProblem.taken("phone")) { try add(phone, on: 0, of: world) }
         #expect(throws: GuestProblem.taken("n1")) {
-            try world.perform(on: 0) { node, now, actions in
-                try node.addGuest("N1", key: phone.key.publicKey, at: now, into: &actions)
+            try world.perform(on: 0) { node in
+                try node.addGuest("N1", key: phone.key.publicKey)
             }
         }
         #expect(throws: GuestProblem.name("my phone")) {
-            try world.perform(on: 0) { node, now, actions in
-                try node.addGuest("my phone", key: phone.key.publicKey, at: now, into: &actions)
+            try world.perform(on: 0) { node in
+                try node.addGuest("my phone", key: phone.key.publicKey)
             }
         }
         #expect(world.run(until: world.now + .seconds(5)) { !guests($0, 3).isEmpty })

@@ -54,8 +54,8 @@ struct HostileMemberTests {
                     $0.owner == node.configuration.identity.node && $0.id.isCertificate
                 })
             // The attacker is not counted as a voter.
-            #expect(!node.foundingView.votersSeen.contains(saboteur.id))
-            #expect(node.foundingView.votersSeen.count == 4)
+            #expect(!node.cluster.founding.view.votersSeen.contains(saboteur.id))
+            #expect(node.cluster.founding.view.votersSeen.count == 4)
         }
         #expect(saboteur.said > 2_000, "\(saboteur.said) messages")
         #expect(saboteur.forged > 200, "\(saboteur.forged) entries in others' names")
@@ -71,6 +71,6 @@ struct HostileMemberTests {
     }
 
     private func isReady(_ world: Simulation, _ index: Int) -> Bool {
-        world.node(of: index)?.foundingView.phase == .ready
+        world.node(of: index)?.cluster.founding.view.phase == .ready
     }
 }

@@ -275,7 +275,8 @@ struct InvitationTests {
         for index in 1...3 {
             let node = try mesh.node(index)
             #expect(
-                node.configuration.certificate.roles == .member && node.foundingView.owner == nil)
+                node.configuration.certificate.roles == .member
+                    && node.cluster.founding.view.owner == nil)
         }
 
         let ready = try InvitedMesh(members: 1, invited: 2) { $0.namesFounder = true }

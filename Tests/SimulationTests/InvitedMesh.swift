@@ -44,7 +44,7 @@ final class InvitedMesh {
             AdminSigner(
                 key: key ?? world.rootKey, meshID: token.meshID,
                 state: try node(index).adminLog.state, now: world.clock(of: index).wall))
-        let result = world.perform(on: index) { $0.submit(command, at: $1, into: &$2) }
+        let result = world.perform(on: index) { $0.trust.submit(command, &$0.context) }
         try #require(result?.rejected == [:])
     }
 

@@ -163,7 +163,7 @@ struct MaintenanceSimulationTests {
             (RestoreKey.order, restore.encoded), (ClusterUpgradeRequest.key, upgrade.encoded),
         ] {
             try world.perform(on: 3) {
-                try $0.put(bucket: "cluster", key: key, value: value, at: $1, into: &$2)
+                try $0.records.put(bucket: "cluster", key: key, value: value, &$0.context)
             }
         }
         try settle(world)

@@ -41,9 +41,9 @@ import Testing
         let world = try cluster(sites: [nil, nil, nil, nil], isGrown: false)
         #expect(Array(world.placement(on: 3).sites.values) == Array(repeating: "site-n0", count: 4))
         #expect(world.placement(on: 3).findings.isEmpty)
-        let digest = world.node(of: 0)?.ledgerDigest
+        let digest = world.node(of: 0)?.records.ledger.digest
         world.run(until: world.now + .seconds(60))
-        #expect(world.node(of: 0)?.ledgerDigest == digest)
+        #expect(world.node(of: 0)?.records.ledger.digest == digest)
     }
 
     @Test(
@@ -145,11 +145,11 @@ extension Simulation {
     }
 
     fileprivate func moveState(on index: Int) -> ServerMoveRun.State? {
-        node(of: index)?.serverMove(at: clock(of: index).boot)?.state
+        node(of: index)?.cluster.serverMove(at: clock(of: index).boot)?.state
     }
 
     fileprivate func beginMove(_ names: [(from: String, to: String)], on index: Int) throws {
-        try perform(on: index) { try $0.moveServers(names, at: $1, into: &$2) }
+        try perform(on: index) { try $0.cluster.moveServers(names, $0.machines, &$0.context) }
         extraServers = 1
     }
 

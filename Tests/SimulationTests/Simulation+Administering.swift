@@ -27,7 +27,7 @@ extension Simulation {
             AdminSigner(
                 key: rootKey, meshID: first.configuration.token.meshID,
                 state: first.adminLog.state, now: clock(of: index).wall))
-        let result = perform(on: index) { $0.submit(command, at: $1, into: &$2) }
+        let result = perform(on: index) { $0.trust.submit(command, &$0.context) }
         try #require(result?.rejected.isEmpty == true)
     }
 
@@ -36,9 +36,9 @@ extension Simulation {
         var facts = MachineFacts()
         facts.release = release
         try perform(on: index) {
-            try $0.put(
-                bucket: MachineFacts.bucket, key: MachineFacts.key, value: facts.encoded, at: $1,
-                into: &$2)
+            try $0.records.put(
+                bucket: MachineFacts.bucket, key: MachineFacts.key, value: facts.encoded,
+                &$0.context)
         }
     }
 }

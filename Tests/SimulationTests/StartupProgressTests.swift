@@ -23,7 +23,7 @@ struct StartupProgressTests {
             let now = world.clock(of: index).boot
             guard let node = world.node(of: index), progress.nextPoll <= now else { continue }
             var status = node.status(at: now)
-            status.cluster.findings = node.clusterFindings(at: now)
+            status.cluster.findings = node.clusterHealth(at: now).findings
             told += progress.observe(status, at: now).map { Told(at: now, report: $0) }
         }
         return told

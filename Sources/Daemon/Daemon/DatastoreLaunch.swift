@@ -35,10 +35,10 @@ package struct DatastoreLaunch: Sendable {
         let locations = K3sDirectories(
             dataDirectory: config.k3sDataDirectory, configDirectory: config.k3sConfigDirectory)
         let apiAddress = { @Sendable (server: IPAddress) -> IPAddress? in
-            IPPrefix(server, length: mesh.prefixLength).flatMap { Node.serviceAddress(in: $0) }
+            IPPrefix(server, length: mesh.prefixLength).flatMap { Cluster.serviceAddress(in: $0) }
         }
         // The current hostname comes first, so that certificates follow a rename.
-        let names = [config.hostname, Node.controlPlaneName].map { "\($0).\(mesh.zone)" }
+        let names = [config.hostname, Cluster.controlPlaneName].map { "\($0).\(mesh.zone)" }
         var setup = DatastoreSetup(
             config: config, stateDirectory: stateDirectory,
             apiNames: { names + (apiAddress($0).map { ["\($0)"] } ?? []) },

@@ -55,7 +55,7 @@ extension RunningNode {
     /// Applies a user's change to the node and persists it before returning. Rejects the change
     /// while the disk is full.
     func write<Answer: Sendable, Refusal: Error>(
-        _ change: @Sendable (inout Node, Now, inout [NodeAction]) throws(Refusal) -> Answer,
+        _ change: @Sendable (inout Node) throws(Refusal) -> Answer,
         refusing failure: (Refusal) -> APIError
     ) async throws(APIError) -> Answer {
         try await requireStateSaved()
@@ -71,7 +71,7 @@ extension RunningNode {
 
     /// The same for a change that throws the API's error itself, or none.
     func write<Answer: Sendable>(
-        _ change: @Sendable (inout Node, Now, inout [NodeAction]) throws(APIError) -> Answer
+        _ change: @Sendable (inout Node) throws(APIError) -> Answer
     ) async throws(APIError) -> Answer {
         try await write(change) { $0 }
     }

@@ -22,8 +22,8 @@ package struct RevokeMembership: NodeOperation, Codable {
                 .invalid, "entryBase64 is not a valid ledger entry",
                 fix: "use `edgevpn-swift withdraw`")
         }
-        try await node.write { state, now, actions throws(APIError) in
-            if let reason = state.adopt(entry, at: now, into: &actions) {
+        try await node.write { state throws(APIError) in
+            if let reason = state.records.adopt(entry, &state.context) {
                 throw Self.refusal(reason)
             }
         }

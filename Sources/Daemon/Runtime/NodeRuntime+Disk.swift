@@ -28,7 +28,7 @@ extension NodeRuntime {
     @discardableResult
     package func savePending() -> StorageError? {
         guard store.problem != nil else { return nil }
-        store.writePending(ledger: node.durableLedgerEntries)
+        store.writePending(ledger: node.records.ledger.encodedEntries)
         logDiskStatus()
         return store.hasUnsavedLedger ? store.problem : store.adminLog.problem
     }

@@ -10,7 +10,7 @@ extension NodeRuntime {
     ///
     /// Changes are durable on return, unless ``savePending()`` reports an error.
     package func perform<Answer: Sendable, Refusal: Error>(
-        _ request: @Sendable (inout Node, Now, inout [NodeAction]) throws(Refusal) -> Answer
+        _ request: @Sendable (inout Node) throws(Refusal) -> Answer
     ) throws(Refusal) -> Answer {
         let now = SystemClock.now()
         var actions: [NodeAction] = []
@@ -19,7 +19,7 @@ extension NodeRuntime {
             publish()
             endWatches()
         }
-        return try request(&node, now, &actions)
+        return try node.perform(at: now, into: &actions, request)
     }
 
     /// Reads a value from the node.

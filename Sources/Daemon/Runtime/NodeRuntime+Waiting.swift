@@ -21,8 +21,8 @@ extension NodeRuntime {
     /// Sends a request to a member, and waits for its response.
     package func call(_ target: NodeID, _ request: [UInt8]) async throws(CallFailure) -> [UInt8] {
         guard stopAt == nil, hasFailed == nil else { throw .offline }
-        let id = try perform { node, now, actions throws(CallFailure) in
-            try node.call(target, request, at: now, into: &actions)
+        let id = try perform { node throws(CallFailure) in
+            try node.calls.begin(request, to: node.members[target], &node.context)
         }
         return try await withCheckedContinuation { waitingCalls[id] = $0 }.get()
     }
@@ -36,7 +36,7 @@ extension NodeRuntime {
 
     package func ledgerEntries(bucket: String?) -> [LedgerEntry] {
         let now = SystemClock.boot()
-        return node.ledgerEntries(bucket: bucket).filter { node.counts($0, at: now) }
+        return node.ledgerEntries(bucket: bucket).filter { node.members.isValid($0, at: now) }
     }
 
     /// Waits up to `timeout` for the ledger's revision to differ from `revision`, and returns the

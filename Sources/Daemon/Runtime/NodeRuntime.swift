@@ -178,7 +178,7 @@ package actor NodeRuntime {
         // A change of options needs this thread to finish.
         let mayStop = waitingChanges == nil
         if mayStop, hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
-            store.flush(ledger: node.durableLedgerEntries)
+            store.flush(ledger: node.records.ledger.encodedEntries)
             resumeAllWaiters()
             return nil
         }
@@ -195,7 +195,7 @@ package actor NodeRuntime {
         guard nextReseed <= now else { return }
         nextReseed = now + .seconds(60)
         node.stir(SystemRandom.bytes32())
-        store.catchUp(at: now, ledger: node.durableLedgerEntries)
+        store.catchUp(at: now, ledger: node.records.ledger.encodedEntries)
         savePending()
         if network?.changesWithoutNotification == true { refreshNetwork(isNew: false) }
     }
@@ -350,7 +350,7 @@ package actor NodeRuntime {
         guard !unsavedEntries.isEmpty else { return }
         store.store(
             unsavedEntries, on: node.configuration.identity.node, at: SystemClock.boot(),
-            ledger: node.durableLedgerEntries)
+            ledger: node.records.ledger.encodedEntries)
         unsavedEntries = []
         logDiskStatus()
     }
@@ -390,7 +390,7 @@ package actor NodeRuntime {
         }
     }
 
-    var visibleNames: NameTable { node.names(filteredBy: filter) }
+    var visibleNames: NameTable { node.names.filtered(by: filter, at: node.ipv6) }
 
     // MARK: - For the API
 

@@ -101,7 +101,9 @@ extension IngressIntent {
         guard options.clusterRole != .none else { return }
         let kind = options.clusterKind
         (hasKubernetes, serviceRange) = (kind.isKubernetes, kind.serviceRange)
-        if node.closesClusterPorts(options.clusterPorts, servesLAN: options.servesClusterOnLAN) {
+        if node.cluster.closesPorts(
+            options.clusterPorts, servesLAN: options.servesClusterOnLAN, node.trust)
+        {
             closedPorts = kind.privatePorts
         }
     }
@@ -131,7 +133,9 @@ extension Node {
                 InterfaceAddress($0, prefixLength: configuration.token.ipv4Range.length)
             },
             InterfaceAddress(ipv6, prefixLength: 48),
-            servedAddress.flatMap { InterfaceAddress($0, prefixLength: 32) },
+            cluster.servicePrefixes(of: configuration.identity.node, machines).first.flatMap {
+                InterfaceAddress($0.address, prefixLength: 32)
+            },
         ].compactMap { $0 }
     }
 }

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cryptography
 import Membership
 import MeshBase
@@ -5,7 +6,7 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-/// The routes and relay channels that the node provides to the data plane.
+/// The routes, packet filter and relay channels that the node provides to the data plane.
 extension Node {
     /// The forwarding entries for all members and for the guests served here.
     package var forwarding: [ForwardingPeer] {
@@ -35,7 +36,8 @@ extension Node {
     private func forwarding(to node: NodeID, _ machines: MachineDirectory) -> ForwardingPeer? {
         guard let member = members[node] else { return nil }
         var prefixes =
-            member.addresses.reversed().map { IPPrefix(host: $0) } + apiPrefixes(of: node)
+            member.addresses.reversed().map { IPPrefix(host: $0) }
+            + cluster.servicePrefixes(of: node, machines)
         prefixes +=
             routes.networks(through: node) + routes.podNetworks(of: member, machines)
             + (services.prefixes[node] ?? [])
@@ -51,6 +53,16 @@ extension Node {
             pathLimit: member.pathMTU?.limit, reassemblesFragments: member.reassemblesFragments,
             usesSegmentation: member.segmentation.isUsable,
             propagatesECN: member.propagatesECN)
+    }
+
+    /// Returns the filter to publish together with ``forwarding``, or `nil` without a policy.
+    ///
+    /// - Parameter former: returned if it is still current, because sessions change more often.
+    package func packetFilter(reusing former: PacketFilter? = nil) -> PacketFilter? {
+        guard let evaluator = access.evaluator else { return nil }
+        let directory = AccessDirectory(machines, routes, services, guests, cluster)
+        if former?.evaluator === evaluator, former?.directory == directory { return former }
+        return PacketFilter(evaluator, directory: directory)
     }
 
     /// Decapsulates a relayed datagram, for an interpreter that decrypts packets itself.

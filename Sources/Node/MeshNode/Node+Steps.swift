@@ -3,34 +3,38 @@ import MeshBase
 // A step runs its handlers, then those of all resulting events, and then reconciles derived state.
 
 extension Node {
-    typealias Handler = @Sendable (inout Node) -> Void
+    package typealias Handler = @Sendable (inout Node) -> Void
 
     private enum Work {
         case output(StepOutput)
         case handler(Handler)
     }
 
-    mutating func step<Answer, Refusal: Error>(
-        at now: Now, into actions: inout [NodeAction],
-        _ first: (inout Node) throws(Refusal) -> Answer
+    /// Runs a request as one step and appends the resulting actions, even if the request throws.
+    package mutating func perform<Answer, Refusal: Error>(
+        at now: Now, into output: inout [NodeAction], then handlers: [Handler] = [],
+        _ request: (inout Node) throws(Refusal) -> Answer
     ) throws(Refusal) -> Answer {
         context.now = now
-        defer { step([], at: now, into: &actions) }
-        return try first(&self)
+        swap(&actions, &output)
+        defer {
+            step(handlers)
+            swap(&actions, &output)
+        }
+        return try request(&self)
     }
 
-    /// Runs each handler after all events of the previous one.
-    mutating func step(_ handlers: [Handler], at now: Now, into actions: inout [NodeAction]) {
-        context.now = now
+    /// Handles the queued events, and runs each handler after all events of the previous one.
+    mutating func step(_ handlers: [Handler] = []) {
         let start = actions.count
-        drain(into: &actions)
+        drain()
         for handler in handlers {
             handler(&self)
-            drain(into: &actions)
+            drain()
         }
         while let state = nextStaleState() {
             reconcile(state)
-            drain(into: &actions)
+            drain()
         }
         // A session must be installed before a response to this step's datagrams can arrive.
         if actions.count > start, case .forwardingChanged? = actions.last {
@@ -41,7 +45,7 @@ extension Node {
         }
     }
 
-    private mutating func drain(into actions: inout [NodeAction]) {
+    private mutating func drain() {
         guard context.hasOutputs || membership.known.hasChanges || trust.hasChanges else { return }
         var stack: [Work] = []
         while true {
@@ -69,7 +73,7 @@ extension Node {
 
     // MARK: - Startup and timers
 
-    mutating func start(_ restored: RestoredState, into actions: inout [NodeAction]) {
+    mutating func start(_ restored: RestoredState) {
         identityCheck.begin(
             configuration, records.ledger, &reachability.paths, at: context.now.boot)
         if identityCheck.phase == .checking { cluster.beginHold() }
@@ -90,10 +94,8 @@ extension Node {
         let reading: [Handler] = buckets.map { bucket in
             { $0.records.readEntries(of: bucket, &$0.context) }
         }
-        step(reading + [{ $0.publishOwnEntries() }], at: context.now, into: &actions)
-        step(
-            [{ $0.membership.trustRestoredAddresses(at: $0.context.now.boot) }], at: context.now,
-            into: &actions)
+        step(reading + [{ $0.publishOwnEntries() }])
+        membership.trustRestoredAddresses(at: context.now.boot)
     }
 
     private mutating func publishOwnEntries() {

@@ -22,19 +22,20 @@ import PathDiscovery
 ///     derived state is brought up to date (Node+Reconcile)
 ///
 /// An interpreter passes in one ``NodeInput`` at a time and executes the returned actions in order.
+/// It runs each API request with ``perform(at:into:_:)``, on the component that owns the state.
 package struct Node {
     package internal(set) var configuration: NodeParameters
-    var context: StepContext
-    var trust: Trust
+    package var context: StepContext
+    package var trust: Trust
     var access: Access
     var reachability: Reachability
     var membership: Members
-    var records: Records
-    var cluster: Cluster
+    package var records: Records
+    package var cluster: Cluster
     var routes: Routes
     var guests: Guests
     var joins: Joins
-    var calls = Calls()
+    package var calls: Calls = Calls()
     var services = Services()
     var restricted: RestrictedSessions
     var identityCheck: IdentityCheck
@@ -43,6 +44,8 @@ package struct Node {
     var stale = StaleState()
     /// What the derived state was last compared with.
     var inputs: DerivationInputs?
+    /// The interpreter's list during a step, and otherwise empty.
+    var actions: [NodeAction] = []
 
     /// Creates a node. Nothing is sent before its first input.
     ///
@@ -71,7 +74,7 @@ package struct Node {
         overhead = OverheadMeter(at: now.boot)
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
         membership.election = cluster.election(as: configuration.certificate)
-        start(restored, into: &actions)
+        perform(at: now, into: &actions) { $0.start(restored) }
     }
 
     var id: NodeID { configuration.identity.node }
@@ -92,15 +95,12 @@ package struct Node {
     ) {
         guard supersededBy == nil else { return }
         overhead.count(input, at: now.boot)
-        if case .timeout = input {
-            step(Node.timers, at: now, into: &actions)
-        } else {
-            step(at: now, into: &actions) { $0.handle(input) }
-        }
+        let timers = if case .timeout = input { Node.timers } else { [Handler]() }
+        perform(at: now, into: &actions, then: timers) { $0.handle(input) }
         if identityCheck.isDue(
             reachability.paths, isConnected: !membership.connected.isEmpty, at: now.boot)
         {
-            step(at: now, into: &actions) {
+            perform(at: now, into: &actions) {
                 $0.identityCheck.advance(&$0.reachability, &$0.membership, &$0.cluster, &$0.context)
             }
         }
@@ -156,7 +156,8 @@ package struct Node {
         case .bulkSent(let key):
             membership.bulkSent(to: key, &context)
         case .denied(let denial):
-            recordDenial(denial)
+            guard access.recordDenial(denial, at: context.now.boot) else { return }
+            context.log(.notice, "the access policy denied \(accessRoster.describe(denial))")
         case .command(.ping(let id, let member)):
             membership.ping(member, id: id, &context)
         case .command(.leave):

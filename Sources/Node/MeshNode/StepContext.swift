@@ -5,9 +5,9 @@ import MeshBase
 /// Outputs take effect in order: an action is executed, or an event is handled with all its
 /// consequences, before the next output. No event is handled until the component that emitted it
 /// has returned.
-struct StepContext: Sendable {
+package struct StepContext: Sendable {
     /// Constant while one input and its consequences are handled.
-    var now: Now
+    package internal(set) var now: Now
     var random: SeededGenerator
     var revisions = Revisions()
     private var outputs: [StepOutput] = []

@@ -48,7 +48,7 @@ extension Simulation {
     private func checkFounderAgreement() {
         var founders: Set<NodeID> = []
         for machine in machines {
-            guard let view = machine.withNode({ $0.foundingView }) else { continue }
+            guard let view = machine.withNode({ $0.cluster.founding.view }) else { continue }
             if view.phase == .ready, let owner = view.owner { founders.insert(owner) }
             if let alarm = view.alarm, !options.expectsAlarm {
                 report("\(machine.name) raises an alarm: \(alarm)")
@@ -94,7 +94,7 @@ extension Simulation {
 
     /// I2: a host command must be valid at the moment the node issues it.
     func checkHostCommand(_ command: HostCommand, of machine: SimulatedMachine) {
-        guard let view = machine.node?.foundingView else { return }
+        guard let view = machine.node?.cluster.founding.view else { return }
         switch command {
         case .found(_, let generation, let deadline):
             if view.claimCertificate == nil || !view.isOwner || view.generation != generation {
@@ -166,7 +166,7 @@ extension Simulation {
 
     /// Whether every running node holds the same ledger.
     package var ledgersAgree: Bool {
-        let digests = included.compactMap { $0.node?.ledgerDigest }
+        let digests = included.compactMap { $0.node?.records.ledger.digest }
         return digests.count == included.count && Set(digests).count == 1
     }
 

@@ -39,7 +39,7 @@ struct SimulatedDisk {
         case .ledgerEntry(let bytes):
             let added = state.ledgerEntries.count - rewrittenCount
             if added > max(rewrittenCount, Self.rewriteCount), let node = node() {
-                state.ledgerEntries = Array(node.durableLedgerEntries)
+                state.ledgerEntries = Array(node.records.ledger.encodedEntries)
                 rewrittenCount = state.ledgerEntries.count
             }
             state.ledgerEntries.append(bytes)

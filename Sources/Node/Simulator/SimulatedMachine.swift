@@ -144,7 +144,9 @@ final class SimulatedMachine {
             restored: disk.restored(configuration.adminLogConfiguration), seed: seed,
             at: clock.now(now),
             into: &actions)
-        if settings.clusterKind != .none { node?.enableMaintenance(restores: true, upgrades: true) }
+        if settings.clusterKind != .none {
+            node?.cluster.enableMaintenance(restores: true, upgrades: true)
+        }
         isUp = true
     }
 

@@ -14,7 +14,7 @@ extension Simulation {
 
     private func respond(to call: IncomingCall, on index: Int) {
         let response = Array(repeatElement(call.request, count: 1_000).joined())
-        _ = perform(on: index) { $0.respond(to: call, with: response, at: $1, into: &$2) }
+        _ = perform(on: index) { $0.calls.respond(to: call, with: response, &$0.context) }
     }
 
     /// Runs until a call has ended.
@@ -23,7 +23,8 @@ extension Simulation {
     > {
         do {
             guard
-                let id = try perform(on: index, { try $0.call(target, request, at: $1, into: &$2) })
+                let id = try perform(
+                    on: index, { try $0.calls.begin(request, to: $0.members[target], &$0.context) })
             else { return .failure(.offline) }
             run(until: now + .seconds(100)) { $0.callResults[id] != nil }
             return callResults.removeValue(forKey: id) ?? .failure(.forgotten)

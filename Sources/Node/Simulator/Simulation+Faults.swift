@@ -118,11 +118,13 @@ extension Simulation {
         var actions: [NodeAction] = []
         let clock = machine.clock.now(now)
         do {
-            try machine.withNode {
-                if let value {
-                    try $0.put(bucket: "users", key: key, value: value, at: clock, into: &actions)
-                } else {
-                    try $0.delete(bucket: "users", key: key, at: clock, into: &actions)
+            try machine.withNode { node in
+                try node.perform(at: clock, into: &actions) {
+                    if let value {
+                        try $0.records.put(bucket: "users", key: key, value: value, &$0.context)
+                    } else {
+                        try $0.records.delete(bucket: "users", key: key, &$0.context)
+                    }
                 }
             }
         } catch {
@@ -137,12 +139,12 @@ extension Simulation {
 
     /// Runs an operator request against a machine's node.
     package func perform<Answer>(
-        on index: Int, _ request: (inout Node, Now, inout [NodeAction]) throws -> Answer
+        on index: Int, _ request: (inout Node) throws -> Answer
     ) rethrows -> Answer? {
         let machine = machines[index]
         var actions: [NodeAction] = []
         let clock = machine.clock.now(now)
-        let answer = try machine.withNode { try request(&$0, clock, &actions) }
+        let answer = try machine.withNode { try $0.perform(at: clock, into: &actions, request) }
         carryOut(actions, of: machine)
         noteStep(of: machine)
         return answer
@@ -173,7 +175,7 @@ extension Simulation {
     }
 
     private func noteClaim(of machine: SimulatedMachine) {
-        guard let view = machine.node?.foundingView else { return }
+        guard let view = machine.node?.cluster.founding.view else { return }
         if view.isOwner || view.phase == .claiming { machine.ownedClaim = true }
     }
 

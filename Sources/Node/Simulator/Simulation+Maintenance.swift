@@ -46,8 +46,9 @@ extension Simulation {
         guard machine.life == submitted.life, let node = machine.node else { return .interrupted }
         guard submitted.isAccepted else { return .running }
         let progress =
-            if case .restore = submitted.command { node.restoreProgress } else {
-                node.upgradeProgress
+            if case .restore = submitted.command { node.cluster.maintenance.restore?.progress } else
+            {
+                node.cluster.maintenance.upgrade?.progress
             }
         return switch progress?.state {
         case .done: .done
@@ -66,7 +67,7 @@ extension Simulation {
         let id = (machine.maintenance?.id ?? 0) &+ 1
         machine.maintenance = SubmittedMaintenance(command: command, id: id, life: machine.life)
         tell("\(machine.name) runs \(command)")
-        perform(on: index) { $0.submit(command, id: id, at: $1, into: &$2) }
+        perform(on: index) { $0.submit(command, id: id) }
     }
 
     func execute(_ output: MaintenanceOutput, of machine: SimulatedMachine) {
@@ -93,7 +94,7 @@ extension Simulation {
         // The task took effect, but the machine crashes before the node receives the result.
         guard machine.actionsUntilCrash == nil else { return crashNow(machine) }
         perform(on: machine.index) {
-            $0.finishMaintenanceTask(of: part, with: result, at: $1, into: &$2)
+            $0.finishMaintenanceTask(of: part, with: result)
         }
     }
 

@@ -135,11 +135,8 @@ extension Simulation {
         var (requests, results) = ([TunnelAction](), [TunnelAction]())
         device.connect(server, at: time, random: &random, into: &requests)
         for case .send(let initiation, _) in requests {
-            let responses = perform(on: machine.index) { node, now, actions in
-                node.receive(.datagram(initiation, from: address), at: now, into: &actions)
-                return actions
-            }
-            for case .send(let response, address) in responses ?? [] {
+            let responses = receive(.datagram(initiation, from: address), on: machine.index)
+            for case .send(let response, address) in responses {
                 device.receive(
                     response, from: machine.address, at: time, random: &random, into: &results)
             }

@@ -205,14 +205,20 @@ package final class Simulation {
             wallError: error == 0 ? 0 : Int64.random(in: -error...error, using: &random))
     }
 
-    func step(_ machine: SimulatedMachine, _ input: NodeInput) {
-        guard machine.isUp else { return }
+    func step(_ machine: SimulatedMachine, _ input: NodeInput) { receive(input, on: machine.index) }
+
+    /// Passes an input to a machine's node, and returns the actions that it has executed.
+    @discardableResult
+    package func receive(_ input: NodeInput, on index: Int) -> [NodeAction] {
+        let machine = machines[index]
+        guard machine.isUp else { return [] }
         observer?(machine.index, input)
         var actions: [NodeAction] = []
         machine.withNode { $0.receive(input, at: machine.clock.now(now), into: &actions) }
         carryOut(actions, of: machine)
         noteStep(of: machine)
         if let clone = machine.withNode({ $0.supersededBy }) { renewIdentity(of: machine, clone) }
+        return actions
     }
 
     /// Schedules a node's next wakeup after a step.

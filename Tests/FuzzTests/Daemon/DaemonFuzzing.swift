@@ -69,10 +69,10 @@ private struct DaemonHistory {
         let runtime = daemon.runtime
         precondition(wait { await runtime.savePending() } == nil, "the disk has room in vain")
         // Free up the ledger for the next input.
-        perform { node, now, actions throws(LedgerWriteError) in
+        perform { node throws(LedgerWriteError) in
             for entry in node.ledgerEntries(bucket: nil)
             where entry.bucket == "guest" || BucketPolicy.of(entry.bucket).writer == .user {
-                try node.delete(bucket: entry.bucket, key: entry.key, at: now, into: &actions)
+                try node.records.delete(bucket: entry.bucket, key: entry.key, &node.context)
             }
         }
     }
@@ -90,10 +90,10 @@ private struct DaemonHistory {
     /// Writes two entries in one request, of which the second may be rejected. Like replicated
     /// entries, they skip the disk space check.
     private func write(_ value: [UInt8], count: Int) {
-        perform { node, now, actions throws(LedgerWriteError) in
-            try node.put(bucket: "first", key: "a", value: value, at: now, into: &actions)
+        perform { node throws(LedgerWriteError) in
+            try node.records.put(bucket: "first", key: "a", value: value, &node.context)
             let filler = [UInt8](repeating: 0, count: count)
-            try node.put(bucket: "second", key: "a", value: filler, at: now, into: &actions)
+            try node.records.put(bucket: "second", key: "a", value: filler, &node.context)
         }
         let runtime = daemon.runtime
         guard wait(for: { await runtime.savePending() }) == nil else { return }
@@ -104,10 +104,10 @@ private struct DaemonHistory {
 
     /// Forces evictions from the ledger: an owner keeps 64 entries, including deleted ones.
     private func churn() {
-        perform { node, now, actions throws(LedgerWriteError) in
+        perform { node throws(LedgerWriteError) in
             for key in (0..<70).map(String.init) {
-                try node.put(bucket: "users", key: key, value: [], at: now, into: &actions)
-                try node.delete(bucket: "users", key: key, at: now, into: &actions)
+                try node.records.put(bucket: "users", key: key, value: [], &node.context)
+                try node.records.delete(bucket: "users", key: key, &node.context)
             }
         }
     }
@@ -124,7 +124,7 @@ private struct DaemonHistory {
 
     private func perform(
         _ request:
-            @escaping @Sendable (inout Node, Now, inout [NodeAction]) throws(LedgerWriteError) ->
+            @escaping @Sendable (inout Node) throws(LedgerWriteError) ->
             Void
     ) {
         let runtime = daemon.runtime

@@ -119,17 +119,17 @@ private struct ClusterHistory {
 
     private mutating func operate(_ step: Step) {
         let other = machine.node.hostnames[step.choice(of: others).node] ?? ""
-        machine.perform { node, now, actions in
+        machine.request { node in
             switch step.kind >> 4 {
-            case 0: try? node.execute(.found, at: now, into: &actions)
-            case 1, 2: try? node.execute(.takeOver, at: now, into: &actions)
-            case 3, 4: try? node.leaveCluster(at: now, into: &actions)
-            case 5, 6: _ = try? node.removeFromCluster(other, at: now, into: &actions)
+            case 0: try? node.cluster.execute(.found, &node.context)
+            case 1, 2: try? node.cluster.execute(.takeOver, &node.context)
+            case 3, 4: try? node.cluster.leave(&node.context)
+            case 5, 6: _ = try? node.cluster.remove(other, &node.context)
             default:
-                let status = node.lease(
-                    "a", session: UInt64(step.number % 2), isOver: step.number >= 192, at: now,
-                    into: &actions)
-                _ = node.machines.text(of: status, at: now.boot)
+                let status = node.cluster.lease(
+                    "a", session: UInt64(step.number % 2), isOver: step.number >= 192, &node.context
+                )
+                _ = node.machines.text(of: status, at: node.context.now.boot)
             }
         }
     }

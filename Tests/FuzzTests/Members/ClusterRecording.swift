@@ -39,12 +39,12 @@ struct ClusterRecording {
         for second in 0..<70 {
             for machine in [0, 3] {
                 _ = world.perform(on: machine) {
-                    $0.lease("a", session: 1, isOver: second == 60, at: $1, into: &$2)
+                    $0.cluster.lease("a", session: 1, isOver: second == 60, &$0.context)
                 }
             }
             world.run(until: world.now + .seconds(1))
         }
-        try? world.perform(on: 1) { try $0.leaveCluster(at: $1, into: &$2) }
+        try? world.perform(on: 1) { try $0.cluster.leave(&$0.context) }
         world.run(until: world.now + .seconds(20))
         recording.identities = (0..<4).compactMap { world.node(of: $0)?.configuration.identity }
         recording.entries = world.node(of: 0)?.ledgerEntries(bucket: nil) ?? []

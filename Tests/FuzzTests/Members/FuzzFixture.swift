@@ -70,7 +70,9 @@ struct FuzzFixture {
             configuration: LedgerConfiguration(
                 meshID: token.meshID, signer: neighbour.configuration.identity.signingKey
             ) { try? MembershipCertificate(decoding: $0).nodeID },
-            restored: neighbour.durableLedgerEntries.compactMap { try? LedgerEntry(decoding: $0) },
+            restored: neighbour.records.ledger.encodedEntries.compactMap {
+                try? LedgerEntry(decoding: $0)
+            },
             at: now.boot)
         ledgers = crowd + [present]
         precondition(node.members.count == 2 + FuzzFixture.crowd, "the members are known")

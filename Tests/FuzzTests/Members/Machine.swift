@@ -45,7 +45,7 @@ struct Machine {
     /// Reads the state that the API exposes.
     func report() {
         _ = (node.status(at: now.boot), node.guestStatus(at: now.boot))
-        _ = (node.warnings, node.clusterFindings(at: now.boot))
+        _ = (node.warnings, node.clusterHealth(at: now.boot).findings)
     }
 
     /// Checks that the stored votes decode. A node that cannot read them after a restart never
@@ -57,6 +57,10 @@ struct Machine {
         } catch {
             preconditionFailure("the node stored votes that it cannot read: \(error)")
         }
+    }
+
+    mutating func request(_ request: (inout Node) -> Void) {
+        perform { $0.perform(at: $1, into: &$2, request) }
     }
 
     /// - Returns: the resulting actions, after applying those that write to the disk.
@@ -72,7 +76,7 @@ struct Machine {
             case .leases(let bytes): disk.leases = bytes
             case .leaseVoters(let bytes): disk.leaseVoters = bytes
             case .ledgerEntry(let bytes): disk.ledgerEntries.append(bytes)
-            case .ledgerShrank: disk.ledgerEntries = Array(node.durableLedgerEntries)
+            case .ledgerShrank: disk.ledgerEntries = Array(node.records.ledger.encodedEntries)
             case .peerCache(let bytes): disk.peerCache = bytes
             case .dhtContacts(let bytes): disk.dhtContacts = bytes
             case .firstContacts(let bytes): disk.firstContacts = bytes

@@ -51,7 +51,7 @@ struct MemberHistory {
 
     init(_ scene: FuzzFixture) {
         (carrier, members, ledgers) = (scene.carrier, scene.members, scene.ledgers)
-        let disk = RestoredState(ledgerEntries: Array(scene.node.durableLedgerEntries))
+        let disk = RestoredState(ledgerEntries: Array(scene.node.records.ledger.encodedEntries))
         machine = Machine(scene.node, disk: disk, at: scene.now)
     }
 

@@ -140,7 +140,7 @@ import Testing
             from: [.machine(mesh.ids[0])], to: [.machine(mesh.ids[1])], allow: [.ping])
         try mesh.apply(ResolvedPolicy(rules: [rule]), on: 0)
         let node = try mesh.node(0)
-        let table = node.names(filteredBy: node.packetFilter())
+        let table = node.names.filtered(by: node.packetFilter(), at: node.ipv6)
         let addresses = try (0..<3).map { try mesh.node($0).ipv6 }
         for (client, expected) in [(nil, [0, 1]), (addresses[1], [0, 1]), (addresses[2], [2])] {
             for index in 0..<3 {

@@ -101,7 +101,7 @@ final class AdministeredMesh {
         on index: Int, key: SigningKey? = nil, _ build: (AdminSigner) throws -> AdminCommand
     ) throws -> [AdminEntry] {
         let command = try build(signer(on: index, key: key ?? root))
-        let result = world.perform(on: index) { $0.submit(command, at: $1, into: &$2) }
+        let result = world.perform(on: index) { $0.trust.submit(command, &$0.context) }
         try #require(result?.rejected == [:])
         return command.entries
     }
@@ -114,7 +114,7 @@ final class AdministeredMesh {
 
     @discardableResult
     func importEntries(_ entries: [AdminEntry], on index: Int) -> AdminImport? {
-        world.perform(on: index) { $0.importEntries(entries, at: $1, into: &$2) }
+        world.perform(on: index) { $0.trust.merge(entries, &$0.context) }
     }
 
     /// Revokes a member, keeps all others except `dropped`, and rotates the discovery secret.
@@ -147,7 +147,7 @@ final class AdministeredMesh {
         let entry = LedgerEntry.policy(
             key: "withdrawn-\(member.short)", value: list.encode(), meshID: token.meshID,
             rootKey: root)
-        return try #require(world.perform(on: index) { [$0.adopt(entry, at: $1, into: &$2)] })[0]
+        return try #require(world.perform(on: index) { [$0.records.adopt(entry, &$0.context)] })[0]
     }
 
     // MARK: - Made-up identities
@@ -186,11 +186,10 @@ final class AdministeredMesh {
         paths.addCandidate(source, source: .configured, at: world.now)
         paths.timeout(at: world.now, random: &random, into: &sends)
         guard case .send(let hello, _)? = sends.first else { throw NoHello() }
-        let responds = world.perform(on: index) { node, now, actions in
-            node.receive(.datagram(hello, from: source), at: now, into: &actions)
-            return actions.contains { if case .send(_, source) = $0 { true } else { false } }
+        try #require(world.node(of: index) != nil)
+        return world.receive(.datagram(hello, from: source), on: index).contains {
+            if case .send(_, source) = $0 { true } else { false }
         }
-        return try #require(responds as Bool?)
     }
 
     private struct NoHello: Error {}

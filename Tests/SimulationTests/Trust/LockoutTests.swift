@@ -145,7 +145,9 @@ struct LockoutTests {
         let command = try mesh.signer(on: 0, key: mesh.root)
             .withdraw([mesh.ids[2]], secret: mesh.newSecret())
         var (node, actions) = (try mesh.node(0), [NodeAction]())
-        _ = node.submit(command, at: mesh.world.clock(of: 0), into: &actions)
+        _ = node.perform(at: mesh.world.clock(of: 0), into: &actions) {
+            $0.trust.submit(command, &$0.context)
+        }
         guard case .persist(.discoverySecret)? = actions.first,
             case .persist(.adminLog)? = actions.dropFirst().first
         else { throw Unexpected(actions: "\(actions.prefix(2))") }

@@ -146,15 +146,15 @@ struct OwnershipTests {
             { key.sign($0).bytes }.encoded
         }
         func execute(_ bytes: [UInt8], on index: Int) throws {
-            try mesh.world.perform(on: index) { try $0.execute(.reset(bytes), at: $1, into: &$2) }
+            try mesh.world.perform(on: index) { try $0.cluster.execute(.reset(bytes), &$0.context) }
         }
         func generation(_ index: Int) throws -> UInt32 {
-            try mesh.node(index).foundingView.generation
+            try mesh.node(index).cluster.founding.view.generation
         }
         let (owner, forged) = (mesh.newKey(), reset(9, by: mesh.newKey()))
         try execute(reset(2, by: mesh.root), on: 0)
         try mesh.world.perform(on: 1) {
-            try $0.put(bucket: "cluster", key: "reset/9", value: forged, at: $1, into: &$2)
+            try $0.records.put(bucket: "cluster", key: "reset/9", value: forged, &$0.context)
         }
         mesh.run(seconds: 2)
         let objects = try mesh.node(0).trustReport.ownerObjects

@@ -34,8 +34,8 @@ package struct CommandFounding: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
         let command = try operatorCommand()
         do throws(FoundingCommandError) {
-            try await node.runtime.perform { state, now, actions throws(FoundingCommandError) in
-                try state.execute(command, at: now, into: &actions)
+            try await node.runtime.perform { state throws(FoundingCommandError) in
+                try state.cluster.execute(command, &state.context)
             }
         } catch {
             throw APIError(

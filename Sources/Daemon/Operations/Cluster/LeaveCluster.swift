@@ -9,8 +9,8 @@ package struct LeaveCluster: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
         do throws(ClusterLeaveError) {
-            try await node.runtime.perform { state, now, actions throws(ClusterLeaveError) in
-                try state.leaveCluster(at: now, into: &actions)
+            try await node.runtime.perform { state throws(ClusterLeaveError) in
+                try state.cluster.leave(&state.context)
             }
         } catch {
             throw APIError(

@@ -1,5 +1,6 @@
 import ClusterPlan
 import HTTPAPI
+import LinuxIO
 import MeshNode
 
 /// Starts to move the server role to other machines; ``ShowServerMove`` reports the progress.
@@ -24,8 +25,8 @@ package struct MoveServers: NodeOperation, Codable {
         }
         let names = zip(from, to).map { (from: $0, to: $1) }
         do throws(ServerMoveError) {
-            try await node.runtime.perform { state, now, actions throws(ServerMoveError) in
-                try state.moveServers(names, at: now, into: &actions)
+            try await node.runtime.perform { state throws(ServerMoveError) in
+                try state.cluster.moveServers(names, state.machines, &state.context)
             }
         } catch {
             let kind: APIError.Kind =
@@ -49,7 +50,7 @@ package struct ShowServerMove: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> ProgressModel {
-        let run = await node.runtime.perform { state, now, _ in state.serverMove(at: now.boot) }
+        let run = await node.runtime.read { $0.cluster.serverMove(at: SystemClock.boot()) }
         guard let run else { return ProgressModel(state: .none) }
         return switch run.state {
         case .running: ProgressModel(state: .running, steps: run.steps)

@@ -9,8 +9,8 @@ package struct RejoinCluster: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
         do throws(ClusterRejoinError) {
-            try await node.runtime.perform { state, now, actions throws(ClusterRejoinError) in
-                try state.rejoinCluster(at: now, into: &actions)
+            try await node.runtime.perform { state throws(ClusterRejoinError) in
+                try state.cluster.rejoin(&state.context)
             }
         } catch {
             let fix =

@@ -22,8 +22,8 @@ package struct RemoveMachine: NodeOperation {
         let machine = machine
         do throws(ClusterRemoveError) {
             let name = try await node.runtime.perform {
-                state, now, actions throws(ClusterRemoveError) in
-                try state.removeFromCluster(machine, at: now, into: &actions)
+                state throws(ClusterRemoveError) in
+                try state.cluster.remove(machine, &state.context)
             }
             return Answer(name: name)
         } catch {

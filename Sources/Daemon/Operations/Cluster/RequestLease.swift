@@ -140,8 +140,8 @@ extension LeaseModel.Cause {
 extension NodeRuntime {
     /// Requests a lease for a session, or ends the session.
     func lease(_ name: String, session: UInt64, isOver: Bool) -> LeaseModel {
-        let status = perform { state, now, actions in
-            state.lease(name, session: session, isOver: isOver, at: now, into: &actions)
+        let status = perform { state in
+            state.cluster.lease(name, session: session, isOver: isOver, &state.context)
         }
         let end = SystemClock.boot()
         return LeaseModel(status, reason: read { $0.machines.text(of: status, at: end) }, at: end)

@@ -36,7 +36,7 @@ package struct ShowRestore: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> ProgressModel {
-        ProgressModel(await node.runtime.read { $0.restoreProgress })
+        ProgressModel(await node.runtime.read { $0.cluster.maintenance.restore?.progress })
     }
 }
 

@@ -14,8 +14,8 @@ extension RunningNode {
     package func prepareRevocation(of nodes: [NodeID]) async {
         let end = ContinuousClock.now + RunningNode.handoverLimit
         repeat {
-            let isDone = await runtime.perform { node, now, actions in
-                node.moveDatastoreLeader(from: nodes, at: now, into: &actions)
+            let isDone = await runtime.perform { node in
+                node.cluster.moveLeader(from: nodes, &node.context)
             }
             if isDone { return }
             guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { return }

@@ -32,6 +32,6 @@ package struct ShowUpgrade: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> ProgressModel {
-        ProgressModel(await node.runtime.read { $0.upgradeProgress })
+        ProgressModel(await node.runtime.read { $0.cluster.maintenance.upgrade?.progress })
     }
 }

@@ -17,10 +17,10 @@ package struct DeleteRecords: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> [NameRecordModel] {
         let path = path
-        return try await node.write { state, now, actions throws(NameProblem) in
-            try state.withdraw(
-                name: path[0], type: path.dropFirst().first, data: path.dropFirst(2).first,
-                at: now, into: &actions)
+        return try await node.write { state throws(NameProblem) in
+            try state.records.deleteNameRecords(
+                path[0], type: path.dropFirst().first, data: path.dropFirst(2).first, &state.context
+            )
         } refusing: {
             APIError($0, zone: node.zone)
         }.map(NameRecordModel.init)

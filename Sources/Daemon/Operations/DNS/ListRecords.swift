@@ -9,7 +9,7 @@ package struct ListRecords: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> [NameRecordModel] {
-        await node.models(of: node.runtime.read(\.nameRecords))
+        await node.models(of: node.runtime.read(\.records.nameRecords))
     }
 }
 

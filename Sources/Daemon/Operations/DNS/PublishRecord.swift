@@ -22,9 +22,9 @@ package struct PublishRecord: NodeOperation, Codable {
     /// - Returns: all records that this node publishes for the name.
     package func perform(on node: RunningNode) async throws(APIError) -> [NameRecordModel] {
         let (name, type, data, ttl) = (name, type, data, ttl)
-        let records = try await node.write { state, now, actions throws(NameProblem) in
+        let records = try await node.write { state throws(NameProblem) in
             try state.publish(
-                name: name, type: type, data: data, ttl: ttl, at: now, into: &actions)
+                name: name, type: type, data: data, ttl: ttl)
         } refusing: {
             APIError($0, zone: node.zone)
         }

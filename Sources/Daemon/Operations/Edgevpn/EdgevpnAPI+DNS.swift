@@ -98,7 +98,7 @@ extension RunningNode {
     /// Returns the first record of each type, by regular expression.
     func edgevpnNames(typeName: (RecordType) -> String) async -> [String: [String: String]] {
         var result: [String: [String: String]] = [:]
-        for record in await runtime.read(\.nameRecords) {
+        for record in await runtime.read(\.records.nameRecords) {
             let data = record.record.data
             result[EdgevpnAPI.regex(ofKey: record.name), default: [:]]
                 .merge([typeName(data.type): data.text]) { first, _ in first }

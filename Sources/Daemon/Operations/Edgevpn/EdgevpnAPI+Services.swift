@@ -65,8 +65,10 @@ extension RunningNode {
 
     /// The bucket `services`, and the services that `dns service add` advertises.
     func edgevpnServices() async -> [EdgevpnAPI.Service] {
-        let advertised = await runtime.read(\.nameRecords).filter { $0.record.data.type == .srv }
-            .map { EdgevpnAPI.Service(id: "\($0.author)", name: $0.name) }
+        let advertised = await runtime.read(\.records.nameRecords).filter {
+            $0.record.data.type == .srv
+        }
+        .map { EdgevpnAPI.Service(id: "\($0.author)", name: $0.name) }
         var seen: Set<EdgevpnAPI.Service> = []
         return await (announcements(in: "services") + advertised).filter {
             seen.insert($0).inserted

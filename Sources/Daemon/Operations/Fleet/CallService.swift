@@ -26,7 +26,7 @@ package struct CallService: Service {
                 group.addTask {
                     let response = await respond(to: call).callBody
                     await runtime.perform {
-                        $0.respond(to: call, with: response, at: $1, into: &$2)
+                        $0.calls.respond(to: call, with: response, &$0.context)
                     }
                 }
             }

@@ -27,9 +27,9 @@ package struct AddGuest: NodeOperation, Codable {
                 fix: "use the output of `wg pubkey`")
         }
         let (name, allowsExit) = (name, allowExit ?? false)
-        let guest = try await node.write { state, now, actions throws(GuestProblem) in
+        let guest = try await node.write { state throws(GuestProblem) in
             try state.addGuest(
-                name, key: StaticPublicKey(key), allowsExit: allowsExit, at: now, into: &actions)
+                name, key: StaticPublicKey(key), allowsExit: allowsExit)
         } refusing: {
             APIError($0)
         }

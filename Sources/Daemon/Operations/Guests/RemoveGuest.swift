@@ -14,8 +14,8 @@ package struct RemoveGuest: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> GuestModel {
         let name = name
-        let guest = try await node.write { state, now, actions throws(GuestProblem) in
-            try state.removeGuest(name, at: now, into: &actions)
+        let guest = try await node.write { state throws(GuestProblem) in
+            try state.removeGuest(name)
         } refusing: {
             APIError($0)
         }

@@ -17,8 +17,9 @@ package struct GetKubectlCredential: NodeOperation {
     package func perform(on node: RunningNode) async throws(APIError) -> KubectlCredentialModel {
         let (user, servers, address) = await node.runtime.read {
             (
-                KubernetesUser($0.configuration.identity.node, in: $0), $0.readyServers,
-                $0.serviceAddress
+                KubernetesUser($0.configuration.identity.node, in: $0),
+                $0.cluster.coordinator.readyServers,
+                $0.cluster.routedServiceAddress($0.machines)
             )
         }
         if let cached = await node.kubectlCredentials.credential(of: user) { return cached }

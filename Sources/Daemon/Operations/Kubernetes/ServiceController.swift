@@ -38,7 +38,8 @@ actor ServiceController: Service {
             try await Task.sleep(for: failure == nil ? .seconds(2) : pause)
             guard
                 let address = await runtime.read({
-                    $0.readyServers.contains($0.configuration.identity.node) ? $0.ipv4 : nil
+                    $0.cluster.coordinator.readyServers.contains($0.configuration.identity.node)
+                        ? $0.ipv4 : nil
                 })
             else {
                 (failure, omitted) = (nil, 0)
@@ -112,7 +113,7 @@ actor ServiceController: Service {
             // An unchanged plan is published too, in case a failing server has replaced it.
             omitted =
                 await plan.omitted
-                + runtime.perform { $0.publish(services: plan.services, at: $1, into: &$2) }
+                + runtime.perform { $0.publish(services: plan.services) }
             failure = nil
             try await assign(plan.assignments, watcher)
             // Every member receives each change, so a burst is published in batches.

@@ -29,8 +29,8 @@ package struct DeleteEntry: NodeOperation {
                     + "can delete it")
         }
         let (bucket, key) = (bucket, key)
-        try await node.write { state, now, actions throws(LedgerWriteError) in
-            try state.delete(bucket: bucket, key: key, at: now, into: &actions)
+        try await node.write { state throws(LedgerWriteError) in
+            try state.records.delete(bucket: bucket, key: key, &state.context)
         } refusing: {
             APIError($0)
         }

@@ -20,8 +20,8 @@ package struct BypassExit: NodeOperation, Codable {
                 fix: "pass a number from 1 to \(Self.durations.upperBound)")
         }
         let duration = Duration.seconds(seconds)
-        let isBypassed = await node.runtime.perform { state, now, actions in
-            state.bypassExit(for: duration, at: now, into: &actions)
+        let isBypassed = await node.runtime.perform { state in
+            state.bypassExit(for: duration)
         }
         guard isBypassed, let exit = await node.runtime.status().exit else {
             throw APIError(

@@ -21,8 +21,8 @@ actor MaintenanceExecutor: Service {
     }
 
     func run() async {
-        await runtime.perform { [restores, upgrades] node, _, _ in
-            node.enableMaintenance(restores: restores, upgrades: upgrades)
+        await runtime.perform { [restores, upgrades] in
+            $0.cluster.enableMaintenance(restores: restores, upgrades: upgrades)
         }
         for await output in runtime.maintenanceOutputs.stream {
             switch output {
@@ -36,8 +36,8 @@ actor MaintenanceExecutor: Service {
 
     private func execute(_ task: MaintenanceTask, for part: MaintenancePart) async {
         let result = await host.perform(task)
-        await runtime.perform { node, now, actions in
-            node.finishMaintenanceTask(of: part, with: result, at: now, into: &actions)
+        await runtime.perform { node in
+            node.finishMaintenanceTask(of: part, with: result)
         }
     }
 
@@ -47,7 +47,7 @@ actor MaintenanceExecutor: Service {
         let (replies, caller) = AsyncStream<MaintenanceRejection?>.makeStream()
         callers[id] = caller
         defer { callers[id] = nil }
-        await runtime.perform { $0.submit(command, id: id, at: $1, into: &$2) }
+        await runtime.perform { $0.submit(command, id: id) }
         for await rejection in replies {
             guard let rejection else { return }
             throw APIError(rejection)

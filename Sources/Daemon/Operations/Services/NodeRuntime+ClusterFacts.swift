@@ -15,9 +15,9 @@ extension NodeRuntime {
         let own = status().id
         if clusterFacts(key).contains(where: { $0.owner == own && $0.value == value }) { return }
         do throws(LedgerWriteError) {
-            try perform { state, now, actions throws(LedgerWriteError) in
-                try state.put(
-                    bucket: LedgerBucket.cluster, key: key, value: value, at: now, into: &actions)
+            try perform { state throws(LedgerWriteError) in
+                try state.records.put(
+                    bucket: LedgerBucket.cluster, key: key, value: value, &state.context)
             }
         } catch {
             logger.error("cannot publish \(key): \(error)")

@@ -46,13 +46,15 @@ extension TrustModel {
         datastoreServers = view.cluster.members.map(\.name).sorted()
         datastoreAgents = view.cluster.agents.map(\.name).sorted()
         ownerObjects = report.ownerObjects.sorted().map { "\($0)" }
-        datastore = node.datastoreName
+        datastore = node.cluster.datastoreName(node.records)
         for role in TrustMemberModel.Role.allCases {
             datastoreSecrets[role.rawValue] =
                 datastore.map { Exposure(datastore: $0, wasServer: role == .server).secrets } ?? []
         }
         grantedRoles = Dictionary(
-            node.grantedRoles.map { ("\($0)", $1 == .server ? .server : .agent) }
+            node.cluster.grantedRoles(node.records).map {
+                ("\($0)", $1 == .server ? .server : .agent)
+            }
         ) { $1 }
         let exposures = log.openExposures
         revoked = report.revoked.map {
@@ -94,7 +96,7 @@ extension TrustModel {
             model.certificateBase64 = member.certificate.encode().base64
             model.outdated = member.release < .hasAdminLog
             model.confirmed = member.confirmedDigest == node.adminLog.state.digest
-            model.ledgerVersion = node.ledgerVersion(of: member.id)
+            model.ledgerVersion = node.records.ledger.version(of: member.id)
             return model
         }
     }

@@ -20,7 +20,7 @@ package struct SubmitAdminEntries: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
         let command = AdminCommand(entries: try decodeEntries(entriesBase64), secret: try secret())
         await node.prepareRevocation(of: await revoked(by: command, on: node))
-        let result = try await node.write { $0.submit(command, at: $1, into: &$2) }
+        let result = try await node.write { $0.trust.submit(command, &$0.context) }
         // The later entries of a command fail because the first did.
         if let reason = command.entries.lazy.compactMap({ result.rejected[$0.hash] }).first {
             throw APIError(
@@ -66,7 +66,7 @@ package struct ImportAdminLog: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
         let entries = try decodeEntries(entriesBase64)
         return AdminImportModel(
-            try await node.write { $0.importEntries(entries, at: $1, into: &$2) })
+            try await node.write { $0.trust.merge(entries, &$0.context) })
     }
 }
 

@@ -8,7 +8,7 @@ import MeshBase
 ///          |
 ///     AccessEvaluator      decoded once per entry
 ///          |
-///     Node+Access          the packet filter and DNS
+///     Access+Filter        the packet filter and DNS
 ///     MachineDirectory     cluster roles, routers and exit nodes
 ///          |
 ///     DenialLog            samples of the packets that the filter denied
@@ -40,6 +40,11 @@ struct Access: Sendable {
             context.log(.warning, "no access policy is in force any more: all traffic is allowed")
         }
         logPolicy(&context)
+    }
+
+    /// Returns whether to log the denial.
+    mutating func recordDenial(_ denial: AccessDenial, at now: BootInstant) -> Bool {
+        evaluator != nil && denials.record(denial, at: now)
     }
 
     func logPolicy(_ context: inout StepContext) {

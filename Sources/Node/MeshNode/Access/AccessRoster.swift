@@ -20,6 +20,26 @@ package struct AccessRoster: Sendable {
         self.requestedNames = requestedNames
     }
 
+    init(
+        _ directory: AccessDirectory, _ machines: MachineDirectory, _ guests: GuestTable,
+        _ records: Records
+    ) {
+        self.init(directory: directory, names: [:])
+        let hostnames = machines.hostnames
+        offline = Set(machines.members.filter { !$1.isPresent }.keys)
+        for (node, name) in hostnames {
+            names[node.bytes] = name
+            requestedNames[node.bytes] =
+                node == machines.id ? records.hostname : machines.members[node]?.record?.hostname
+        }
+        // Any member can add a guest whose key is a machine's ID.
+        for (key, name) in records.guestNames(guests, besides: hostnames)
+        where names[key.bytes] == nil {
+            names[key.bytes] = name
+            requestedNames[key.bytes] = guests.guests[key]?.name
+        }
+    }
+
     package var machines: [AccessDirectory.Machine] { [directory.local] + directory.peers }
 
     /// Returns the name of the machine or guest that has `address`.

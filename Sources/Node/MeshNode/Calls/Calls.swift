@@ -19,7 +19,7 @@ package enum CallOutput: Hashable, Sendable {
 ///
 /// Only the caller retransmits, and it pulls the response one window at a time. A request is served
 /// at most once.
-struct Calls: Sendable {
+package struct Calls: Sendable {
     private struct Outgoing: Sendable {
         let target: NodeID
         /// `nil` once it has arrived.
@@ -102,7 +102,12 @@ struct Calls: Sendable {
 
     // MARK: - Calling
 
-    mutating func begin(_ request: [UInt8], to member: Member?, _ context: inout StepContext)
+    /// Sends a request to a member.
+    ///
+    /// - Returns: the ID of the ``CallOutput/finished(id:_:)`` that follows in a later step.
+    package mutating func begin(
+        _ request: [UInt8], to member: Member?, _ context: inout StepContext
+    )
         throws(CallFailure) -> UInt64
     {
         guard let member, member.isInZone else { throw .offline }
@@ -180,7 +185,7 @@ struct Calls: Sendable {
             ))
     }
 
-    mutating func respond(
+    package mutating func respond(
         to call: IncomingCall, with response: [UInt8], _ context: inout StepContext
     ) {
         guard
@@ -208,24 +213,5 @@ struct Calls: Sendable {
                 .part(index: UInt16(clamping: index), count: UInt16(clamping: count), bytes),
                 call.id, to: call.caller, &context)
         }
-    }
-}
-
-extension Node {
-    /// Sends a request to a member.
-    ///
-    /// - Returns: the ID of the ``CallOutput/finished(id:_:)`` that follows in a later step.
-    package mutating func call(
-        _ target: NodeID, _ request: [UInt8], at now: Now, into actions: inout [NodeAction]
-    ) throws(CallFailure) -> UInt64 {
-        try step(at: now, into: &actions) { node throws(CallFailure) in
-            try node.calls.begin(request, to: node.members[target], &node.context)
-        }
-    }
-
-    package mutating func respond(
-        to call: IncomingCall, with response: [UInt8], at now: Now, into actions: inout [NodeAction]
-    ) {
-        step(at: now, into: &actions) { $0.calls.respond(to: call, with: response, &$0.context) }
     }
 }

@@ -42,13 +42,13 @@ package enum ClusterPortMode: String, Hashable, Sendable {
 /// Which machines were given the datastore's secrets, and what keeps them out once they are revoked.
 extension Cluster {
     /// The name of the datastore's kind, also on a machine outside the cluster.
-    func datastoreName(_ records: Records) -> String? {
+    package func datastoreName(_ records: Records) -> String? {
         guard kind == .none else { return kind.name }
         return serverHistories(records).first?.datastore
     }
 
     /// The highest role that each machine has ever had in the datastore.
-    func grantedRoles(_ records: Records) -> [NodeID: DatastoreRole] {
+    package func grantedRoles(_ records: Records) -> [NodeID: DatastoreRole] {
         let view = coordinator.view
         var roles: [NodeID: DatastoreRole] = [:]
         for agent in view.agents { roles[agent.node] = .agent }
@@ -64,8 +64,9 @@ extension Cluster {
     }
 
     /// - Parameter servesLAN: whether the operator configured the datastore for clients on the LAN.
-    func closesPorts(_ mode: ClusterPortMode, servesLAN: Bool, log: AdminState) -> Bool {
-        switch mode {
+    package func closesPorts(_ mode: ClusterPortMode, servesLAN: Bool, _ trust: Trust) -> Bool {
+        let log = trust.rules.state
+        return switch mode {
         case .closed: true
         case .open: !log.openExposures.isEmpty
         case .auto: !log.exposures.isEmpty || coordinator.closesPortsByDefault && !servesLAN

@@ -64,7 +64,7 @@ extension Cluster {
     }
 
     /// Requests a lease for a session, or releases it if `isOver` is set.
-    mutating func lease(
+    package mutating func lease(
         _ name: String, session: UInt64, isOver: Bool, _ context: inout StepContext
     ) -> LeaseStatus {
         var results: [LeaseAction] = []

@@ -24,9 +24,9 @@ package enum MaintenanceOutput: Sendable {
 }
 
 /// The state machines for restores and upgrades; `nil` where the datastore has no such operation.
-struct Maintenance: Sendable {
-    var restore: RestoreCoordinator?
-    var upgrade: UpgradeCoordinator?
+package struct Maintenance: Sendable {
+    package internal(set) var restore: RestoreCoordinator?
+    package internal(set) var upgrade: UpgradeCoordinator?
     var participant: UpgradeParticipant?
     /// The IDs of the commands that are being validated.
     var commands: [MaintenancePart: UInt64] = [:]

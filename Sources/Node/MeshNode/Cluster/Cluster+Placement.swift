@@ -98,7 +98,7 @@ extension Cluster {
     private static let leaseVoterLimit: Duration = .seconds(120)
 
     /// Starts to move the server role between machines.
-    mutating func moveServers(
+    package mutating func moveServers(
         _ names: [(from: String, to: String)], _ machines: MachineDirectory,
         _ context: inout StepContext
     ) throws(ServerMoveError) {
@@ -121,7 +121,7 @@ extension Cluster {
 
     /// The last move on this node. It is done only when the lease voters have followed the servers,
     /// because leases would otherwise still depend on the previous site.
-    func serverMove(at now: BootInstant) -> ServerMoveRun? {
+    package func serverMove(at now: BootInstant) -> ServerMoveRun? {
         guard var run = coordinator.serverMove else { return nil }
         guard case .done(let end) = run.state else { return run }
         run.steps.append("waiting for the lease voters to follow the servers")

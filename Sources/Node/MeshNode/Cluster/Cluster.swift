@@ -14,17 +14,17 @@ import MeshBase
 ///     LeaseManager           grants leases                          Cluster+Leases
 ///          |
 ///     frames, ledger entries, host commands
-struct Cluster: Sendable {
+package struct Cluster: Sendable {
     let node: NodeID
     let kind: DatastoreKind
     let role: RolePreference
     /// The server count to use if this machine bootstraps the cluster and the token cannot hold it.
     let wantedServers: Int?
-    var founding: Founding
-    var coordinator: ClusterCoordinator
+    package internal(set) var founding: Founding
+    package internal(set) var coordinator: ClusterCoordinator
     var leases: LeaseManager
     /// Restores and upgrades; see Cluster+Maintenance.
-    var maintenance = Maintenance()
+    package internal(set) var maintenance: Maintenance = Maintenance()
     /// Records the steps of `founding` and `coordinator`, if the bootstrap log is enabled.
     let log: NodeLog?
     /// The bootstrap summary last passed to the coordinator.

@@ -8,7 +8,10 @@ import NetAddress
 /// server assigns it to its own interface. Every other node routes it to one ready server. That
 /// route allows packets both to and from the address, so it needs no ARP or election, and nodes
 /// need not agree. If the server fails, the route moves to another one and clients reconnect.
-extension Node {
+extension Cluster {
+    /// The DNS name of the control plane. No machine can have it.
+    package static let controlPlaneName: String = "api"
+
     /// Returns `nil` if the address range has no room for the address.
     package static func serviceAddress(in plan: IPPrefix) -> IPAddress? {
         guard case .v4(let network) = plan.address, (8...28).contains(plan.length) else {
@@ -18,31 +21,25 @@ extension Node {
     }
 
     /// Set if the cluster runs Kubernetes, whose API certificates include this address.
-    ///
-    /// A machine without `--cluster`, such as an operator's laptop, routes it too, unless it is
-    /// assigned to a machine.
-    package var serviceAddress: IPAddress? {
-        guard cluster.kind == .none else { return cluster.serviceAddress(in: ipv4Range) }
-        return Node.serviceAddress(in: ipv4Range).flatMap { address in
-            members.values.contains { $0.ipv4 == address } ? nil : address
+    func serviceAddress(in plan: IPPrefix) -> IPAddress? {
+        kind.isKubernetes ? Self.serviceAddress(in: plan) : nil
+    }
+
+    /// The address that this node routes. A machine without `--cluster`, such as an operator's
+    /// laptop, routes it too, unless it is assigned to a machine.
+    package func routedServiceAddress(_ machines: MachineDirectory) -> IPAddress? {
+        guard kind == .none else { return serviceAddress(in: machines.ipv4Range) }
+        return Self.serviceAddress(in: machines.ipv4Range).flatMap { address in
+            machines.members.values.contains { $0.ipv4 == address } ? nil : address
         }
     }
 
-    /// The address as a prefix if this node routes it to `node`, and otherwise nothing.
-    func apiPrefixes(of node: NodeID) -> [IPPrefix] {
-        guard node == cluster.serviceServer, let serviceAddress else { return [] }
-        return [IPPrefix(host: serviceAddress)]
-    }
-
-    /// Set while this machine serves the address itself.
-    package var servedAddress: IPAddress? {
-        cluster.serviceServer == id ? serviceAddress : nil
-    }
-}
-
-extension Cluster {
-    func serviceAddress(in plan: IPPrefix) -> IPAddress? {
-        kind.isKubernetes ? Node.serviceAddress(in: plan) : nil
+    /// The address as a prefix if this node routes it to `server`, and otherwise nothing.
+    package func servicePrefixes(of server: NodeID, _ machines: MachineDirectory) -> [IPPrefix] {
+        guard server == serviceServer, let address = routedServiceAddress(machines) else {
+            return []
+        }
+        return [IPPrefix(host: address)]
     }
 
     /// Reselects the server after the servers or their health changed.

@@ -17,16 +17,26 @@ extension Guests {
     /// Entries that stay free for the datastore and for users.
     private static let spareEntries = 8
 
-    /// Writes the entries that remove `guest`.
-    func recordRemoval(
-        of guest: StaticPublicKey, _ records: inout Records, _ context: inout StepContext
-    ) throws(LedgerWriteError) {
-        if book.hosts[guest] == [node] {
-            try records.delete(bucket: GuestEntry.bucket, key: GuestEntry.key(of: guest), &context)
-        } else {
-            deleteOldRemovals(&records, &context)
-            try putRemoval(of: guest, &records, &context)
+    /// Writes the entries that remove the guest with this name.
+    func remove(
+        _ name: String, _ membership: Members, _ records: inout Records,
+        _ context: inout StepContext
+    ) throws(GuestProblem) -> GuestStatus {
+        guard let found = status(at: context.now.boot, membership, records).guest(named: name)
+        else { throw .missing(name) }
+        let key = found.guest.key
+        do throws(LedgerWriteError) {
+            if book.hosts[key] == [node] {
+                try records.delete(
+                    bucket: GuestEntry.bucket, key: GuestEntry.key(of: key), &context)
+            } else {
+                deleteOldRemovals(&records, &context)
+                try putRemoval(of: key, &records, &context)
+            }
+        } catch {
+            throw .ledger(error)
         }
+        return found
     }
 
     /// Performs steps 2 and 3. Does nothing when the ledger already has what they would write.

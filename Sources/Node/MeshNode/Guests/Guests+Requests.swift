@@ -64,7 +64,8 @@ extension Guests {
         _ context: inout StepContext
     ) throws(GuestProblem) {
         guard MachineRecord.isValidHostname(name) else { throw .name(name) }
-        let names = Set(machines.hostnames.values.map { $0.lowercased() } + [Node.controlPlaneName])
+        let names = Set(
+            machines.hostnames.values.map { $0.lowercased() } + [Cluster.controlPlaneName])
         guard !names.contains(name), !book.guests.values.contains(where: { $0.name == name })
         else { throw .taken(name) }
         guard !membership.isMemberKey(key),

@@ -32,7 +32,7 @@ package struct MachineDirectory: Sendable {
     /// The IPv4 addresses of the machines and of the Kubernetes API.
     var reservedIPv4s: Set<IPAddress> {
         let others = members.values.map(\.ipv4)
-        return Set((others + [ipv4, Node.serviceAddress(in: ipv4Range)]).compactMap { $0 })
+        return Set((others + [ipv4, Cluster.serviceAddress(in: ipv4Range)]).compactMap { $0 })
     }
 
     /// The members that are alive or suspect, ascending by ID.

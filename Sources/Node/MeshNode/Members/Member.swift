@@ -1,3 +1,4 @@
+import Ledger
 import Membership
 import MeshBase
 import NetAddress
@@ -139,11 +140,18 @@ struct Traffic: Equatable, Sendable {
 }
 
 extension [NodeID: Member] {
+    /// Whether an entry is still valid, given its bucket's lifetime and its owner's liveness.
+    package func isValid(_ entry: LedgerEntry, at now: BootInstant) -> Bool {
+        guard let lifetime = BucketPolicy.of(entry.bucket).lifetime, let owner = self[entry.owner]
+        else { return true }
+        return owner.isPresent || now - owner.lastPresent <= lifetime
+    }
+
     /// Whether every member that may read this node's entries supports `release`.
     ///
     /// Absent members do not count, so the result can revert to `false` when one returns. Check
     /// before each write, and use the older format if it is `false`.
-    func allSupport(_ release: ProtocolRelease, at now: BootInstant) -> Bool {
+    package func allSupport(_ release: ProtocolRelease, at now: BootInstant) -> Bool {
         values.allSatisfy { member in
             if member.facts.release >= release { return true }
             return switch member.state {

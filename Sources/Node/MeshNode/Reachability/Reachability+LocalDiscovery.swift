@@ -144,6 +144,13 @@ extension Reachability {
         return true
     }
 
+    func differentMeshWarning(_ hostname: String) -> String? {
+        stranger.map {
+            "\(hostname) has no peers, and \($0) is in a different mesh: to join that mesh, copy "
+                + "its token to this machine"
+        }
+    }
+
     /// Sends an extra query on all links, and contacts some members that may have been skipped.
     mutating func queryLocalLinks(_ context: inout StepContext) {
         localDiscovery?.queryNow(at: context.now.boot)

@@ -193,7 +193,7 @@ extension Node {
         guard records.isSettled, supersededBy == nil else { return [] }
         var (copy, actions) = (self, [NodeAction]())
         copy.records.guestsAreStale = true
-        copy.step(at: context.now, into: &actions) { node in
+        copy.perform(at: context.now, into: &actions) { node in
             for state: DerivedState in [.guests, .services, .names, .bootstrapResult] {
                 node.reconcile(state)
             }

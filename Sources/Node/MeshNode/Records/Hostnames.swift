@@ -19,7 +19,7 @@ extension Records {
             if let record = member.record { all.append((member.absence, id, record.hostname)) }
         }
         all.sort { ($0.absence, $0.node) < ($1.absence, $1.node) }
-        var taken: Set<String> = [Node.controlPlaneName]
+        var taken: Set<String> = [Cluster.controlPlaneName]
         var result: [NodeID: String] = [:]
         for (_, node, name) in all {
             result[node] = Records.distinctName(name, of: node, besides: &taken)
@@ -32,7 +32,7 @@ extension Records {
         _ book: GuestTable, besides hostnames: [NodeID: String]
     ) -> [StaticPublicKey: String] {
         guard !book.guests.isEmpty else { return [:] }
-        var taken = Set(hostnames.values.map { $0.lowercased() } + [Node.controlPlaneName])
+        var taken = Set(hostnames.values.map { $0.lowercased() } + [Cluster.controlPlaneName])
         var result: [StaticPublicKey: String] = [:]
         for (key, guest) in book.guests.sorted(by: { $0.key < $1.key }) {
             result[key] = Records.distinctName(guest.name, of: NodeID(key.bytes), besides: &taken)

@@ -185,7 +185,7 @@ extension Records {
         of node: NodeID, from first: Int, _ mesh: MeshView, at now: BootInstant
     ) -> (index: Int, address: IPAddress)? {
         let taken = addressOwners(mesh, at: now)
-        let reserved = Node.serviceAddress(in: plans.current)
+        let reserved = Cluster.serviceAddress(in: plans.current)
         let yielding = mesh.yieldingAddresses
         var lastResort: (index: Int, address: IPAddress)?
         for index in first..<max(first, Records.candidateLimit) {

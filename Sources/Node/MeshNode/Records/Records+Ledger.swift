@@ -72,7 +72,7 @@ extension Records {
     /// Writes an entry owned by this node.
     ///
     /// - Throws: if the entry exceeds a ledger limit, in which case nothing has changed.
-    mutating func put(
+    package mutating func put(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
     ) throws(LedgerWriteError) {
         var results: [LedgerAction] = []
@@ -94,7 +94,7 @@ extension Records {
     }
 
     /// Deletes an entry owned by this node.
-    mutating func delete(
+    package mutating func delete(
         bucket: String, key: String, _ context: inout StepContext
     ) throws(LedgerWriteError) {
         var results: [LedgerAction] = []
@@ -109,7 +109,7 @@ extension Records {
     /// Imports an entry signed with the admin key.
     ///
     /// - Returns: the reason for a rejection, in which case nothing has changed.
-    mutating func adopt(
+    package mutating func adopt(
         _ entry: LedgerEntry, _ context: inout StepContext
     ) -> LedgerDropReason? {
         guard entry.bucket == LedgerBucket.policy else { return .policy }

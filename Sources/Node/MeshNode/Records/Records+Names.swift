@@ -125,7 +125,7 @@ extension Records {
         if !zoneContent.controlPlane.isEmpty {
             hosts.append(
                 HostEntry(
-                    name: Node.controlPlaneName, addresses: zoneContent.controlPlane,
+                    name: Cluster.controlPlaneName, addresses: zoneContent.controlPlane,
                     isAlias: true))
         }
         let zone = names.zone
@@ -133,7 +133,7 @@ extension Records {
             mesh.services.usable.isEmpty
             ? []
             : published.records.map(\.name)
-                + (all.map(\.name) + [Node.controlPlaneName]).compactMap {
+                + (all.map(\.name) + [Cluster.controlPlaneName]).compactMap {
                     DNSName($0)?.appending(zone)
                 }
         let services = mesh.services.records(in: zone, besides: Set(reserved))

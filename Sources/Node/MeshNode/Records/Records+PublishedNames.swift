@@ -76,7 +76,7 @@ extension Records {
         let key = PublishedName.key(owner, zone: names.zone)
         if name == names.zone, type == .cname { throw .alias("@") }
         guard let machine = hostnames.first(where: { DNSName($0.value) == DNSName(key) }) else {
-            if key == Node.controlPlaneName { throw .hostName(key) }
+            if key == Cluster.controlPlaneName { throw .hostName(key) }
             return
         }
         guard machine.key == node else { throw .hostName(key) }
@@ -87,7 +87,7 @@ extension Records {
     /// `data`.
     ///
     /// - Returns: the deleted records.
-    mutating func deleteNameRecords(
+    package mutating func deleteNameRecords(
         _ name: String, type: String?, data: String?, _ context: inout StepContext
     ) throws(NameProblem) -> [NameRecord] {
         guard let owner = PublishedName.owner(name, zone: names.zone) else { throw .owner(name) }
@@ -139,7 +139,7 @@ extension Records {
     }
 
     /// The records of this machine and of all members that fit the budget, by name and then author.
-    var nameRecords: [NameRecord] {
+    package var nameRecords: [NameRecord] {
         var result: [NameRecord] = []
         let served = zoneContent.zone?.served ?? [:]
         for author in zoneContent.published.authors

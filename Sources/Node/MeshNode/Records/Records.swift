@@ -19,7 +19,7 @@ import NetAddress
 ///     hostnames and the DNS zone                 Hostnames, Records+Names
 ///          |
 ///     this machine's own record                  Records+OwnRecord
-struct Records: Sendable {
+package struct Records: Sendable {
     let node: NodeID
     let token: NetworkToken
     /// The hostname in this machine's record.
@@ -30,7 +30,7 @@ struct Records: Sendable {
     let fixedIPv4: IPAddress?
     let hasClusterData: Bool
     let ipv6: IPAddress
-    var ledger: LedgerState
+    package internal(set) var ledger: LedgerState
     /// The forgotten machines whose entries are still in the ledger.
     var hidden: [NodeID: ForgetCause] = [:]
 

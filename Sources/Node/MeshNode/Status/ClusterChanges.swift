@@ -184,7 +184,7 @@ extension ClusterChanges {
     /// Observes the cluster as `node` sees it.
     package mutating func observe(_ node: Node, at now: BootInstant) -> [Message] {
         var view = node.cluster.coordinator.view
-        view.findings = node.clusterFindings(at: now)
+        view.findings = node.clusterHealth(at: now).findings
         guard !view.members.isEmpty || !view.findings.isEmpty || isSettling else { return [] }
         return observe(view, names: node.hostnames, at: now)
     }

@@ -82,27 +82,52 @@ package struct MemberStatus: Sendable {
     package var path: PathReport?
 }
 
+extension Members {
+    fileprivate func status(
+        of node: NodeID, named hostname: String?, _ paths: PathFinder, at now: BootInstant
+    ) -> MemberStatus? {
+        guard let member = known.all[node] else { return nil }
+        let (tunnel, traffic) = (tunnels.status(of: member.certificate.staticKey), member.traffic)
+        return MemberStatus(
+            id: node, hostname: hostname, ipv4: member.ipv4, ipv6: member.certificate.ipv6,
+            state: member.state, stateChangedAt: member.lastPresent,
+            endpoint: member.endpoint.map(paths.remote),
+            lastSeen: [swim.lastHeard(from: node), member.activity?.received].compactMap { $0 }
+                .max(),
+            sinceHandshake: tunnel?.lastHandshake.map { now - $0 },
+            receivedBytes: traffic.received, sentBytes: traffic.sent,
+            suite: member.sending == nil ? nil : tunnel?.suite,
+            isVoter: member.certificate.roles.contains(.voter),
+            refusesJoined: !member.segmentation.isUsable, offeredExit: member.facts.offeredExit,
+            path: paths.report(of: node, at: now))
+    }
+}
+
 extension Node {
+    package var warnings: [String] { problems.map(\.text) }
+
+    private var problems: [NodeWarning] {
+        let isJoining = trust.rules.isJoining && trust.exclusionWarning == nil
+        // A revoked machine announces itself with an outdated secret, which looks like another mesh.
+        let isAlone = members.isEmpty && trust.rules.state.revoked.isEmpty
+        let texts: [(NodeWarning.Kind, String?)] = [
+            (.revoked, trust.exclusionWarning),
+            (.notJoined, isJoining ? joins.explanation(at: context.now.boot) : nil),
+            (.unreadablePolicy, access.warning),
+            (.duplicateIdentity, identityCheck.warning(reachability.paths)),
+            (.addressRange, records.addressProblem(mesh)),
+            (.duplicateAddress, records.duplicateAddressWarning(among: members)),
+            (.duplicateHostname, records.duplicateHostnameWarning(among: members)),
+            (.recordLimit, records.zoneWarning),
+            (.differentMesh, isAlone ? reachability.differentMeshWarning(settings.hostname) : nil),
+        ]
+        return texts.compactMap { kind, text in text.map { NodeWarning(kind, $0) } }
+    }
+
     package func status(at now: BootInstant) -> NodeStatus {
         let names = hostnames
-        let peers = members.keys.sorted().compactMap { node -> MemberStatus? in
-            guard let member = members[node] else { return nil }
-            let tunnel = membership.tunnels.status(of: member.certificate.staticKey)
-            let traffic = member.traffic
-            return MemberStatus(
-                id: node, hostname: names[node], ipv4: member.ipv4,
-                ipv6: member.certificate.ipv6, state: member.state,
-                stateChangedAt: member.lastPresent,
-                endpoint: member.endpoint.map { reachability.paths.remote(of: $0) },
-                lastSeen: [membership.swim.lastHeard(from: node), member.activity?.received]
-                    .compactMap { $0 }.max(),
-                sinceHandshake: tunnel?.lastHandshake.map { now - $0 },
-                receivedBytes: traffic.received, sentBytes: traffic.sent,
-                suite: member.sending == nil ? nil : tunnel?.suite,
-                isVoter: member.certificate.roles.contains(.voter),
-                refusesJoined: !member.segmentation.isUsable,
-                offeredExit: member.facts.offeredExit,
-                path: reachability.paths.report(of: node, at: now))
+        let peers = members.keys.sorted().compactMap {
+            membership.status(of: $0, named: names[$0], reachability.paths, at: now)
         }
         let (paths, machines) = (reachability.paths, machines)
         return NodeStatus(

@@ -15,7 +15,7 @@ import MeshBase
 ///     RejectedNodes            pending and revoked nodes, until they become members
 ///     FirstContacts            when each member was first seen
 ///     LogConfirmation          the machine fact that reports this node's state
-struct Trust: Sendable {
+package struct Trust: Sendable {
     let node: NodeID
     private(set) var log: AdminLogInstance
     private(set) var rules: MembershipRules
@@ -45,6 +45,20 @@ struct Trust: Sendable {
     }
 
     // MARK: - The log
+
+    /// Applies all entries of a command, or changes nothing if any is rejected.
+    package mutating func submit(_ command: AdminCommand, _ context: inout StepContext)
+        -> AdminImport
+    {
+        update(&context) { $0.submit(command, at: $1.boot, into: &$2) }
+    }
+
+    /// Applies the valid ones of `entries`, such as another node's exported log.
+    package mutating func merge(_ entries: [AdminEntry], _ context: inout StepContext)
+        -> AdminImport
+    {
+        update(&context) { $0.merge(entries, at: $1.boot, into: &$2) }
+    }
 
     /// Runs an operation on the log and applies its results.
     mutating func update<Answer>(

@@ -14,7 +14,7 @@ extension DeploymentRun {
     func newSecret() -> SecretBytes { SecretBytes(simulation.random.bytes32()) }
 
     private func execute(
-        on index: Int, _ command: (inout Node, Now, inout [NodeAction]) throws -> Void
+        on index: Int, _ command: (inout Node) throws -> Void
     ) -> DeploymentFailure? {
         do {
             try simulation.perform(on: index, command)
@@ -31,7 +31,7 @@ extension DeploymentRun {
                 AdminSigner(
                     key: adminKey, meshID: token.meshID, state: state,
                     now: simulation.clock(of: 0).wall)),
-            simulation.perform(on: 0, { $0.submit(command, at: $1, into: &$2) })?.rejected.isEmpty
+            simulation.perform(on: 0, { $0.trust.submit(command, &$0.context) })?.rejected.isEmpty
                 == true
         else { throw DeploymentFailure(.command, "n0 rejects an admin command") }
     }
@@ -41,7 +41,7 @@ extension DeploymentRun {
         guard deployment.token == .manualInit, simulation.datastores.clusters.isEmpty else {
             return
         }
-        _ = execute(on: deployment.voters[0].index) { try $0.execute(.found, at: $1, into: &$2) }
+        _ = execute(on: deployment.voters[0].index) { try $0.cluster.execute(.found, &$0.context) }
     }
 
     func apply(_ access: AccessMatrix) throws(DeploymentFailure) {
@@ -70,7 +70,7 @@ extension DeploymentRun {
     func addGuest(on index: Int) throws(DeploymentFailure) {
         let key = StaticPrivateKey(newSecret())
         let failure = execute(on: index) {
-            guestAddress = try $0.addGuest("phone", key: key.publicKey, at: $1, into: &$2).addresses
+            guestAddress = try $0.addGuest("phone", key: key.publicKey).addresses
                 .first(where: \.isIPv4)
         }
         if let failure { throw failure }
@@ -83,9 +83,10 @@ extension DeploymentRun {
         let members = simulation.node(of: 0)?.trustReport.members ?? []
         let credentials = Dictionary(members.map { ($0.id, $0.credential) }) { $1 }
         let (node, secret) = (id(of: index), newSecret())
-        let exposure = simulation.node(of: 0)?.grantedRoles[node].map {
-            Exposure(datastore: "etcd", wasServer: $0 == .server)
-        }
+        let exposure = simulation.node(of: 0).flatMap { $0.cluster.grantedRoles($0.records)[node] }
+            .map {
+                Exposure(datastore: "etcd", wasServer: $0 == .server)
+            }
         if servers.contains(index), exposure?.wasServer != true {
             throw DeploymentFailure(
                 .command, "n0 does not know that n\(index) has the datastore's keys")
@@ -104,12 +105,12 @@ extension DeploymentRun {
     func forget(_ index: Int) throws(DeploymentFailure) {
         try decommission(index)
         let node = id(of: index)
-        let version = simulation.node(of: 0)?.ledgerVersion(of: node) ?? 0
+        let version = simulation.node(of: 0)?.records.ledger.version(of: node) ?? 0
         try administer { try $0.forget(node, through: version) }
     }
 
     func leaveCluster(_ index: Int) throws(DeploymentFailure) {
-        if let failure = execute(on: index, { try $0.leaveCluster(at: $1, into: &$2) }) {
+        if let failure = execute(on: index, { try $0.cluster.leave(&$0.context) }) {
             throw failure
         }
         model.retired.insert(index)
@@ -122,7 +123,7 @@ extension DeploymentRun {
         exclude(index)
         guard isListed, let server = servers.first else { return }
         try wait(seconds: Self.retrySeconds) {
-            execute(on: server) { _ = try $0.removeFromCluster("n\(index)", at: $1, into: &$2) }
+            execute(on: server) { _ = try $0.cluster.remove("n\(index)", &$0.context) }
         }
     }
 
@@ -149,12 +150,14 @@ extension DeploymentRun {
         else { throw DeploymentFailure(.command, "no agent can become a server") }
         try wait(seconds: Self.retrySeconds) {
             execute(on: runner) {
-                try $0.moveServers([("n\(server)", "n\(agent)")], at: $1, into: &$2)
+                try $0.cluster.moveServers([("n\(server)", "n\(agent)")], $0.machines, &$0.context)
             }
         }
         try wait(seconds: Self.retrySeconds * 2) {
             let now = simulation.clock(of: runner).boot
-            let state = simulation.machines[runner].withNode { $0.serverMove(at: now)?.state }
+            let state = simulation.machines[runner].withNode {
+                $0.cluster.serverMove(at: now)?.state
+            }
             if case .done = state, servers.contains(agent), !servers.contains(server) { return nil }
             return DeploymentFailure(
                 .command, "the move from n\(server) to n\(agent) is \(state ?? .running)")

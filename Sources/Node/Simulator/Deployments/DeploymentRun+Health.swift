@@ -23,8 +23,9 @@ extension DeploymentRun {
         }
         return model.clusterMachines.first {
             model.mustClosePorts
-                && simulation.node(of: $0.index)?.closesClusterPorts(.open, servesLAN: true)
-                    == false
+                && simulation.node(of: $0.index).map {
+                    $0.cluster.closesPorts(.open, servesLAN: true, $0.trust)
+                } == false
         }.map { DeploymentFailure(.cluster, "n\($0.index) keeps the cluster's ports open") }
     }
 
@@ -98,7 +99,7 @@ extension DeploymentRun {
     private func findings(on index: Int) -> [ClusterFinding] {
         let now = simulation.clock(of: index).boot
         return simulation.machines[index].withNode {
-            $0.clusterFindings(at: now).filter { $0.level >= .problem }
+            $0.clusterHealth(at: now).findings.filter { $0.level >= .problem }
         } ?? []
     }
 }

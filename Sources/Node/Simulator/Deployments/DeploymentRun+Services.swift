@@ -25,7 +25,7 @@ extension DeploymentRun {
         (service.prefixes, service.machines) = (
             [IPPrefix(host: address)], [id(of: server).bytes.prefix64]
         )
-        _ = simulation.perform(on: server) { $0.publish(services: [service], at: $1, into: &$2) }
+        _ = simulation.perform(on: server) { $0.publish(services: [service]) }
         let key = simulation.node(of: server)?.configuration.certificate.staticKey
         try wait(seconds: 120) {
             for machine in members where machine.index != server {
@@ -40,7 +40,7 @@ extension DeploymentRun {
                 let hasAccess =
                     model.deployment.access == nil
                     || deployment.isInCluster(deployment.machines[machine.index])
-                let records = node.names(filteredBy: node.packetFilter()).answer(
+                let records = node.names.filtered(by: node.packetFilter(), at: node.ipv6).answer(
                     DNSQuestion(name, .a))?.answers
                 guard records?.map(\.data) == (hasAccess ? [.address(address)] : []) else {
                     return DeploymentFailure(

@@ -185,7 +185,7 @@ extension DeploymentRun {
 
     private func checkDNS(on source: Deployment.Machine) throws(DeploymentFailure) {
         guard let node = simulation.node(of: source.index) else { return }
-        let table = node.names(filteredBy: node.packetFilter())
+        let table = node.names.filtered(by: node.packetFilter(), at: node.ipv6)
         for target in simulation.machines where target.isUp && target.index != source.index {
             let hostname = target.settings.hostname
             let answer = DNSName(hostname)?.appending(table.zone).flatMap {

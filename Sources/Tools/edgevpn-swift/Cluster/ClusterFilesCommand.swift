@@ -110,7 +110,7 @@ extension ClusterCommand {
             do throws(HostFailure) {
                 let text = try serverKubeconfig(directory: directory, path: path) { server in
                     let range = source.flatMap { IPPrefix(server, length: $0.prefixLength) }
-                    return range.flatMap(Node.serviceAddress(in:)) ?? server
+                    return range.flatMap(Cluster.serviceAddress(in:)) ?? server
                 }
                 write(bytes: Array(text.utf8), to: STDOUT_FILENO)
             } catch {

@@ -1,0 +1,68 @@
+import ClusterPlan
+import Consensus
+import MeshBase
+
+/// An operator's manual intervention in the bootstrap.
+package enum OperatorCommand: Hashable, Sendable {
+    /// `cluster init`: bootstrap on this node without waiting for its turn.
+    case found
+    /// `cluster takeover`: abandon the current owner of the claim.
+    case takeOver
+    /// `cluster reset`: an encoded ``FoundingReset`` signed with the admin key.
+    case reset([UInt8])
+}
+
+/// Cluster requests from the API. A request that throws has changed nothing.
+extension Cluster {
+    package mutating func execute(
+        _ command: OperatorCommand, _ context: inout StepContext
+    ) throws(FoundingCommandError) {
+        let input: FoundingInput =
+            switch command {
+            case .found: .operatorInit
+            case .takeOver: .operatorTakeover
+            case .reset(let bytes): .operatorReset(bytes)
+            }
+        if let refusal = stepFounding(input, &context) { throw refusal }
+    }
+
+    /// Starts leaving the datastore permanently. The node stays in the mesh.
+    package mutating func leave(_ context: inout StepContext) throws(ClusterLeaveError) {
+        if case .failure(.leaving(let error)) = stepCoordinator(.leave, &context) { throw error }
+    }
+
+    /// Starts to replace this machine's data with a copy from the other servers.
+    package mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinError) {
+        if case .failure(.rejoining(let error)) = stepCoordinator(.rejoin, &context) { throw error }
+    }
+
+    /// Requests the removal of a dead machine from the datastore.
+    ///
+    /// - Returns: the machine's name in the datastore.
+    package mutating func remove(
+        _ machine: String, _ context: inout StepContext
+    ) throws(ClusterRemoveError) -> String {
+        switch stepCoordinator(.remove(machine: machine), &context) {
+        case .success(let name): return name ?? machine
+        case .failure(.removing(let problem)): throw problem
+        case .failure(.leaving), .failure(.rejoining), .failure(.moving): throw .notServing
+        }
+    }
+
+    /// Asks a server to take the datastore's leadership from `nodes`, before they are revoked.
+    ///
+    /// - Returns: whether there is nothing left to wait for. Repeat the call until then, with a time
+    ///   limit, because servers of earlier releases do not respond.
+    package mutating func moveLeader(from nodes: [NodeID], _ context: inout StepContext) -> Bool {
+        stepCoordinator(.moveLeader(from: nodes), &context)
+        return coordinator.isLeaderMoved
+    }
+
+    /// Call once, with the operations whose tasks the interpreter can run.
+    package mutating func enableMaintenance(restores: Bool, upgrades: Bool) {
+        if restores { maintenance.restore = RestoreCoordinator() }
+        guard upgrades else { return }
+        maintenance.upgrade = UpgradeCoordinator()
+        maintenance.participant = UpgradeParticipant()
+    }
+}
