@@ -3,9 +3,8 @@ import Synchronization
 
 /// Records SIGINT, SIGTERM and SIGHUP, so that a command can clean up before it exits.
 package enum Interruption {
-    /// Starts recording the signals instead of terminating.
+    /// Starts recording the signals instead of terminating. A second call keeps a recorded signal.
     package static func watch() {
-        caught.store(0, ordering: .relaxed)
         for number in [SIGINT, SIGTERM, SIGHUP] {
             Glibc.signal(number) { caught.store($0, ordering: .relaxed) }
         }

@@ -48,7 +48,7 @@ package final class LeaseRunner {
     }
 
     package func run() async throws -> LeasedJob.End {
-        TerminationSignals.installHandlers()
+        Interruption.watch()
         while true {
             let before = SystemClock.boot()
             do throws(APIClientError) {
@@ -95,11 +95,11 @@ package final class LeaseRunner {
             job.extend(to: deadline)
             return
         }
-        guard TerminationSignals.last == nil else { return }
+        guard Interruption.signal == nil else { return }
         var environment = ProcessInfo.processInfo.environment
         environment["EDGEVPN_LEASE_NAME"] = name
         environment["EDGEVPN_LEASE_NUMBER"] = "\(number)"
-        do throws(LeasedJobFailure) {
+        do throws(HostFailure) {
             job = try LeasedJob(
                 command, environment: environment.map { "\($0.key)=\($0.value)" },
                 deadline: deadline)
@@ -110,7 +110,7 @@ package final class LeaseRunner {
 
     /// Returns the result if the session has ended.
     private func check() async throws -> LeasedJob.End? {
-        if let signal = TerminationSignals.last {
+        if let signal = Interruption.signal {
             if let job {
                 job.terminate()
                 let limit = SystemClock.boot() + .seconds(10)

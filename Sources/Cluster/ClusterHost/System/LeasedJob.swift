@@ -24,22 +24,22 @@ package final class LeasedJob {
     ///   - arguments: the program, searched in PATH, and its arguments.
     ///   - environment: `NAME=value` each.
     ///   - deadline: when the job is killed.
-    /// - Throws: the errno of the call that failed.
+    /// - Throws: the system's message for the call that failed.
     package init(
         _ arguments: [String], environment: [String], deadline: BootInstant
-    ) throws(LeasedJobFailure) {
+    ) throws(HostFailure) {
         var ends: [Int32] = [-1, -1]
         guard
             socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends)
                 == 0
-        else { throw LeasedJobFailure(number: errno) }
+        else { throw HostFailure(errnoText(errno)) }
         let started = withCStrings(arguments, environment) {
             cprocess_start_job($0, $1, ends[1], deadline.nanoseconds)
         }
         close(ends[1])
         guard started > 0 else {
             close(ends[0])
-            throw LeasedJobFailure(number: -started)
+            throw HostFailure(errnoText(-started))
         }
         watchdog = ChildProcess(pid: started)
         control = ends[0]
@@ -74,20 +74,5 @@ package final class LeasedJob {
     private func sendMessage(_ kind: Unicode.Scalar, _ number: UInt64) {
         // Ignore errors: if the watchdog is gone, so is the job.
         sendControlMessage(UInt8(ascii: kind), number, to: control)
-    }
-}
-
-package struct LeasedJobFailure: Error, CustomStringConvertible {
-    var number: Int32
-    package var description: String { String(cString: strerror(number)) }
-}
-
-/// Records SIGTERM, SIGINT and SIGHUP instead of letting them terminate the process.
-package enum TerminationSignals {
-    package static func installHandlers() { cprocess_catch_ending() }
-    /// The last signal received, or `nil`.
-    package static var last: Int32? {
-        let number = cprocess_ending()
-        return number == 0 ? nil : number
     }
 }
