@@ -214,7 +214,6 @@ struct TrapTests {
         try expect(
             #"(repeating:\s[^,]+,\s|repeatElement\([^,]+,\s)count:\s[^,()]*(\([^()]*\)[^,()]*)*\s[-*]\s"#,
             only: [
-                Place("ClusterHost/K3sDriver.swift", digits),
                 Place("Cryptography/AuthenticatedEncryption.swift", lesser, times: 3),
                 Place("Cryptography/BLAKE2s.swift", lesser),
                 Place("DNS/NameTable+Reverse.swift", lesser),

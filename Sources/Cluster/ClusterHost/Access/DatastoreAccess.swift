@@ -29,12 +29,10 @@ package struct DatastoreAccess: Sendable {
         _ = try transport(request)
     }
 
-    private func query<Value: Decodable>(
-        _ request: DatastoreRequest, as type: Value.Type = Value.self
-    ) throws(HostFailure) -> Value {
+    private func query<Value: Decodable>(_ request: DatastoreRequest) throws(HostFailure) -> Value {
         let data = try transport(request)
         do {
-            return try JSONDecoder().decode(type, from: data)
+            return try JSONDecoder().decode(Value.self, from: data)
         } catch {
             throw HostFailure("cannot decode the datastore's response")
         }

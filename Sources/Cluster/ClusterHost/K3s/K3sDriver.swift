@@ -1,3 +1,4 @@
+import LinuxIO
 import ClusterPlan
 import Cryptography
 import MeshBase
@@ -163,7 +164,7 @@ final class K3sDriver: DatastoreDriver {
         let files = [secretFile, agentSecretFile, sharedSettings.file]
         if files.allSatisfy({ fileExists($0) }) { return }
         try store(
-            secret: randomSecret(), agentSecret: randomSecret(),
+            secret: SystemRandom.bytes(32).hex, agentSecret: SystemRandom.bytes(32).hex,
             settings: try sharedSettings.configured(routesPods: identity.routesPods))
     }
 
@@ -286,15 +287,6 @@ final class K3sDriver: DatastoreDriver {
         if let secret { try writeFile(secretFile, Array((secret + "\n").utf8)) }
         try writeFile(agentSecretFile, Array((agentSecret + "\n").utf8))
         try sharedSettings.store(settings)
-    }
-
-    /// Returns 32 random bytes from the kernel, in hex.
-    private func randomSecret() -> String {
-        var generator = SystemRandomNumberGenerator()
-        return (0..<4).map { _ in
-            let hex = String(generator.next() as UInt64, radix: 16)
-            return String(repeating: "0", count: 16 - hex.count) + hex
-        }.joined()
     }
 
     func settingsHash() throws(HostFailure) -> Bytes32? { try sharedSettings.hash() }

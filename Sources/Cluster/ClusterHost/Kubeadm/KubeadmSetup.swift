@@ -108,7 +108,7 @@ struct KubeadmSetup {
     private func uploadCertificates(
         _ record: HostRecord, _ token: K3sBootstrapToken, _ api: KubernetesClient
     ) throws(HostFailure) -> String {
-        let key = (0..<32).map { _ in UInt8.random(in: .min ... .max) }.hex
+        let key = SystemRandom.bytes(32).hex
         let file = directory + "/kubeadm-upload.yaml"
         try writeInitFile(record, to: file, certificateKey: key)
         defer {

@@ -6,17 +6,11 @@ import MeshBase
 
 /// Reports datastore conditions that will need maintenance. Calls block.
 package struct DatastoreMaintenance: Sendable {
-    private let k3s: K3sSettings?
+    /// `nil` for other datastores.
+    let k3s: K3sSettings?
     /// `state-dir/cluster`
-    private let directory: String
-    private let store: SnapshotStore?
-
-    /// - Parameter k3s: `nil` for other datastores.
-    init(k3s: K3sSettings?, directory: String, store: SnapshotStore?) {
-        self.k3s = k3s
-        self.directory = directory
-        self.store = store
-    }
+    let directory: String
+    let store: SnapshotStore?
 
     private var record: HostRecord? { try? HostRecord(in: directory) }
 
