@@ -235,7 +235,7 @@ struct DNSServerTests {
                 let answered = try runQuery(on: open[open.count - 1])
                 guard answered else { return (open.count, [Int]()) }
             }
-            // A FIN can be late: a child of another test shares the server's sockets until it execs.
+            // Under load, the FIN of an evicted connection is not always readable at once.
             for socket in open.prefix(50) {
                 let poller = try ReadinessPoller()
                 try poller.add(socket.descriptor, .input, token: 1)
