@@ -1,8 +1,7 @@
 import Logging
-import ProcessSupport
 import Synchronization
 
-/// Passes messages to ``ProcessLog``, or as lines of text to an application.
+/// Passes each message and its level to a function.
 package struct LineLogHandler: LogHandler {
     private final class SharedLevel: Sendable {
         let value: Mutex<Logger.Level> = Mutex(.info)
@@ -16,10 +15,9 @@ package struct LineLogHandler: LogHandler {
         set { level.value.withLock { $0 = newValue } }
     }
     package var metadata: Logger.Metadata = [:]
-    private let write: (@Sendable (String) -> Void)?
+    private let write: @Sendable (Logger.Level, String) -> Void
 
-    /// - Parameter write: receives the lines in place of standard error.
-    package init(write: (@Sendable (String) -> Void)? = nil) {
+    package init(write: @escaping @Sendable (Logger.Level, String) -> Void) {
         self.write = write
     }
 
@@ -29,7 +27,6 @@ package struct LineLogHandler: LogHandler {
     }
 
     package func log(event: LogEvent) {
-        guard let write else { return ProcessLog.log(event.level, "\(event.message)") }
-        write("\(event.level): \(event.message)".printable)
+        write(event.level, "\(event.message)")
     }
 }

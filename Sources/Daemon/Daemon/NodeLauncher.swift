@@ -12,7 +12,7 @@ package enum NodeLauncher {
         async throws
     {
         let config = start.config
-        var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
+        var logger = Logger(label: "edgevpn") { _ in LineLogHandler(write: ProcessLog.log) }
         logger.logLevel = config.logLevel
         ProcessLog.format = config.logFormat
         OpenFileLimit.raise()

@@ -75,6 +75,7 @@ extension Mesh.Options {
     }
 
     var logger: Logger {
-        Logger(label: "edgevpn") { _ in LineLogHandler(write: log ?? { _ in }) }
+        let handler = LineLogHandler { [log] level, text in log?("\(level): \(text)".printable) }
+        return Logger(label: "edgevpn") { _ in handler }
     }
 }

@@ -65,7 +65,12 @@ package final class RootHelper: Sendable {
         self.channel = channel
         launch = setup.launch(options)
         policy = StateFilePolicy(directory: setup.statePath, dataPaths: launch.dataPaths)
-        logger = Logger(label: "edgevpn") { _ in ForwardingLogHandler(channel: channel) }
+        var handler = LineLogHandler { level, text in
+            channel.send(HelperChannel.Message(call: 0, HelperEvent.log(level, text)))
+        }
+        // The node applies its own log level.
+        handler.logLevel = .trace
+        logger = Logger(label: "edgevpn") { _ in handler }
     }
 
     func send(_ event: HelperEvent) { channel.send(HelperChannel.Message(call: 0, event)) }
@@ -129,22 +134,5 @@ extension HelperFailure {
         case let error as FileSystemError: self.init(error.description, code: error.code)
         default: self.init("\(error)")
         }
-    }
-}
-
-/// Passes log messages to the node, which applies its log level.
-private struct ForwardingLogHandler: LogHandler {
-    let channel: HelperChannel
-    var logLevel: Logger.Level = .trace
-    var metadata: Logger.Metadata = [:]
-
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { metadata[key] }
-        set { metadata[key] = newValue }
-    }
-
-    func log(event: LogEvent) {
-        channel.send(
-            HelperChannel.Message(call: 0, HelperEvent.log(event.level, "\(event.message)")))
     }
 }
