@@ -29,8 +29,7 @@ package enum ServiceManager {
     package func isStarted(_ name: String) -> Bool {
         switch self {
         case .systemd:
-            guard let program = ChildCommand.find("systemctl") else { return false }
-            let query = [program, "show", "--property=ActiveState", "--value", name]
+            let query = ["systemctl", "show", "--property=ActiveState", "--value", name]
             let state = ChildCommand.output(of: query, limit: 4_096) ?? ""
             return ["active", "activating", "reloading"].contains(where: state.hasPrefix)
         case .openRC:

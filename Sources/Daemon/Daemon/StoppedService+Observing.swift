@@ -13,8 +13,10 @@ extension StoppedService {
             service.errors = SettingsLoader.checkInstalled()
             service.hasTokenFile = access(InstalledService.tokenFile, F_OK) == 0
         }
-        if ServiceManager.present == .systemd, let program = ChildCommand.find("systemctl") {
-            let query = [program, "show", "--property=\(unitProperties)", InstalledService.name]
+        if ServiceManager.present == .systemd {
+            let query = [
+                "systemctl", "show", "--property=\(unitProperties)", InstalledService.name,
+            ]
             service.unitState = ChildCommand.output(of: query, limit: 4_096) ?? ""
         }
         return service

@@ -26,11 +26,13 @@ package enum ChildCommand {
         return process.wait()
     }
 
-    /// Returns the first `limit` bytes of a command's standard output, or `nil` if it failed.
+    /// Returns the first `limit` bytes of a command's standard output, or `nil` if it failed or
+    /// is not installed.
     package static func output(of arguments: [String], limit: Int) -> String? {
-        guard let result = try? capture(arguments, limit: limit), result.succeeded else {
-            return nil
-        }
+        guard let program = arguments.first.flatMap({ find($0) }),
+            let result = try? capture([program] + arguments.dropFirst(), limit: limit),
+            result.succeeded
+        else { return nil }
         return result.output
     }
 

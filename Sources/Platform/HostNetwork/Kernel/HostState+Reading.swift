@@ -97,8 +97,5 @@ extension HostFirewall {
 
 private func output(of command: [String]) -> String? {
     // More than the rules of a Kubernetes node with ten thousand Services.
-    let limit = 32 << 20
-    return ChildCommand.find(command[0]).flatMap {
-        ChildCommand.output(of: [$0] + command.dropFirst(), limit: limit)
-    }
+    ChildCommand.output(of: command, limit: 32 << 20)
 }
