@@ -1,5 +1,6 @@
 import Configuration
 import Glibc
+import MeshBase
 import Storage
 
 /// The default API socket: the system-wide one, or one in the user's state directory if the user
@@ -18,8 +19,7 @@ package enum DefaultAPIAddress {
     /// `nil` if the user can use the system-wide path.
     private static var own: APIAddress? {
         guard geteuid() != 0, case .unix(let usual) = DaemonOptions.defaultAPI,
-            access(String(usual.prefix(upTo: usual.lastIndex(of: "/") ?? usual.endIndex)), W_OK)
-                != 0,
+            access(usual.parentPath, W_OK) != 0,
             let state = try? StateLocation.find(chosen: nil).path
         else { return nil }
         return APIAddress("unix:\(state)/api.sock")

@@ -45,12 +45,11 @@ package struct APIServer: Sendable {
     /// - Parameter isAssignedLater: whether to accept a TCP address that no interface has yet.
     /// - Parameter bound: the result of ``bindSocket(at:permissions:)``, if that was called already.
     package static func bind(
-        to address: APIAddress, permissions: SocketPermissions = SocketPermissions(),
-        isAssignedLater: Bool = false, bound: CInt? = nil
+        to address: APIAddress, isAssignedLater: Bool = false, bound: CInt? = nil
     ) async throws -> APIServer {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
-            return try await APIServer(address, permissions, isAssignedLater, bound, group)
+            return try await APIServer(address, isAssignedLater, bound, group)
         } catch {
             try? await group.shutdownGracefully()
             throw error
@@ -68,8 +67,7 @@ package struct APIServer: Sendable {
     }
 
     private init(
-        _ address: APIAddress, _ permissions: SocketPermissions, _ isAssignedLater: Bool,
-        _ bound: CInt?,
+        _ address: APIAddress, _ isAssignedLater: Bool, _ bound: CInt?,
         _ group: MultiThreadedEventLoopGroup
     ) async throws {
         let connections = APIConnections()
@@ -81,7 +79,7 @@ package struct APIServer: Sendable {
         case .unix(let path):
             let socket =
                 if let bound { bound } else {
-                    try await Self.bindSocket(at: path, permissions: permissions)
+                    try await Self.bindSocket(at: path, permissions: SocketPermissions())
                 }
             listener = try await mappingBindError(address) {
                 try await bootstrap.withBoundSocket(socket).get()

@@ -11,7 +11,6 @@ package struct LocalDiscovery {
     package private(set) var responder: MulticastResponder
     package private(set) var browser: MulticastBrowser
     private var interfaces: [UInt32: DiscoveryInterface] = [:]
-    package private(set) var droppedMessages: UInt64 = 0
 
     /// The limit on interfaces. On machines with more, most are virtual.
     package static let maximumInterfaces = 32
@@ -65,18 +64,18 @@ package struct LocalDiscovery {
         into actions: inout [LocalDiscoveryAction]
     ) {
         guard let link = interfaces[interface] else {
-            return drop(.unknownInterface, into: &actions)
+            return actions.append(.dropped(.unknownInterface))
         }
-        guard toGroup || link.isOnLink(source.ip) else { return drop(.offLink, into: &actions) }
+        guard toGroup || link.isOnLink(source.ip) else { return actions.append(.dropped(.offLink)) }
         guard datagram.count <= MulticastDNS.receiveLimit,
             let message = try? DNSMessage(decoding: datagram), message.flags.opcode == 0,
             message.flags.code == .noError
-        else { return drop(.malformed, into: &actions) }
+        else { return actions.append(.dropped(.malformed)) }
         responder.setMemberCount(memberCount)
         if message.isResponse {
             // Responses from any other source port must be ignored (RFC 6762 section 6).
             guard source.port == MulticastDNS.port else {
-                return drop(.wrongSource, into: &actions)
+                return actions.append(.dropped(.wrongSource))
             }
             responder.receive(response: message, at: now, random: &random)
         } else {
@@ -115,12 +114,5 @@ package struct LocalDiscovery {
     /// Sends goodbye packets on all links.
     package mutating func shutDown(into actions: inout [LocalDiscoveryAction]) {
         responder.shutDown(into: &actions)
-    }
-
-    private mutating func drop(
-        _ reason: DNSDropReason, into actions: inout [LocalDiscoveryAction]
-    ) {
-        droppedMessages += 1
-        actions.append(.dropped(reason))
     }
 }

@@ -16,11 +16,8 @@ package struct DiscoveryInterface: Hashable, Sendable {
     }
 
     /// The address families that the interface has addresses for.
-    var families: [DiscoveryFamily] {
-        var result: [DiscoveryFamily] = []
-        if addresses.contains(where: \.isIPv4) { result.append(.ipv4) }
-        if addresses.contains(where: { !$0.isIPv4 }) { result.append(.ipv6) }
-        return result
+    package var families: [DiscoveryFamily] {
+        DiscoveryFamily.allCases.filter(addresses.map(DiscoveryFamily.init).contains)
     }
 
     func isOnLink(_ source: IPAddress) -> Bool {
@@ -31,6 +28,8 @@ package struct DiscoveryInterface: Hashable, Sendable {
 package enum DiscoveryFamily: Hashable, Sendable, CaseIterable {
     case ipv4
     case ipv6
+
+    package init(_ address: IPAddress) { self = address.isIPv4 ? .ipv4 : .ipv6 }
 
     /// 224.0.0.251 or ff02::fb (RFC 6762 section 3).
     package var group: IPAddress {

@@ -100,8 +100,7 @@ package struct MulticastResponder {
             return rename(after: .seconds(1), at: now, random: &random)
         }
         guard ownsNames else { return }
-        let family: DiscoveryFamily = source.ip.isIPv4 ? .ipv4 : .ipv6
-        let link = Link(interface: interface.index, family: family)
+        let link = Link(interface: interface.index, family: DiscoveryFamily(source.ip))
         if message.questions.isEmpty {
             return forget(known(message.answers, on: interface), on: link, askedBy: source)
         }

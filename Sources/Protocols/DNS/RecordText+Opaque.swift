@@ -3,11 +3,6 @@ import NetAddress
 
 /// One parameter of a service binding in its text form (RFC 9460 section 2.1 and appendix A).
 enum ServiceParameter {
-    static let names: [(String, UInt16)] = [
-        ("mandatory", 0), ("alpn", 1), ("no-default-alpn", 2), ("port", 3), ("ipv4hint", 4),
-        ("ech", 5), ("ipv6hint", 6),
-    ]
-
     /// Parses `key=value`. `mandatory` and `ech` must be written as `keyN=`.
     static func read(_ bytes: [UInt8]) -> (key: UInt16, value: [UInt8])? {
         let parts = bytes.split(

@@ -85,7 +85,6 @@ package struct KRPCFailure: Error, Hashable, Sendable {
     }
 
     // BEP 5 and BEP 44.
-    package static let generic: Int64 = 201
     package static let malformed = KRPCFailure(code: 203, text: "malformed query")
     package static let badToken = KRPCFailure(code: 203, text: "invalid token")
     package static let unknownMethod = KRPCFailure(code: 204, text: "unknown method")

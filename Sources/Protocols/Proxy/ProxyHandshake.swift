@@ -92,7 +92,7 @@ package struct ProxyTarget: Hashable, Sendable {
 }
 
 /// The result of connecting to the target.
-package enum ProxyOutcome: Hashable, Sendable, CaseIterable {
+package enum ProxyOutcome: Error, Hashable, Sendable, CaseIterable {
     case connected
     /// The machine is reachable, but nothing listens on the port.
     case refused

@@ -183,6 +183,6 @@ package struct TunnelDevice: Sendable {
         guard let peer = peers[key] else { return nil }
         return TunnelStatus(
             lastHandshake: peer.lastHandshake, endpoint: peer.endpoint, suite: peer.suite,
-            hasSession: peer.current != nil, isConnecting: peer.attempt != nil)
+            hasSession: peer.current != nil)
     }
 }

@@ -79,6 +79,4 @@ package struct TunnelStatus: Hashable, Sendable {
     package var suite: PacketSuite
     /// Whether packets can be sent right now.
     package var hasSession: Bool
-    /// Whether a handshake attempt is in progress.
-    package var isConnecting: Bool
 }

@@ -62,8 +62,7 @@ package final class MulticastService {
     package func join(_ interfaces: [DiscoveryInterface]) {
         var wanted: Set<Membership> = []
         for interface in interfaces {
-            for family in DiscoveryFamily.allCases
-            where interface.addresses.contains(where: { $0.isIPv4 == (family == .ipv4) }) {
+            for family in interface.families {
                 wanted.insert(Membership(interface: interface.index, family: family))
             }
         }
@@ -106,8 +105,7 @@ package final class MulticastService {
             let group = SocketAddress(ip: family.group, port: MulticastDNS.port, scope: scope)
             sockets[family]?.send(bytes, to: group, interface: interface)
         case .unicast(let peer, let interface):
-            sockets[peer.ip.isIPv4 ? .ipv4 : .ipv6]?.send(
-                bytes, to: peer, interface: interface)
+            sockets[DiscoveryFamily(peer.ip)]?.send(bytes, to: peer, interface: interface)
         }
     }
 }

@@ -28,10 +28,10 @@ package final class HostReconciler: Sendable {
 
     /// - Parameter intent: `nil` for a node without an interface, which manages only the resolver.
     package init(
-        _ intent: HostIntent?, resolver: ResolverIntegration? = nil,
+        _ intent: HostIntent?,
         log: @escaping @Sendable (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
     ) throws(SystemCallError) {
-        shared = Mutex(Shared(intent: intent, resolver: resolver))
+        shared = Mutex(Shared(intent: intent))
         bell = try Doorbell()
         self.log = log
     }

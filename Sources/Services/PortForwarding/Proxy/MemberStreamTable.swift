@@ -61,7 +61,7 @@ final class MemberStreamTable {
         }
         switch names?.route(to: target) {
         case nil: throw .notConnected(.unknownName)
-        case .failure(let rejection): throw .notConnected(rejection.outcome)
+        case .failure(let outcome): throw .notConnected(outcome)
         case .success(let addresses): streams[id] = MemberStream(candidates: addresses[...])
         }
     }

@@ -116,7 +116,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     private func connectToPeer(_ connection: ProxyConnection, to target: ProxyTarget) {
         guard let names else { return connection.refuse(.unknownName) }
         switch names.route(to: target) {
-        case .failure(let refusal): connection.refuse(refusal.outcome)
+        case .failure(let outcome): connection.refuse(outcome)
         case .success(let addresses):
             connection.candidates = addresses[...]
             tryNext(connection, otherwise: .silent)

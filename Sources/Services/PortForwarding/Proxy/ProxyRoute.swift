@@ -7,24 +7,18 @@ extension NameTable {
     ///
     /// The target must be a name in the mesh's zone, a bare hostname or a mesh address. Other names
     /// are never resolved upstream.
-    func route(to target: ProxyTarget) -> Result<[SocketAddress], ProxyRejection> {
+    func route(to target: ProxyTarget) -> Result<[SocketAddress], ProxyOutcome> {
         switch target.host {
         case .address(let address):
-            guard isInMesh(address) else {
-                return .failure(ProxyRejection(outcome: .outside))
-            }
+            guard isInMesh(address) else { return .failure(.outside) }
             return .success([SocketAddress(ip: address, port: target.port)])
         case .name(let text):
-            guard let name = DNSName(text), !name.isRoot else {
-                return .failure(ProxyRejection(outcome: .unknownName))
-            }
+            guard let name = DNSName(text), !name.isRoot else { return .failure(.unknownName) }
             let full = name.labels.count == 1 ? name.appending(zone) : name
-            guard let full, full.isWithin(zone) else {
-                return .failure(ProxyRejection(outcome: .outside))
-            }
+            guard let full, full.isWithin(zone) else { return .failure(.outside) }
             let found = [RecordType.aaaa, .a].flatMap { addresses(of: full, $0) }
             return found.isEmpty
-                ? .failure(ProxyRejection(outcome: .unknownName))
+                ? .failure(.unknownName)
                 : .success(found.map { SocketAddress(ip: $0, port: target.port) })
         }
     }
@@ -40,9 +34,4 @@ extension NameTable {
             return isInMesh(address) ? address : nil
         }
     }
-}
-
-/// Why the proxy rejected a target.
-struct ProxyRejection: Error {
-    let outcome: ProxyOutcome
 }
