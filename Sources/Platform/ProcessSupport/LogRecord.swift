@@ -28,12 +28,8 @@ package struct LogRecord: Codable, Hashable, Sendable {
     /// The text format leaves the time to the log collector, such as systemd or a container runtime.
     package func line(in format: LogFormat) -> String {
         guard format == .json else { return "\(level): \(message)" }
-        var quoted = String.UnicodeScalarView()
-        for scalar in message.unicodeScalars {
-            if scalar == "\"" || scalar == "\\" { quoted.append("\\") }
-            quoted.append(scalar)
-        }
-        return #"{"time":"\#(time)","level":"\#(level)","message":"\#(String(quoted))"}"#
+        let quoted = message.escaping(["\\": #"\\"#, "\"": #"\""#])
+        return #"{"time":"\#(time)","level":"\#(level)","message":"\#(quoted)"}"#
     }
 }
 

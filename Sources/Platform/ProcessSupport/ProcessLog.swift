@@ -58,7 +58,7 @@ package enum ProcessLog {
         let prefix = isJournal ? level.journalPrefix : ""
         let text = lines.map { prefix + $0 }.joined(separator: "\n")
         let shown = format == .text ? wrappedForTerminal(text, on: STDERR_FILENO) : text
-        write(bytes: Array("\(shown)\n".utf8), to: STDERR_FILENO)
+        writeLine(shown, to: STDERR_FILENO)
     }
 
     /// Children inherit `JOURNAL_STREAM` even if their output is redirected, so the variable must

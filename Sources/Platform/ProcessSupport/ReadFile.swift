@@ -25,3 +25,19 @@ package func readFile(_ path: String, limit: Int) throws(ReadFailure) -> [UInt8]
     }
     return result
 }
+
+/// Reads at most `limit` bytes of a file that the operator specified with `option`.
+package func readFile(_ path: String, limit: Int, option: String) throws(CommandFailure) -> [UInt8]
+{
+    do throws(ReadFailure) {
+        return try readFile(path, limit: limit)
+    } catch {
+        throw .usageError(
+            option, "\(path) cannot be read: \(error.reason)", fix: "specify a readable file")
+    }
+}
+
+/// The text in the first `limit` bytes of a file, or `nil` if it cannot be read.
+package func fileText(_ path: String, limit: Int) -> String? {
+    (try? readFile(path, limit: limit)).map { String(decoding: $0, as: UTF8.self) }
+}

@@ -7,17 +7,24 @@ package func printError(_ message: String) {
     ProcessLog.print(.notice, message)
 }
 
-/// Writes all bytes, even to a slow pipe. A closed pipe is not an error.
-package func write(bytes: [UInt8], to descriptor: Int32) {
+/// Writes all bytes, even to a slow pipe.
+///
+/// - Returns: whether that succeeded. For a command's output, a closed pipe is not an error.
+@discardableResult
+package func write(bytes: [UInt8], to descriptor: Int32) -> Bool {
     var rest = bytes[...]
     while !rest.isEmpty {
         let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-        if count > 0 {
-            rest = rest.dropFirst(count)
-        } else if errno != EINTR {
-            return
-        }
+        if count < 0, errno == EINTR { continue }
+        guard count > 0 else { return false }
+        rest = rest.dropFirst(count)
     }
+    return true
+}
+
+/// Writes `text` and a line feed, unbuffered.
+package func writeLine(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
+    write(bytes: Array("\(text)\n".utf8), to: descriptor)
 }
 
 /// Wraps text to 80 columns on a terminal. Other output is unchanged, with one sentence per line.

@@ -24,7 +24,7 @@ package struct Prompt {
     /// Uses the terminal.
     package init(isAssumed: Bool) {
         self.init(
-            isAssumed: isAssumed, show: { write(bytes: Array("\($0)\n".utf8), to: STDERR_FILENO) },
+            isAssumed: isAssumed, show: { writeLine($0, to: STDERR_FILENO) },
             read: { isatty(STDIN_FILENO) == 1 ? readLine() : nil })
     }
 

@@ -45,7 +45,7 @@ struct DemoLab: Sendable {
             throw .operating("cannot create \(path)", fix: "check that /run is writable")
         }
         (directory, isDurable) = try DemoLab.makeDirectory(environment["TMPDIR"])
-        ProcessSupport.write(bytes: Array("\(directory)\n".utf8), to: note)
+        writeLine(directory, to: note)
         let base = directory
         let prefix = tag
         nodes = (1...count).map { DemoNode(number: $0, tag: prefix, base: base) }
@@ -126,7 +126,7 @@ struct DemoLab: Sendable {
 
     /// Marks the lab to be kept after this process exits.
     func keep() {
-        ProcessSupport.write(bytes: Array("kept\n".utf8), to: note)
+        writeLine("kept", to: note)
     }
 
     /// Stops the lab's processes and removes everything. Safe to call at any point.
@@ -147,7 +147,7 @@ struct DemoLab: Sendable {
             guard descriptor >= 0 else { continue }
             defer { close(descriptor) }
             guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else { continue }
-            let text = String(decoding: (try? readFile(path, limit: 4_096)) ?? [], as: UTF8.self)
+            let text = fileText(path, limit: 4_096) ?? ""
             let lines = text.split(separator: "\n").map(String.init)
             if lines.contains("kept"), !alsoKept { continue }
             remove(tag: tag, directory: lines.first)
@@ -205,5 +205,6 @@ struct DemoNode: Hashable, Sendable {
     var hostname: String { "node-\(number)" }
     var state: String { "\(directory)/state" }
     var log: String { "\(directory)/node.log" }
+    var logLines: [Substring] { fileText(log, limit: 1 << 20)?.split(separator: "\n") ?? [] }
     var api: APIAddress { .unix(path: "\(directory)/api.sock") }
 }

@@ -34,7 +34,7 @@ func output(
     unlink(log)
     let child = try startDemoProcess(arguments, log: log, environment: environment)
     let code = child.wait()
-    let text = String(decoding: (try? readFile(log, limit: 1 << 20)) ?? [], as: UTF8.self)
+    let text = fileText(log, limit: 1 << 20) ?? ""
     unlink(log)
     guard code == 0 else {
         let last = text.split(separator: "\n").last.map(String.init) ?? "no output"

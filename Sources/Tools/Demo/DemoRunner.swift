@@ -144,8 +144,8 @@ struct DemoRunner {
         if Interruption.signal != nil { throw CancellationError() }
         for (node, child) in zip(lab.nodes, children) {
             guard let code = child.poll() else { continue }
-            throw StepFailure(
-                "\(node.hostname) exited with status \(code): \(lastLine(of: node.log))")
+            let last = node.logLines.last ?? "its log is empty"
+            throw StepFailure("\(node.hostname) exited with status \(code): \(last)")
         }
         try await Task.sleep(for: .milliseconds(100))
     }
@@ -234,15 +234,8 @@ struct DemoRunner {
     /// Returns the last lines of each node's log, for a failed run.
     func logs() -> String {
         lab.nodes.map { node in
-            let text = String(
-                decoding: (try? readFile(node.log, limit: 1 << 20)) ?? [], as: UTF8.self)
-            let tail = text.split(separator: "\n").suffix(15).joined(separator: "\n")
+            let tail = node.logLines.suffix(15).joined(separator: "\n")
             return "\n--- \(node.hostname), last log lines\n\(tail)"
         }.joined(separator: "\n")
-    }
-
-    func lastLine(of log: String) -> String {
-        let text = String(decoding: (try? readFile(log, limit: 1 << 20)) ?? [], as: UTF8.self)
-        return text.split(separator: "\n").last.map(String.init) ?? "its log is empty"
     }
 }

@@ -40,7 +40,7 @@ struct DemoScreen {
 
     mutating func begin(_ index: Int) {
         steps[index].outcome = .running
-        if !isTerminal, !isSilent { show("...     \(steps[index].name)") }
+        if !isTerminal, !isSilent { writeLine("...     \(steps[index].name)") }
         redraw()
     }
 
@@ -50,7 +50,7 @@ struct DemoScreen {
         steps[index].outcome = outcome
         steps[index].detail = detail
         steps[index].sinceStart = sinceStart
-        if !isTerminal, !isSilent { show(line(steps[index])) }
+        if !isTerminal, !isSilent { writeLine(line(steps[index])) }
         redraw()
     }
 
@@ -63,7 +63,7 @@ struct DemoScreen {
         if isTerminal {
             redraw()
         } else if changed, !isSilent {
-            show("        \(steps[index].name): \(detail)")
+            writeLine("        \(steps[index].name): \(detail)")
         }
     }
 
@@ -76,7 +76,7 @@ struct DemoScreen {
         let home = drawnLines > 0 ? "\u{1B}[\(drawnLines)A\r\u{1B}[J" : ""
         let width = terminalWidth()
         let shown = lines.map { String($0.prefix(width)) }
-        write(bytes: Array((home + shown.joined(separator: "\n") + "\n").utf8), to: STDOUT_FILENO)
+        writeLine(home + shown.joined(separator: "\n"))
         drawnLines = lines.count
     }
 
@@ -94,9 +94,6 @@ struct DemoScreen {
         return mark + step.name + time + (step.detail.isEmpty ? "" : ": \(step.detail)")
     }
 
-    private func show(_ text: String) {
-        write(bytes: Array("\(text)\n".utf8), to: STDOUT_FILENO)
-    }
 }
 
 private func terminalWidth() -> Int {

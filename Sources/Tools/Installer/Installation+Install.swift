@@ -116,10 +116,9 @@ extension Installation {
             try configFile.map { try readFile($0, limit: 65_536) }.map {
                 String(decoding: normalizedText($0), as: UTF8.self)
             } ?? ServiceConfigFile.text(flags)
-        guard let old = try? readFile(path, limit: 65_536) else { return text }
+        guard let old = fileText(path, limit: 65_536) else { return text }
         if !hasOptions, configFile == nil { return nil }
-        let present = ServiceConfigFile.parsedConfig(
-            String(decoding: old, as: UTF8.self), path: path)
+        let present = ServiceConfigFile.parsedConfig(old, path: path)
         guard present == ServiceConfigFile.parsedConfig(text, path: path) else {
             throw CommandFailure.refused(
                 "\(path) already sets different options",

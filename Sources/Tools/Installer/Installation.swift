@@ -186,8 +186,8 @@ package struct Installation {
     }
 
     private func recorded() -> [String] {
-        let bytes = (try? readFile(root + Installation.list, limit: 65_536)) ?? []
-        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+        let text = fileText(root + Installation.list, limit: 65_536) ?? ""
+        return text.split(separator: "\n").map(String.init)
     }
 
     private func isCurrent(_ part: Part) -> Bool {
@@ -213,7 +213,8 @@ package struct Installation {
         case .link(let target): isWritten = symlink(target, draft) == 0
         case .bytes(let bytes, let mode):
             let file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-            isWritten = file >= 0 && writeAll(bytes, to: file) && fchmod(file, mode) == 0
+            isWritten =
+                file >= 0 && ProcessSupport.write(bytes: bytes, to: file) && fchmod(file, mode) == 0
             isWritten = isWritten && fsync(file) == 0
             if file >= 0 { close(file) }
         case .copy(let source, let mode): isWritten = copyFile(source, to: draft, mode: mode)
@@ -293,15 +294,4 @@ private func copyFile(_ source: String, to path: String, mode: mode_t) -> Bool {
         if count > 0 { continue }
         return count == 0 && fchmod(output, mode) == 0 && fsync(output) == 0
     }
-}
-
-private func writeAll(_ bytes: [UInt8], to file: Int32) -> Bool {
-    var rest = bytes[...]
-    while !rest.isEmpty {
-        let count = rest.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
-        if count < 0, errno == EINTR { continue }
-        guard count > 0 else { return false }
-        rest = rest.dropFirst(count)
-    }
-    return true
 }

@@ -38,11 +38,11 @@ package enum KairosProvider {
             return .invalidUsage
         }
         if let file = event.file {
-            guard let data = try? readFile(file, limit: 1 << 22) else {
+            guard let data = fileText(file, limit: 1 << 22) else {
                 ProcessLog.log(.error, "cannot read \(file)")
                 return .operatingFailure
             }
-            event.data = String(decoding: data, as: UTF8.self)
+            event.data = data
         }
         write(bytes: answer(to: name, event).json, to: STDOUT_FILENO)
         return .done
@@ -187,9 +187,7 @@ private struct NodeServiceFiles {
 
     /// - Returns: whether anything changed.
     func write() throws(CommandFailure) -> Bool {
-        let known = (try? readFile(InstalledService.configFile, limit: 65_536)).map {
-            String(decoding: $0, as: UTF8.self)
-        }
+        let known = fileText(InstalledService.configFile, limit: 65_536)
         // A package installs a file in which every option is commented out.
         let isFree = known.map { text in
             text.hasPrefix(Self.mark)

@@ -1,4 +1,3 @@
-import Glibc
 import HTTPAPI
 import Operations
 import ProcessSupport
@@ -54,7 +53,7 @@ package struct LedgerWatch {
 
     private func show(_ change: LedgerChangeModel) throws {
         guard !json else {
-            return write(bytes: try encodeJSON(change) + [10], to: STDOUT_FILENO)
+            return writeLine(String(decoding: try encodeJSON(change), as: UTF8.self))
         }
         let entry = change.entry
         let value = entry.value ?? "base64:\(entry.valueBase64 ?? "")"
@@ -62,7 +61,6 @@ package struct LedgerWatch {
             change.event.rawValue, "\(entry.bucket)/\(entry.key)", shortID(entry.owner),
             "\(entry.version)", change.event == .put ? value : "",
         ]
-        let line = words.joined(separator: " ").printable
-        write(bytes: Array("\(line)\n".utf8), to: STDOUT_FILENO)
+        writeLine(words.joined(separator: " ").printable)
     }
 }

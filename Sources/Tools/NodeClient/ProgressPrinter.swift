@@ -29,9 +29,7 @@ package struct ProgressPrinter {
         var shown = 0
         while true {
             if !isSilent {
-                for step in state.steps.dropFirst(shown) {
-                    write(bytes: Array("\(step.printable)\n".utf8), to: STDOUT_FILENO)
-                }
+                for step in state.steps.dropFirst(shown) { writeLine(step.printable) }
             }
             shown = max(shown, state.steps.count)
             switch state.state {

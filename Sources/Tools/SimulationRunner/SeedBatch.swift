@@ -25,8 +25,7 @@ package struct SeedBatch {
         if let progress {
             handle = open(progress, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
             guard handle >= 0 else { throw unwritable(progress, option: "--progress") }
-            let text = String(
-                decoding: try contents(of: progress, option: "--progress"), as: UTF8.self)
+            let text = try contents(of: progress, option: "--progress")
             guard let found = SeedProgress(kind: world, first: seeds.lowerBound, text: text) else {
                 throw CommandFailure.usageError(
                     "--progress", "\(progress) belongs to a different run",
@@ -53,7 +52,7 @@ package struct SeedBatch {
             }
             let line = done.add(outcomes)
             if handle >= 0 {
-                write(bytes: Array("\(line)\n".utf8), to: handle)
+                writeLine(line, to: handle)
                 fsync(handle)
             }
         }

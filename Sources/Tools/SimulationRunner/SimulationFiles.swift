@@ -4,18 +4,17 @@ import ProcessSupport
 func save(_ lines: [String], to file: String) throws {
     let handle = open(file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
     guard handle >= 0 else { throw unwritable(file, option: "--log") }
-    write(bytes: Array((lines.joined(separator: "\n") + "\n").utf8), to: handle)
+    writeLine(lines.joined(separator: "\n"), to: handle)
     close(handle)
 }
 
-func contents(of file: String, option: String) throws -> [UInt8] {
-    do throws(ReadFailure) {
-        // The log of a long run is several megabytes.
-        return try readFile(file, limit: 1 << 28)
-    } catch {
+func contents(of file: String, option: String) throws -> String {
+    // The log of a long run is several megabytes.
+    guard let text = fileText(file, limit: 1 << 28) else {
         throw CommandFailure.usageError(
             option, "cannot read \(file)", fix: "specify a readable file")
     }
+    return text
 }
 
 func unwritable(_ file: String, option: String) -> CommandFailure {

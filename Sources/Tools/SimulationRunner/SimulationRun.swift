@@ -38,7 +38,7 @@ package struct SimulationRun {
 
     /// Replays a simulation's log or a node's bootstrap log.
     package func replayLog(_ file: String) throws -> SimulationReport {
-        let text = String(decoding: try contents(of: file, option: "--replay"), as: UTF8.self)
+        let text = try contents(of: file, option: "--replay")
         if NodeLogReplay.recognizes(text) { return try replayNodeLog(text, file) }
         let log: FoundingLog
         do throws(FoundingLogProblem) {

@@ -1,6 +1,5 @@
 import Configuration
 import Daemon
-import FoundationEssentials
 import Glibc
 import LinuxIO
 import ProcessSupport
@@ -117,8 +116,7 @@ struct HostSources {
     // MARK: - Reading
 
     private static func paths(in directory: String, endingIn ending: String = "") -> [String] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        return names.filter { $0.hasSuffix(ending) }.sorted().prefix(100).map {
+        SystemFile.names(in: directory).filter { $0.hasSuffix(ending) }.sorted().prefix(100).map {
             "\(directory)/\($0)"
         }
     }
@@ -127,7 +125,7 @@ struct HostSources {
     private static func read(_ path: String) -> String {
         var file = stat()
         guard stat(path, &file) == 0, file.st_mode & S_IFMT == S_IFREG else { return "" }
-        return String(decoding: (try? readFile(path, limit: sectionLimit)) ?? [], as: UTF8.self)
+        return fileText(path, limit: sectionLimit) ?? ""
     }
 
     /// Returns the last lines of a file.

@@ -126,8 +126,7 @@ package struct Masker {
         guard !address.isLoopback, !address.isMulticast, bytes.first != 255,
             bytes.dropFirst().contains(where: { $0 != 0 })
         else { return nil }
-        let ranges = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"]
-        let isPrivate = ranges.contains { IPPrefix($0)?.contains(address) == true }
+        let isPrivate = address.isPrivate || address.isShared
         let scope = address.isLinkLocal ? "link" : isPrivate ? "private" : "public"
         let kind = "\(scope)\(address.isIPv4 ? 4 : 6)"
         let length = address.isIPv4 ? 3 : 8

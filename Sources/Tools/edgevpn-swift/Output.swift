@@ -22,7 +22,7 @@ struct OutputOptions: ParsableArguments {
             write(bytes: try encodeJSON(value, pretty: true) + [10], to: STDOUT_FILENO)
         } else {
             let shown = isProse ? wrappedForTerminal(text(), on: STDOUT_FILENO) : text()
-            if !shown.isEmpty { write(bytes: Array("\(shown)\n".utf8), to: STDOUT_FILENO) }
+            if !shown.isEmpty { writeLine(shown) }
         }
     }
 }

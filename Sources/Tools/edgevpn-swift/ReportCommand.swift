@@ -1,4 +1,3 @@
-import Administration
 import ArgumentParser
 import Daemon
 import Glibc
@@ -54,7 +53,10 @@ struct ReportCommand: AsyncParsableCommand {
 
     private func save(_ report: SupportReport) throws {
         let bytes = Array(report.text(isMasked: mask).utf8)
-        guard outputFile != "-" else { return write(bytes: bytes, to: STDOUT_FILENO) }
+        guard outputFile != "-" else {
+            write(bytes: bytes, to: STDOUT_FILENO)
+            return
+        }
         let time = LogRecord(.info, "", at: SystemClock.wall()).time.prefix(19)
         let file = outputFile ?? "edgevpn-report-\(time.filter { $0 != ":" && $0 != "-" }).txt"
         try createFile(file, contents: bytes)

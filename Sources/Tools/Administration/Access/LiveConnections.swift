@@ -9,11 +9,11 @@ package struct LiveConnections: Sendable {
     let ssh: [TCPConnection]
 
     package static var current: LiveConnections {
-        let bytes = ["/proc/net/tcp", "/proc/net/tcp6"].flatMap {
-            (try? readFile($0, limit: 16 << 20)) ?? []
+        let tables = ["/proc/net/tcp", "/proc/net/tcp6"].compactMap {
+            fileText($0, limit: 16 << 20)
         }
         return LiveConnections(
-            table: String(decoding: bytes, as: UTF8.self),
+            table: tables.joined(),
             sshVariable: ProcessInput.current.environment["SSH_CONNECTION"])
     }
 

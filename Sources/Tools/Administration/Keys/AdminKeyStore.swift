@@ -1,4 +1,4 @@
-import FoundationEssentials
+import LinuxIO
 import Glibc
 import MeshBase
 import ProcessSupport
@@ -18,10 +18,9 @@ package struct AdminKeyStore {
     /// The store of the user who runs this process.
     package static var current: AdminKeyStore {
         // A static binary cannot load NSS modules, which getpwuid requires.
-        let passwd = (try? readFile("/etc/passwd", limit: 1 << 24)) ?? []
+        let passwd = fileText("/etc/passwd", limit: 1 << 24) ?? ""
         return AdminKeyStore(
-            environment: ProcessInput.current.environment, user: geteuid(),
-            passwd: String(decoding: passwd, as: UTF8.self))
+            environment: ProcessInput.current.environment, user: geteuid(), passwd: passwd)
     }
 
     /// Uses the user's configuration directory and, under sudo, also that of the invoking user.
@@ -49,8 +48,8 @@ package struct AdminKeyStore {
     /// Returns the readable keys of a mesh.
     package func keys(of meshID: [UInt8]) -> [StoredKey] {
         directories.flatMap { directory -> [StoredKey] in
-            let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-            return names.sorted().filter { $0.hasSuffix(".key") }.compactMap { name in
+            SystemFile.names(in: directory).sorted().filter { $0.hasSuffix(".key") }.compactMap {
+                name in
                 let path = "\(directory)/\(name)"
                 var status = stat()
                 guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,

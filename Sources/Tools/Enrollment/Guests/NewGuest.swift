@@ -1,4 +1,3 @@
-import Administration
 import Cryptography
 import Glibc
 import HTTPAPI
@@ -69,7 +68,7 @@ package struct NewGuest {
             let output = Output(
                 guest: access.guest, configuration: file == nil ? text : nil, file: file,
                 notes: notes(access))
-            return write(bytes: try encodeJSON(output, pretty: true) + [10], to: STDOUT_FILENO)
+            return writeLine(String(decoding: try encodeJSON(output, pretty: true), as: UTF8.self))
         }
         if let file {
             printError("added the guest \(access.guest.name); its configuration is in \(file)")

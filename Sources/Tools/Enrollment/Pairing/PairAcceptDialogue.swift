@@ -79,7 +79,7 @@ struct PairAcceptDialogue {
             self.words = words
             ask(host, address)
         case .warn(let rivals):
-            say(
+            writeLine(
                 "warning: \(counted(rivals, "other machine has", "other machines have")) used "
                     + "this code and received nothing; compare the words carefully")
         case .end(let end): return end
@@ -90,9 +90,9 @@ struct PairAcceptDialogue {
     private func ask(_ host: String, _ address: SocketAddress) {
         let found = "found \(host.printable) at \(address.ip)"
         guard hasTerminal, let words else {
-            return say("\(found); type the four words that its screen shows:")
+            return writeLine("\(found); type the four words that its screen shows:")
         }
-        say(
+        writeLine(
             """
             \(found). Its screen must show the same words:
 
@@ -118,7 +118,7 @@ struct PairAcceptDialogue {
 
     private func finish(_ end: ConfiguratorResult) throws(CommandFailure) {
         switch end {
-        case .delivered(let host): say("\(host.printable) received the token and the options")
+        case .delivered(let host): writeLine("\(host.printable) received the token and the options")
         case .notFound:
             throw .operating(
                 "no machine on the local networks shows this code",

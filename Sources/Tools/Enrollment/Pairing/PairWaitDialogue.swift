@@ -67,11 +67,11 @@ package struct PairWaitDialogue {
         guard let status = try? firewall?.start(cleansUpAfterCrash: false) else { return nil }
         if let failure = status.failures.first {
             let commands = HostFirewall.read()?.remedies(for: .input(toUDPPort: port)) ?? []
-            say(
+            writeLine(
                 "warning: the firewall blocks pairing: \(failure.text); "
                     + "run `\(commands.joined(separator: "; "))`")
         } else if status.hasOpenings {
-            say("opened UDP port \(port) in the firewall until pairing ends")
+            writeLine("opened UDP port \(port) in the firewall until pairing ends")
         }
         try? firewall?.watch()
         return firewall
@@ -102,7 +102,7 @@ package struct PairWaitDialogue {
     private func show(_ code: PairingCode) {
         let isConsole = isatty(STDOUT_FILENO) == 1
         let picture = isConsole ? TerminalQRCode(code.long)?.text : nil
-        say(
+        writeLine(
             (picture ?? "")
                 + """
                 On a member of the mesh:  edgevpn-swift pair accept \(code.short)
@@ -131,7 +131,7 @@ package struct PairWaitDialogue {
             while !actions.isEmpty {
                 switch actions.removeFirst() {
                 case .send(let bytes, let address): network.send(bytes, to: address)
-                case .show(let news): say(news.text)
+                case .show(let news): writeLine(news.text)
                 case .store(let package, let member):
                     var problem: String?
                     do throws(ReadFailure) {
@@ -139,7 +139,7 @@ package struct PairWaitDialogue {
                     } catch {
                         problem = error.reason
                     }
-                    if problem == nil { say("saved the token and the options") }
+                    if problem == nil { writeLine("saved the token and the options") }
                     enrollee.stored(problem: problem, at: SystemClock.boot(), into: &actions)
                 case .end(let end): return end
                 }
@@ -163,14 +163,14 @@ package struct PairWaitDialogue {
         guard files.areDefaultPaths else {
             if atBoot { return }
             let options = "--config \(files.options) --token-file \(files.token)"
-            return say(
+            return writeLine(
                 "next: run `edgevpn-swift up \(options)`, or `install` with the same options")
         }
         guard let manager = ServiceManager.present, manager.isServiceInstalled else {
-            return say("next: run `edgevpn-swift install` to install and start the service")
+            return writeLine("next: run `edgevpn-swift install` to install and start the service")
         }
         try manager.start(InstalledService.name)
-        say("the service is running and starts at boot; check it with `edgevpn-swift status`")
+        writeLine("the service is running and starts at boot; check it with `edgevpn-swift status`")
     }
 }
 
@@ -210,9 +210,4 @@ extension ServiceManager {
         guard let program = ChildCommand.find(question[0]) else { return false }
         return (try? ChildCommand.run([program] + question.dropFirst())) == 0
     }
-}
-
-/// Writes a line to standard output, unbuffered.
-func say(_ text: String) {
-    write(bytes: Array("\(text)\n".utf8), to: STDOUT_FILENO)
 }

@@ -76,10 +76,9 @@ package struct PairedFiles {
             throw ReadFailure(reason: "this release does not support the token's format")
         }
         let target = target
-        let old = try? readFile(target, limit: 65_536)
         let merged = try merge(
             PairedFiles.options(of: package, from: member),
-            into: old.map { String(decoding: $0, as: UTF8.self) }, at: target)
+            into: fileText(target, limit: 65_536), at: target)
         let files = LinuxFileSystem()
         defer {
             for path in [token, target] { try? files.remove(path + PairedFiles.draftSuffix) }

@@ -40,7 +40,7 @@ package struct PairingOffer {
         let own = trust.members.first { $0.id == trust.node }?.credential
         let isSpent = token.invitationIssuer.map { "\($0)" == own } ?? !trust.tokenOpen
         guard isSpent else { return }
-        say("this token admits no more machines, so an admin key must sign an invitation")
+        writeLine("this token admits no more machines, so an admin key must sign an invitation")
         let invitation = try await AdminSession.open(client, keyFile: keyFile)
             .invite(from: token, uses: 1, lifetime: .seconds(3_600), sponsors: []).invitation
         token = try parseToken(invitation?.token ?? "", path: "invitation")
@@ -65,7 +65,7 @@ package struct PairingOffer {
         var dialogue = PairAcceptDialogue(
             configurator: configurator, network: try openNetwork(), mesh: token.name,
             destinations: try destinations(address))
-        say("looking for the machine that shows \(code.short)")
+        writeLine("looking for the machine that shows \(code.short)")
         try dialogue.run()
     }
 

@@ -11,15 +11,9 @@ package enum FleetText {
         _ results: [FleetResult<Value>], _ header: [String], rows: (Value) -> [[String]]
     ) -> String {
         let cells = results.flatMap { machine in
-            (machine.result.map(rows) ?? []).map {
-                ([machine.hostname] + $0).map { TextLayout.Cell($0) }
-            }
+            (machine.result.map(rows) ?? []).map { [machine.hostname] + $0 }
         }
-        let lines =
-            cells.isEmpty
-            ? []
-            : TextLayout(isTerminal: false).table(["MACHINE"] + header, cells, flexible: 0).flatMap
-            { $0 }
+        let lines = cells.isEmpty ? [] : [ProcessSupport.table(["MACHINE"] + header, cells)]
         return (lines + failures(results)).joined(separator: "\n")
     }
 

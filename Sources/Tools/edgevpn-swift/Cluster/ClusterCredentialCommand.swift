@@ -1,6 +1,6 @@
 import ArgumentParser
 import ClusterHost
-import FoundationEssentials
+import LinuxIO
 import HTTPAPI
 import MeshBase
 import Operations
@@ -40,9 +40,7 @@ extension ClusterCommand {
                 // Scripts expect status 1 from a machine that has no kubeconfig.
                 throw CommandFailure.operating(problem.message, fix: problem.fix)
             }
-            let binary =
-                (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
-                ?? "edgevpn-swift"
+            let binary = SystemFile.linkTarget("/proc/self/exe") ?? "edgevpn-swift"
             // The user who runs kubectl needs the same access to the node as this command.
             let prefix = ProcessInput.current.environment["SUDO_UID"] == nil ? [] : ["sudo"]
             let words = (prefix + [binary, "cluster", "credential", "--api", "\(client.address)"])

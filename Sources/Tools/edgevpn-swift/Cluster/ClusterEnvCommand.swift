@@ -6,12 +6,11 @@ import ProcessSupport
 
 extension ClusterCommand {
     struct Env: AsyncParsableCommand {
-        static let usage = ClusterText.environmentUsage
         static let configuration = CommandConfiguration(
             commandName: "env",
             abstract: "Print shell commands that connect etcdctl to the cluster.",
             discussion: """
-                Run `\(usage)` as root on a server, or on an agent of a plain etcd. It sets \
+                Run `\(ClusterText.environmentUsage)` as root on a server, or on an agent of a plain etcd. It sets \
                 ETCDCTL_ENDPOINTS to all servers, and ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY to \
                 the paths of this machine's files. Without these variables, etcdctl cannot connect to \
                 the cluster. Run it again after servers have been added or replaced.
@@ -26,9 +25,7 @@ extension ClusterCommand {
                 client = try await node.ask(ShowEtcdClient())
             } catch {
                 // `eval` succeeds on empty input, and a script would go on to use the wrong etcd.
-                if !output.json, isatty(STDOUT_FILENO) == 0 {
-                    write(bytes: Array("false\n".utf8), to: STDOUT_FILENO)
-                }
+                if !output.json, isatty(STDOUT_FILENO) == 0 { writeLine("false") }
                 throw error
             }
             try output.show(client) { ClusterText.environment(client) }

@@ -1,3 +1,4 @@
+import NodeClient
 import ArgumentParser
 import ClusterHost
 import ClusterPlan
@@ -117,7 +118,7 @@ extension ClusterCommand {
                 throw CommandFailure.operating(
                     error.description,
                     fix: "run it as root on a server of a Kubernetes cluster; for plain etcd, run "
-                        + "`\(Env.usage)`")
+                        + "`\(ClusterText.environmentUsage)`")
             }
             if source == nil {
                 printError(
