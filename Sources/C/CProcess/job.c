@@ -137,21 +137,6 @@ pid_t cprocess_start_job(
     return keeper < 0 ? -failure : keeper;
 }
 
-static volatile sig_atomic_t ending = 0;
-
-static void note_ending(int number) { ending = number; }
-
-void cprocess_catch_ending(void) {
-    struct sigaction action;
-    memset(&action, 0, sizeof action);
-    action.sa_handler = note_ending;
-    sigaction(SIGTERM, &action, NULL);
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGHUP, &action, NULL);
-}
-
-int cprocess_ending(void) { return ending; }
-
 ssize_t cprocess_receive(int control, void *message, size_t size, int flags) {
     ssize_t count = recv(control, message, size, flags);
     // If the other process exited with unread data, ECONNRESET is reported once, ahead of its

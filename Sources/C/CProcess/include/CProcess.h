@@ -55,11 +55,6 @@ pid_t cprocess_start_job(
 // exited, even if that process left data unread.
 ssize_t cprocess_receive(int control, void *message, size_t size, int flags);
 
-// Installs handlers that only record SIGTERM, SIGINT and SIGHUP. `cprocess_ending` returns the last
-// signal received, or 0.
-void cprocess_catch_ending(void);
-int cprocess_ending(void);
-
 // Swift cannot import <sys/mount.h>. Both return 0, or -1 and set errno.
 // Stops mounts and unmounts at and below `path` from propagating.
 int cprocess_make_mount_private(const char *path);
