@@ -103,7 +103,7 @@ struct ChurnTests {
         var known: [SocketAddress: [SocketAddress]] = [:]
         var knownBy: [SocketAddress: [SocketAddress]] = [:]
         for (address, agent) in dht.agents {
-            for contact in agent.node.contacts(.v4) where present.contains(contact.address) {
+            for contact in agent.node.contacts(.ipv4) where present.contains(contact.address) {
                 known[address, default: []].append(contact.address)
                 knownBy[contact.address, default: []].append(address)
             }

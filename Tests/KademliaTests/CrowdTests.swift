@@ -48,7 +48,7 @@ struct CrowdTests {
         for (address, agent) in dht.agents {
             #expect(agent.node.status.isServing)
             #expect(agent.node.nodeCount >= 8, "\(address) knows \(agent.node.nodeCount)")
-            #expect(agent.node.ownID(.v4)?.isSecured(by: address.ip) == true)
+            #expect(agent.node.ownID(.ipv4)?.isSecured(by: address.ip) == true)
         }
     }
 
@@ -63,7 +63,7 @@ struct CrowdTests {
         dht.sybils = crowd(12, around: target)
         dht.introduceSybils(toEach: 4)
         let knowing = dht.agents.values.filter { agent in
-            agent.node.contacts(.v4).contains { dht.sybils[$0.address] != nil }
+            agent.node.contacts(.ipv4).contains { dht.sybils[$0.address] != nil }
         }
         #expect(knowing.count >= 20, "the liars are in \(knowing.count) tables")
         let read = { (dht: inout VirtualDHT, index: Int) in
@@ -148,7 +148,7 @@ struct CrowdTests {
         }
         #expect(waited[0] > .milliseconds(800), "\(waited)")
         #expect(waited[3] < .milliseconds(500), "\(waited)")
-        let known = Set(dht.agents[place(0)]?.node.contacts(.v4).map(\.address) ?? [])
+        let known = Set(dht.agents[place(0)]?.node.contacts(.ipv4).map(\.address) ?? [])
         #expect(known.isSuperset(of: dht.withoutGet))
         #expect(known.count == 7)
     }

@@ -15,7 +15,7 @@ struct HostileInputTests {
     }
 
     private func query(
-        _ method: KRPCQuery.Method, id: KademliaID, want: [AddressFamily] = [],
+        _ method: KRPCQuery.Method, id: KademliaID, want: [IPFamily] = [],
         isReadOnly: Bool = false
     ) -> [UInt8] {
         KRPCMessage(

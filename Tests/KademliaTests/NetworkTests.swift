@@ -126,7 +126,7 @@ struct NetworkTests {
         dht.remove(place(4))
         let isForgotten = dht.run(until: dht.now + .seconds(3_600)) { dht in
             dht.agents.filter { $0.key != place(4) }.values.allSatisfy { agent in
-                !agent.node.contacts(.v4).contains { $0.address == place(4) }
+                !agent.node.contacts(.ipv4).contains { $0.address == place(4) }
             }
         }
         #expect(isForgotten)

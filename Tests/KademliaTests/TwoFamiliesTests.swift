@@ -56,7 +56,7 @@ struct TwoFamiliesTests {
             }
         }
         #expect(node.status.nodesIPv4 == 1 && node.status.nodesIPv6 == 1)
-        func nodes(from asker: SocketAddress, want: [AddressFamily]) throws -> [SocketAddress] {
+        func nodes(from asker: SocketAddress, want: [IPFamily]) throws -> [SocketAddress] {
             var actions: [DHTAction] = []
             let query = KRPCQuery(
                 sender: KademliaID(random: &random),
@@ -71,8 +71,9 @@ struct TwoFamiliesTests {
         }
         #expect(try nodes(from: place(9), want: []) == [place(1)])
         #expect(try nodes(from: nodeAddress6(9), want: []) == [nodeAddress6(1)])
-        #expect(try nodes(from: place(9), want: [.v6]) == [nodeAddress6(1)])
-        #expect(try nodes(from: nodeAddress6(9), want: [.v4, .v6]) == [place(1), nodeAddress6(1)])
+        #expect(try nodes(from: place(9), want: [.ipv6]) == [nodeAddress6(1)])
+        #expect(
+            try nodes(from: nodeAddress6(9), want: [.ipv4, .ipv6]) == [place(1), nodeAddress6(1)])
     }
 
     @Test("An IPv6-only DHT converges, uses BEP 42 IDs and stores peers")
@@ -89,7 +90,7 @@ struct TwoFamiliesTests {
         }
         #expect(hasConverged)
         for (address, agent) in dht.agents {
-            #expect(agent.node.ownID(.v6)?.isSecured(by: address.ip) == true)
+            #expect(agent.node.ownID(.ipv6)?.isSecured(by: address.ip) == true)
         }
         let infoHash = KademliaID(hashing: Array("something".utf8))
         _ = dht.walk(nodeAddress6(3)) {

@@ -16,8 +16,8 @@ package struct DiscoveryInterface: Hashable, Sendable {
     }
 
     /// The address families that the interface has addresses for.
-    package var families: [DiscoveryFamily] {
-        DiscoveryFamily.allCases.filter(addresses.map(DiscoveryFamily.init).contains)
+    package var families: [IPFamily] {
+        IPFamily.allCases.filter(addresses.map(IPFamily.init).contains)
     }
 
     func isOnLink(_ source: IPAddress) -> Bool {
@@ -25,14 +25,9 @@ package struct DiscoveryInterface: Hashable, Sendable {
     }
 }
 
-package enum DiscoveryFamily: Hashable, Sendable, CaseIterable {
-    case ipv4
-    case ipv6
-
-    package init(_ address: IPAddress) { self = address.isIPv4 ? .ipv4 : .ipv6 }
-
+extension IPFamily {
     /// 224.0.0.251 or ff02::fb (RFC 6762 section 3).
-    package var group: IPAddress {
+    package var mdnsGroup: IPAddress {
         switch self {
         case .ipv4: .v4(0xE000_00FB)
         case .ipv6: .v6(0xFF02_0000_0000_0000, 0xFB)
@@ -41,7 +36,7 @@ package enum DiscoveryFamily: Hashable, Sendable, CaseIterable {
 }
 
 package enum DiscoveryDestination: Hashable, Sendable {
-    case multicast(interface: UInt32, family: DiscoveryFamily)
+    case multicast(interface: UInt32, family: IPFamily)
     case unicast(SocketAddress, interface: UInt32)
 }
 

@@ -33,7 +33,7 @@ package struct MulticastResponder {
     /// One family on one interface.
     private struct Link: Hashable {
         let interface: UInt32
-        let family: DiscoveryFamily
+        let family: IPFamily
     }
 
     /// A delayed multicast response. There is at most one per link.
@@ -100,7 +100,7 @@ package struct MulticastResponder {
             return rename(after: .seconds(1), at: now, random: &random)
         }
         guard ownsNames else { return }
-        let link = Link(interface: interface.index, family: DiscoveryFamily(source.ip))
+        let link = Link(interface: interface.index, family: IPFamily(source.ip))
         if message.questions.isEmpty {
             return forget(known(message.answers, on: interface), on: link, askedBy: source)
         }

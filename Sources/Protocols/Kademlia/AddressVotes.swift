@@ -22,7 +22,7 @@ struct AddressVotes: Sendable {
     }
 
     /// Returns the address that most observers reported. The most recent one wins a tie.
-    func externalAddress(_ family: AddressFamily) -> SocketAddress? {
+    func externalAddress(_ family: IPFamily) -> SocketAddress? {
         var counts: [SocketAddress: Int] = [:]
         var best: (address: SocketAddress, count: Int)?
         for vote in votes where vote.address.family == family {

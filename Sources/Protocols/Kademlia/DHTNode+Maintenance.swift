@@ -45,7 +45,7 @@ extension DHTNode {
             upkeep.attempts += 1
             let pause = DHTMaintenance.pause(afterAttempt: upkeep.attempts, isKnown: nodeCount > 0)
             upkeep.selfLookupAt = now + pause + random.duration(in: .zero...(pause / 4))
-            for family in AddressFamily.allCases {
+            for family in IPFamily.allCases {
                 guard let target = tables[family]?.ownID else { continue }
                 _ = walk(
                     Lookup(target: target, kind: .findNode, rules: rules), isMaintenance: true,
@@ -63,7 +63,7 @@ extension DHTNode {
             upkeep.attempts = 0
             upkeep.selfLookupAt = min(upkeep.selfLookupAt, now + .seconds(60))
         }
-        for family in AddressFamily.allCases {
+        for family in IPFamily.allCases {
             if let stale = tables[family]?.stalest(olderThan: staleAge, at: now) {
                 ask(
                     .ping, stale.address, for: .upkeep, at: now, random: &random, into: &actions)
@@ -98,7 +98,7 @@ extension DHTNode {
 
     /// Updates the node ID (BEP 42) and the read-only state (BEP 43) from the external addresses.
     mutating func updateReachability(at now: BootInstant) {
-        for family in AddressFamily.allCases {
+        for family in IPFamily.allCases {
             guard let address = externalAddress[family] else { continue }
             if reachability.local.contains(address.ip) { reachability.isDirect(at: now) }
             if votes.agree(on: address.ip, count: rules.observerQuorum) {
@@ -108,7 +108,7 @@ extension DHTNode {
     }
 
     /// Switches to a node ID that is valid for `ip`, if the rules require BEP 42 IDs.
-    mutating func adoptSecureID(for ip: IPAddress, _ family: AddressFamily, at now: BootInstant) {
+    mutating func adoptSecureID(for ip: IPAddress, _ family: IPFamily, at now: BootInstant) {
         guard rules.requiresSecureIDs, let ownID = tables[family]?.ownID,
             !ownID.isSecured(by: ip)
         else { return }
@@ -127,7 +127,7 @@ extension DHTNode {
     /// The addresses of nodes that responded, encoded for the next start. At most 4 kB.
     package var snapshot: [UInt8] {
         var writer = ByteWriter()
-        for family in AddressFamily.allCases {
+        for family in IPFamily.allCases {
             let known = (tables[family]?.contacts ?? []).prefix(Self.snapshotLimit)
             writer.write(UInt8(known.count))
             for contact in known { contact.address.encode(into: &writer) }

@@ -94,7 +94,7 @@ extension DHTNode {
         if rules.expectsSybils {
             lookup.sybilRadius = sizes.mapValues(\.sybilRadius)
         }
-        for family in AddressFamily.allCases {
+        for family in IPFamily.allCases {
             let known = tables[family]?.closest(to: lookup.target, count: 16) ?? []
             for contact in known { lookup.add(contact) }
             tables[family]?.touched(lookup.target, at: now)

@@ -225,12 +225,12 @@ extension DHTNode {
     }
 
     private func closest(
-        to target: KademliaID, _ query: KRPCQuery, _ family: AddressFamily, at now: BootInstant
+        to target: KademliaID, _ query: KRPCQuery, _ family: IPFamily, at now: BootInstant
     ) -> [NodeContact] {
         let count =
             limiter.isResponseBudgetLow(at: now) ? Self.reducedNodeCount : RoutingTable.bucketSize
         let wanted =
-            query.want.isEmpty ? [family] : AddressFamily.allCases.filter(query.want.contains)
+            query.want.isEmpty ? [family] : IPFamily.allCases.filter(query.want.contains)
         return wanted.flatMap { tables[$0]?.closest(to: target, count: count) ?? [] }
     }
 }

@@ -9,7 +9,7 @@ import NetAddress
 /// 3. ``receive(_:from:room:at:random:into:)`` handles responses and incoming queries.
 package struct DHTNode: Sendable {
     package let configuration: DHTConfiguration
-    var tables: [AddressFamily: RoutingTable] = [:]
+    var tables: [IPFamily: RoutingTable] = [:]
     var pending: [UInt32: PendingQuery] = [:]
     /// A lower bound for the deadlines of queries and results, recomputed when it passes.
     private var dueAt: BootInstant?
@@ -23,11 +23,11 @@ package struct DHTNode: Sendable {
     var verifications = RateLimit()
     var pacer: QueryPacer
     var votes = AddressVotes()
-    var externalAddress: [AddressFamily: SocketAddress] = [:]
+    var externalAddress: [IPFamily: SocketAddress] = [:]
     var reachability: Reachability
     var roundTrip = RoundTripEstimate()
     var storageSupport = StorageSupportTracker()
-    var sizes: [AddressFamily: SizeEstimate] = [:]
+    var sizes: [IPFamily: SizeEstimate] = [:]
     var bootstrap: [SocketAddress] = []
     /// The well-known routers among `bootstrap`.
     var routers: Set<SocketAddress> = []
@@ -93,8 +93,8 @@ package struct DHTNode: Sendable {
     package mutating func setLocalAddresses(_ addresses: Set<IPAddress>, at now: BootInstant) {
         guard addresses != reachability.local else { return }
         reachability.setLocal(addresses, at: now)
-        for family in AddressFamily.allCases {
-            let own = addresses.filter { $0.isPublic && $0.isIPv4 == (family == .v4) }
+        for family in IPFamily.allCases {
+            let own = addresses.filter { $0.isPublic && IPFamily($0) == family }
             // Any of them will do; they often differ only in bits that do not affect the ID.
             if let ip = own.min(by: { $0.bytes.lexicographicallyPrecedes($1.bytes) }) {
                 adoptSecureID(for: ip, family, at: now)
@@ -105,22 +105,22 @@ package struct DHTNode: Sendable {
 
     package var nodeCount: Int { tables.values.reduce(0) { $0 + $1.count } }
 
-    package func ownID(_ family: AddressFamily) -> KademliaID? { tables[family]?.ownID }
+    package func ownID(_ family: IPFamily) -> KademliaID? { tables[family]?.ownID }
 
-    package func contacts(_ family: AddressFamily) -> [NodeContact] {
+    package func contacts(_ family: IPFamily) -> [NodeContact] {
         tables[family]?.contacts ?? []
     }
 
     /// Returns the external address that most other nodes report.
-    package func observedAddress(_ family: AddressFamily) -> SocketAddress? {
+    package func observedAddress(_ family: IPFamily) -> SocketAddress? {
         externalAddress[family]
     }
 
     package var status: DHTStatus {
         DHTStatus(
-            nodesIPv4: tables[.v4]?.count ?? 0, nodesIPv6: tables[.v6]?.count ?? 0,
-            isServing: reachability.serves, observedIPv4: externalAddress[.v4],
-            observedIPv6: externalAddress[.v6], storedItems: storage.items.count,
+            nodesIPv4: tables[.ipv4]?.count ?? 0, nodesIPv6: tables[.ipv6]?.count ?? 0,
+            isServing: reachability.serves, observedIPv4: externalAddress[.ipv4],
+            observedIPv6: externalAddress[.ipv6], storedItems: storage.items.count,
             storedPeers: storage.torrents.values.reduce(0) { $0 + $1.count })
     }
 

@@ -85,7 +85,7 @@ struct DHTStorage: Sendable {
 
     /// Returns the peers of one address family, or a random sample if there are too many.
     func peers(
-        _ infoHash: KademliaID, family: AddressFamily, at now: BootInstant,
+        _ infoHash: KademliaID, family: IPFamily, at now: BootInstant,
         random: inout SeededGenerator
     ) -> [SocketAddress] {
         let live = (torrents[infoHash] ?? [:]).filter {

@@ -5,11 +5,11 @@ import NetAddress
 package struct DHTConfiguration: Sendable {
     package var rules: DHTRules
     /// The address families that the node's socket supports.
-    package var families: [AddressFamily]
+    package var families: [IPFamily]
     /// The client version (`v`, BEP 5): two letters and two numbers.
     package static let version: [UInt8] = Array("ES".utf8) + [0, 1]
 
-    package init(rules: DHTRules, families: [AddressFamily] = AddressFamily.allCases) {
+    package init(rules: DHTRules, families: [IPFamily] = IPFamily.allCases) {
         self.rules = rules
         self.families = families
     }

@@ -36,7 +36,7 @@ extension KRPCQuery {
 
     fileprivate var arguments: Bencode {
         var pairs: [(String, Bencode?)] = [("id", .bytes(sender.bytes))]
-        if !want.isEmpty { pairs.append(("want", .list(want.map { .text($0.rawValue) }))) }
+        if !want.isEmpty { pairs.append(("want", .list(want.map { .text($0.wantName) }))) }
         switch method {
         case .ping: break
         case .findNode(let target), .unknown(let target):
@@ -67,12 +67,12 @@ extension KRPCQuery {
 
 extension KRPCResponse {
     fileprivate var fields: Bencode {
-        func list(_ family: AddressFamily) -> Bencode? {
+        func list(_ family: IPFamily) -> Bencode? {
             let found = nodes.filter { $0.address.family == family }
             return found.isEmpty ? nil : .bytes(found.flatMap(\.compact))
         }
         return .dictionary([
-            ("id", .bytes(sender.bytes)), ("nodes", list(.v4)), ("nodes6", list(.v6)),
+            ("id", .bytes(sender.bytes)), ("nodes", list(.ipv4)), ("nodes6", list(.ipv6)),
             ("token", token.map { .bytes($0) }),
             ("values", peers.isEmpty ? nil : .list(peers.map { .bytes($0.compact) })),
             ("v", value.flatMap { try? Bencode(decoding: $0) }),
@@ -139,9 +139,7 @@ extension KRPCQuery {
         else { throw .malformed }
         self.sender = sender
         want = (arguments["want"]?.listValue ?? []).compactMap { entry in
-            entry.bytesValue.flatMap {
-                AddressFamily(rawValue: String(decoding: $0, as: UTF8.self))
-            }
+            IPFamily.allCases.first { entry.bytesValue == Array($0.wantName.utf8) }
         }
         let token = arguments["token"]?.bytesValue ?? []
         guard token.count <= KRPCMessage.tokenLimit else { throw .badToken }
@@ -201,7 +199,7 @@ extension KRPCResponse {
     fileprivate init?(_ fields: Bencode) {
         guard let sender = fields.identifier("id") else { return nil }
         self.init(sender: sender)
-        for (key, family) in [("nodes", AddressFamily.v4), ("nodes6", .v6)] {
+        for (key, family) in [("nodes", IPFamily.ipv4), ("nodes6", .ipv6)] {
             guard let bytes = fields[key]?.bytesValue else { continue }
             guard let contacts = NodeContact.list(bytes, family: family) else { return nil }
             nodes += contacts

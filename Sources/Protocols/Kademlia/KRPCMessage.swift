@@ -36,7 +36,7 @@ package struct KRPCQuery: Hashable, Sendable {
     package var method: Method
     /// The address families of the requested nodes (BEP 32). Empty means the family of the
     /// transport.
-    package var want: [AddressFamily]
+    package var want: [IPFamily]
 
     package enum Method: Hashable, Sendable {
         case ping
@@ -52,7 +52,7 @@ package struct KRPCQuery: Hashable, Sendable {
         case unknown(target: KademliaID)
     }
 
-    package init(sender: KademliaID, method: Method, want: [AddressFamily] = []) {
+    package init(sender: KademliaID, method: Method, want: [IPFamily] = []) {
         self.sender = sender
         self.method = method
         self.want = want
@@ -97,13 +97,13 @@ package struct KRPCFailure: Error, Hashable, Sendable {
         code: 302, text: "sequence number is not newer than the stored one")
 }
 
-package enum AddressFamily: String, Hashable, Sendable, CaseIterable {
-    case v4 = "n4"
-    case v6 = "n6"
+extension IPFamily {
+    /// The family's name in the `want` argument (BEP 32).
+    var wantName: String { self == .ipv4 ? "n4" : "n6" }
 }
 
 extension SocketAddress {
-    package var family: AddressFamily { ip.isIPv4 ? .v4 : .v6 }
+    package var family: IPFamily { IPFamily(ip) }
 }
 
 /// The ID and address of a DHT node.
@@ -140,8 +140,8 @@ extension NodeContact {
 
     /// Parses compact node info with entries of 26 or 38 bytes. Returns `nil` for an invalid
     /// length.
-    static func list(_ bytes: [UInt8], family: AddressFamily) -> [NodeContact]? {
-        let size = family == .v4 ? 26 : 38
+    static func list(_ bytes: [UInt8], family: IPFamily) -> [NodeContact]? {
+        let size = family == .ipv4 ? 26 : 38
         guard bytes.count.isMultiple(of: size) else { return nil }
         return stride(from: 0, to: bytes.count, by: size).compactMap { start in
             guard let id = KademliaID(bytes[start..<start + 20]),

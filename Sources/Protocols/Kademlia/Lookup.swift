@@ -70,7 +70,7 @@ struct Lookup: Sendable {
     /// mainline crate always uses this many.
     static let sybilLimit = 20
     /// See ``SizeEstimate/sybilRadius``. Empty if the rules do not expect Sybil attacks.
-    var sybilRadius: [AddressFamily: Double] = [:]
+    var sybilRadius: [IPFamily: Double] = [:]
 
     init(target: KademliaID, kind: Kind, rules: DHTRules) {
         self.target = target
@@ -134,7 +134,7 @@ struct Lookup: Sendable {
         for branch in 0..<rules.branches {
             let running = candidates.count { $0.state == .asked && $0.branch == branch }
             guard running < concurrency else { continue }
-            for family in AddressFamily.allCases {
+            for family in IPFamily.allCases {
                 for index in nearest(family, branch) where candidates[index].state == .fresh {
                     candidates[index].state = .asked
                     queryCount += 1
@@ -146,12 +146,12 @@ struct Lookup: Sendable {
     }
 
     /// Returns the closest candidates of a family and branch that have not failed.
-    private func nearest(_ family: AddressFamily, _ branch: Int) -> [Int] {
+    private func nearest(_ family: IPFamily, _ branch: Int) -> [Int] {
         around(family) { $0.branch == branch && $0.state != .failed }
     }
 
     /// Returns the closest candidates that satisfy `counts`: k of them, or more in a Sybil cluster.
-    private func around(_ family: AddressFamily, _ counts: (Candidate) -> Bool) -> [Int] {
+    private func around(_ family: IPFamily, _ counts: (Candidate) -> Bool) -> [Int] {
         let radius = sybilRadius[family] ?? 0
         var result: [Int] = []
         for index in candidates.indices
@@ -171,7 +171,7 @@ struct Lookup: Sendable {
     }
 
     /// Returns the distances of the closest nodes that responded, in ascending order.
-    func nearestDistances(_ family: AddressFamily) -> [Double] {
+    func nearestDistances(_ family: IPFamily) -> [Double] {
         Array(
             candidates.indices.filter {
                 candidates[$0].address.family == family && candidates[$0].state == .answered
@@ -182,7 +182,7 @@ struct Lookup: Sendable {
     /// ignored.
     var isFinished: Bool {
         (0..<rules.branches).allSatisfy { branch in
-            AddressFamily.allCases.allSatisfy { family in
+            IPFamily.allCases.allSatisfy { family in
                 nearest(family, branch).allSatisfy { candidates[$0].state == .answered }
             }
         }
@@ -220,7 +220,7 @@ struct Lookup: Sendable {
         let takesPrivate = !rules.requiresSecureIDs || source.ip.isExemptFromSecureIDs
         let nearest = contacts.filter { takesPrivate || !$0.address.ip.isExemptFromSecureIDs }
             .sorted { $0.id ^ target < $1.id ^ target }
-        return AddressFamily.allCases.flatMap { family in
+        return IPFamily.allCases.flatMap { family in
             nearest.filter { $0.address.family == family }.prefix(RoutingTable.bucketSize)
         }
     }
@@ -251,7 +251,7 @@ struct Lookup: Sendable {
 
     /// The nodes to write to: the closest ones of each family that returned a write token.
     var storageNodes: [Candidate] {
-        AddressFamily.allCases.flatMap { family in
+        IPFamily.allCases.flatMap { family in
             around(family) { $0.state == .answered && $0.token != nil }.map { candidates[$0] }
         }
     }

@@ -6,14 +6,14 @@ import NetAddress
 /// The multicast DNS sockets: port 5353 in both families, shared with the machine's other
 /// responders. The control loop watches ``descriptors``.
 package final class MulticastService {
-    private let sockets: [DiscoveryFamily: DatagramSocket]
+    private let sockets: [IPFamily: DatagramSocket]
     private var memberships: Set<Membership> = []
     /// Why a family's socket could not be opened.
     package let problems: [SystemCallError]
 
     private struct Membership: Hashable {
         let interface: UInt32
-        let family: DiscoveryFamily
+        let family: IPFamily
     }
 
     /// One datagram at port 5353.
@@ -34,9 +34,9 @@ package final class MulticastService {
     ///
     /// - Throws: if none can be opened.
     package init() throws(SystemCallError) {
-        var sockets: [DiscoveryFamily: DatagramSocket] = [:]
+        var sockets: [IPFamily: DatagramSocket] = [:]
         var problems: [SystemCallError] = []
-        for family in DiscoveryFamily.allCases {
+        for family in IPFamily.allCases {
             let any: IPAddress = family == .ipv4 ? .v4(0) : .v6(0, 0)
             do throws(SystemCallError) {
                 let address = SocketAddress(ip: any, port: MulticastDNS.port)
@@ -54,7 +54,7 @@ package final class MulticastService {
 
     /// Readable when ``receive()`` has packets.
     package var descriptors: [Int32] {
-        DiscoveryFamily.allCases.compactMap { sockets[$0]?.descriptor }
+        IPFamily.allCases.compactMap { sockets[$0]?.descriptor }
     }
 
     /// Joins the group on exactly these interfaces. A failed join (the kernel allows 20 per socket)
@@ -68,12 +68,12 @@ package final class MulticastService {
         }
         for membership in memberships.subtracting(wanted) {
             sockets[membership.family]?.leave(
-                membership.family.group, on: membership.interface)
+                membership.family.mdnsGroup, on: membership.interface)
         }
         memberships.formIntersection(wanted)
         for membership in wanted.subtracting(memberships) {
             guard let socket = sockets[membership.family],
-                (try? socket.join(membership.family.group, on: membership.interface)) != nil
+                (try? socket.join(membership.family.mdnsGroup, on: membership.interface)) != nil
             else { continue }
             memberships.insert(membership)
         }
@@ -82,7 +82,7 @@ package final class MulticastService {
     /// Returns the pending packets without blocking.
     package func receive() -> [Packet] {
         var packets: [Packet] = []
-        for family in DiscoveryFamily.allCases {
+        for family in IPFamily.allCases {
             guard let socket = sockets[family] else { continue }
             for _ in 0..<MulticastService.burst {
                 let outcome = socket.receive(limit: MulticastService.maximumDatagram)
@@ -91,7 +91,7 @@ package final class MulticastService {
                     Packet(
                         bytes: datagram.bytes, source: datagram.source,
                         interface: datagram.interface,
-                        toGroup: datagram.destination == family.group))
+                        toGroup: datagram.destination == family.mdnsGroup))
             }
         }
         return packets
@@ -102,10 +102,10 @@ package final class MulticastService {
         switch destination {
         case .multicast(let interface, let family):
             let scope = family == .ipv6 ? interface : 0
-            let group = SocketAddress(ip: family.group, port: MulticastDNS.port, scope: scope)
+            let group = SocketAddress(ip: family.mdnsGroup, port: MulticastDNS.port, scope: scope)
             sockets[family]?.send(bytes, to: group, interface: interface)
         case .unicast(let peer, let interface):
-            sockets[DiscoveryFamily(peer.ip)]?.send(bytes, to: peer, interface: interface)
+            sockets[IPFamily(peer.ip)]?.send(bytes, to: peer, interface: interface)
         }
     }
 }

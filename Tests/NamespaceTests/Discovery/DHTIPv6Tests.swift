@@ -46,7 +46,7 @@ extension MeshTests {
                 let nodes = try #require(answer["nodes6"]?.bytesValue)
                 #expect(!nodes.isEmpty && nodes.count.isMultiple(of: 38))
                 let other = try #require(
-                    try await probe.ask(.findNode(target: target), want: [.v4])?["r"])
+                    try await probe.ask(.findNode(target: target), want: [.ipv4])?["r"])
                 #expect(other["nodes6"] == nil)
                 let token = try #require(
                     try await probe.ask(.getPeers(infoHash: target))?["r"]?["token"]?.bytesValue)

@@ -53,7 +53,7 @@ enum KRPCQueryCases {
                 try await $0.ask(.findNode(target: target))
             },
             KRPCQueryCase("find_node in both families", "id ip") {
-                try await $0.ask(.findNode(target: target), want: [.v4, .v6])
+                try await $0.ask(.findNode(target: target), want: [.ipv4, .ipv6])
             },
             KRPCQueryCase("a method of the future with a target", "id ip") {
                 let id = String(decoding: [UInt8](repeating: 0x61, count: 20), as: UTF8.self)

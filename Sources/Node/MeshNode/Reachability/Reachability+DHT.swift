@@ -147,7 +147,7 @@ extension Reachability {
 
     /// This node's addresses as other DHT nodes see them (BEP 42).
     var observedAddresses: [SocketAddress] {
-        [AddressFamily.v4, .v6].compactMap { dht?.agent.node.observedAddress($0) }
+        IPFamily.allCases.compactMap { dht?.agent.node.observedAddress($0) }
     }
 
     // MARK: - Results

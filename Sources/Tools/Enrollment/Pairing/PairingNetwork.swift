@@ -63,7 +63,7 @@ final class PairingNetwork {
     }
 
     private func group(of socket: DatagramSocket) -> IPAddress {
-        (socket.localAddress.ip.isIPv4 ? DiscoveryFamily.ipv4 : .ipv6).group
+        IPFamily(socket.localAddress.ip).mdnsGroup
     }
 
     /// Waits up to one second for datagrams, `input`, a signal or the deadline.

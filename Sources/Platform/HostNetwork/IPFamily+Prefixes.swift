@@ -1,13 +1,7 @@
 import MeshNode
 import NetAddress
 
-package enum IPFamily: String, Hashable, Sendable, CaseIterable {
-    case ipv4, ipv6
-
-    init(_ address: IPAddress) {
-        self = address.isIPv4 ? .ipv4 : .ipv6
-    }
-
+extension IPFamily {
     /// The family's keyword in nftables.
     var keyword: String { self == .ipv4 ? "ip" : "ip6" }
     var option: InternetFamilies { self == .ipv4 ? .ipv4 : .ipv6 }
