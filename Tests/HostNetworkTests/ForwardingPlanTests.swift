@@ -118,8 +118,8 @@ import Testing
     func oneToOneNAT() throws {
         let intent = try HostIntent.node {
             $0.subnets = [
-                AdvertisedSubnet(
-                    try prefix("192.168.7.0/24"), advertised: try prefix("10.201.7.0/24"))
+                PrefixMapping(
+                    lan: try prefix("192.168.7.0/24"), advertised: try prefix("10.201.7.0/24"))
             ]
         }
         let host = try HostState.home()
@@ -135,7 +135,7 @@ import Testing
     func oneToOneNATOutbound() throws {
         let intent = try HostIntent.node {
             $0.subnets = [
-                AdvertisedSubnet(try prefix("fd07::/64"), advertised: try prefix("fd21::/64"))
+                PrefixMapping(lan: try prefix("fd07::/64"), advertised: try prefix("fd21::/64"))
             ]
         }
         #expect(

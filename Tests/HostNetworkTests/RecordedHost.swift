@@ -175,7 +175,9 @@ extension HostIntent {
         routes: [String] = [], _ configure: (inout ForwardingIntent) throws -> Void = { _ in }
     ) throws -> HostIntent {
         var forwarding = ForwardingIntent()
-        forwarding.subnets = try routes.map { AdvertisedSubnet(try prefix($0)) }
+        forwarding.subnets = try routes.map { try prefix($0) }.map {
+            PrefixMapping(lan: $0, advertised: $0)
+        }
         try configure(&forwarding)
         var intent = HostIntent(interface: "evpn")
         intent.isRunning = true

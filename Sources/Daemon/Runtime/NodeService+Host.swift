@@ -71,7 +71,7 @@ extension HostIntent {
     mutating func follow(_ options: DaemonOptions, _ node: Node) {
         var forwarding = forwarding ?? ForwardingIntent()
         forwarding.subnets = options.offeredNetworks.map {
-            AdvertisedSubnet(options.mappedNetworks[$0] ?? $0, advertised: $0)
+            PrefixMapping(lan: options.mappedNetworks[$0] ?? $0, advertised: $0)
         }
         forwarding.masquerades = options.masqueradesRoutes
         forwarding.offersExit = options.offersExit

@@ -152,7 +152,7 @@ extension NodeOption {
         takes:
             "a routable subnet such as 192.168.7.0/24 (not a default route), or "
             + "LAN=ADVERTISED, such as 192.168.1.0/24=10.201.1.0/24",
-        { SubnetRoute($0) }
+        { PrefixMapping($0) }
     ) { config, routes in
         config.offeredNetworks = routes.map(\.advertised)
         config.mappedNetworks = [:]

@@ -1,5 +1,6 @@
 import ClusterPlan
 import MeshNode
+import NetAddress
 
 /// Finds conflicts between options.
 struct OptionConflicts {
@@ -105,8 +106,8 @@ struct OptionConflicts {
     private mutating func checkMappings(_ config: DaemonOptions) {
         let limit = MachineFacts.networkLimit
         guard config.offeredNetworks.count <= limit else { return }
-        let routes = (settings[.route]?.values ?? []).compactMap { SubnetRoute($0) }
-        for conflict in SubnetRoute.conflicts(among: routes) {
+        let routes = (settings[.route]?.values ?? []).compactMap { PrefixMapping($0) }
+        for conflict in PrefixMapping.conflicts(among: routes) {
             addError(.route, conflict.message, fix: conflict.fix)
         }
         // A mapped IPv6 route needs twice the space in the machine's facts.

@@ -11,7 +11,7 @@ package struct TunnelConfiguration: Sendable {
     /// SO_MARK of the encrypted packets, 0 for none.
     package var firewallMark: UInt32
     /// Addresses of the interface.
-    package var addresses: [TunnelAddress]
+    package var addresses: [InterfaceAddress]
     /// The largest inner packet in bytes; `nil` derives it from the routes to the peers.
     package var mtu: Int?
     package var routing: TunnelRouting
@@ -42,15 +42,6 @@ package struct TunnelHooks: Hashable, Sendable {
     package var postUp: [String] = []
     package var preDown: [String] = []
     package var postDown: [String] = []
-}
-
-/// An address with its on-link prefix length.
-package struct TunnelAddress: Hashable, Sendable, CustomStringConvertible {
-    package var ip: IPAddress
-    /// 0...32 for IPv4, 0...128 for IPv6.
-    package var prefixLength: Int
-
-    package var description: String { "\(ip)/\(prefixLength)" }
 }
 
 /// One `[Peer]`.

@@ -10,7 +10,7 @@ struct TunnelConfigurationParser {
         var privateKey: StaticPrivateKey?
         var listenPort: UInt16?
         var firewallMark: UInt32?
-        var addresses: [TunnelAddress] = []
+        var addresses: [InterfaceAddress] = []
         var mtu: Int?
         var routing = TunnelRouting.automatic
         var nameServers: [IPAddress] = []

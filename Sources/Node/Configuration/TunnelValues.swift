@@ -63,14 +63,13 @@ func secretKey(_ text: Substring) -> SecretBytes? {
     return SecretBytes(copying: bytes)
 }
 
-func interfaceAddress(_ text: Substring) -> TunnelAddress? {
+func interfaceAddress(_ text: Substring) -> InterfaceAddress? {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false)
     guard let first = parts.first, parts.count <= 2, let ip = IPAddress(String(first)),
         !ip.isMulticast, !ip.isUnspecified
     else { return nil }
-    guard parts.count == 2 else { return TunnelAddress(ip: ip, prefixLength: ip.bitWidth) }
-    guard let length = prefixLength(parts[1], of: ip) else { return nil }
-    return TunnelAddress(ip: ip, prefixLength: length)
+    let length = parts.count == 2 ? prefixLength(parts[1], of: ip) : ip.bitWidth
+    return length.flatMap { InterfaceAddress(ip, prefixLength: $0) }
 }
 
 /// Parses a prefix length, or a netmask as ip-address(8) accepts it.

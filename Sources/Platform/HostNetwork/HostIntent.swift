@@ -73,7 +73,7 @@ package struct IngressIntent: Codable, Hashable, Sendable {
 
 /// What a node forwards between the mesh and other networks.
 package struct ForwardingIntent: Codable, Hashable, Sendable {
-    package var subnets: [AdvertisedSubnet] = []
+    package var subnets: [PrefixMapping] = []
     package var masquerades: Bool = true
     package var offersExit: Bool = false
     /// Whether peers can query this node's DNS server, as the users of an exit node do.
@@ -84,20 +84,6 @@ package struct ForwardingIntent: Codable, Hashable, Sendable {
     package var managesPods: Bool = false
 
     package init() {}
-}
-
-/// A network that this machine advertises.
-package struct AdvertisedSubnet: Codable, Hashable, Sendable {
-    package let network: IPPrefix
-    /// The prefix under which peers reach it. It differs from ``network`` with 1:1 NAT.
-    package let advertised: IPPrefix
-
-    package init(_ network: IPPrefix, advertised: IPPrefix? = nil) {
-        self.network = network
-        self.advertised = advertised ?? network
-    }
-
-    var isMapped: Bool { network != advertised }
 }
 
 /// How a machine uses its exit node.

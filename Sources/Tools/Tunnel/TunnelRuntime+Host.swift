@@ -11,9 +11,7 @@ extension TunnelRuntime {
         let hasDNS = !configuration.nameServers.isEmpty || !configuration.searchDomains.isEmpty
         var intent = HostIntent(interface: interface)
         intent.isRunning = true
-        intent.addresses = configuration.addresses.compactMap {
-            InterfaceAddress($0.ip, prefixLength: $0.prefixLength)
-        }
+        intent.addresses = configuration.addresses
         intent.routes = routes.main
         intent.tunnel = TunnelIntent(
             routes: routes.others, table: routes.number, hasRules: routes.hasRules, hasDNS: hasDNS)

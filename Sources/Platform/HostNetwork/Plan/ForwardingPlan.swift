@@ -14,7 +14,7 @@ struct ForwardingPlan {
     private let topology: HostTopology
     private let build: RuleBuilder
     private let mesh: Set<String>
-    private let subnets: [AdvertisedSubnet]
+    private let subnets: [PrefixMapping]
     /// The interfaces through which members reach the Internet; empty unless this is an exit node.
     private let exits: Set<String>
 
@@ -29,7 +29,7 @@ struct ForwardingPlan {
         self.topology = topology
         build = RuleBuilder(family: family)
         mesh = [intent.interface]
-        subnets = wanted.subnets.filter { $0.network.family == family }
+        subnets = wanted.subnets.filter { $0.lan.family == family }
         exits = wanted.offersExit ? topology.uplinks(family) : []
     }
 
@@ -46,8 +46,8 @@ struct ForwardingPlan {
 
     // MARK: - Interfaces
 
-    private func interfaces(of subnet: AdvertisedSubnet) -> Set<String> {
-        topology.interfaces(of: topology.routes(to: subnet.network))
+    private func interfaces(of subnet: PrefixMapping) -> Set<String> {
+        topology.interfaces(of: topology.routes(to: subnet.lan))
     }
 
     private func forwardsWithoutUs(_ interface: String) -> Bool {
@@ -120,7 +120,7 @@ struct ForwardingPlan {
             } + [build.rule(build.from(isolated), "oifname != \"\(intent.interface)\" drop")]
         // Published ports of containers, Kubernetes Services, and 1:1 NAT.
         let translated: [String?] = ["ct status dnat accept"]
-        let reachable = subnets.filter { !$0.isMapped }.map(\.network) + wanted.pods
+        let reachable = subnets.filter { !$0.isMapped }.map(\.lan) + wanted.pods
 
         var rules: [String?] = [
             build.rule(build.from(mesh), clamp), build.rule(build.to(mesh), clamp),
@@ -137,7 +137,7 @@ struct ForwardingPlan {
             rules.append(
                 build.rule(
                     build.from(interfaces(of: subnet)), build.to(mesh),
-                    build.source([subnet.network]), "accept"))
+                    build.source([subnet.lan]), "accept"))
         }
         rules += [
             build.rule(
@@ -154,17 +154,17 @@ struct ForwardingPlan {
         let inbound = mapped.map {
             build.rule(
                 build.from(mesh), build.destination([$0.advertised]),
-                "dnat to \(replacingPrefix("daddr", with: $0.network))")
+                "dnat to \(replacingPrefix("daddr", with: $0.lan))")
         }
         let outbound = mapped.map {
             build.rule(
-                build.to(mesh), build.source([$0.network]),
+                build.to(mesh), build.source([$0.lan]),
                 build.destination(topology.meshNetworks),
                 "snat to \(replacingPrefix("saddr", with: $0.advertised))")
         }
         let masquerading = [
             build.rule(
-                build.from(mesh), build.destination(subnets.map(\.network)),
+                build.from(mesh), build.destination(subnets.map(\.lan)),
                 wanted.masquerades ? "masquerade" : "accept"),
             build.rule(toInternet, "masquerade"),
         ]
@@ -189,9 +189,9 @@ struct ForwardingPlan {
         var flows: [Flow] = []
         for subnet in subnets {
             for link in interfaces(of: subnet).sorted() {
-                flows += Flow.fromMesh(name, to: link, subnet.network, family)
+                flows += Flow.fromMesh(name, to: link, subnet.lan, family)
                 if !wanted.masquerades {
-                    flows.append(.intoMesh(name, from: link, subnet.network, family))
+                    flows.append(.intoMesh(name, from: link, subnet.lan, family))
                 }
             }
         }
@@ -211,7 +211,7 @@ struct ForwardingPlan {
     // MARK: - Findings
 
     private var findings: [HostFinding] {
-        var findings = subnets.compactMap { missingRoute(to: $0.network) }
+        var findings = subnets.compactMap { missingRoute(to: $0.lan) }
         guard family == .ipv4 else { return findings }
         if wanted.offersExit, allUplinks.isEmpty {
             findings.append(
@@ -228,9 +228,7 @@ struct ForwardingPlan {
                     fix: "run `edgevpn-swift set --dns on` here, or "
                         + "`edgevpn-swift set --dns-upstream ADDRESS` on each of its users"))
         }
-        let routes = wanted.subnets.map {
-            " --route \($0.network)" + ($0.isMapped ? "=\($0.advertised)" : "")
-        }.joined()
+        let routes = wanted.subnets.map { " --route \($0.text)" }.joined()
         let allowed = wanted.masquerades ? [] : subnets.flatMap(interfaces)
         for link in topology.uplinks(.ipv4).subtracting(allowed).sorted()
         where intent.exit != nil && forwardsWithoutUs(link) {

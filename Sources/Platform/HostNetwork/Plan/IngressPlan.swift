@@ -92,8 +92,8 @@ struct IngressPlan {
             build.rule(from, build.source(wanted.dnsClients), "\($0) dport 53 accept")
         }
         for subnet in forwarding.subnets where !forwarding.masquerades {
-            let links = topology.interfaces(of: topology.routes(to: subnet.network))
-            rules.append(build.rule(build.from(links), build.source([subnet.network]), "accept"))
+            let links = topology.interfaces(of: topology.routes(to: subnet.lan))
+            rules.append(build.rule(build.from(links), build.source([subnet.lan]), "accept"))
         }
         let own = intent.addresses.map { IPPrefix(host: $0.ip) }
         return rules + [

@@ -101,7 +101,7 @@ struct PolicyRouting {
     // MARK: - An exit node
 
     private var localNetworks: [IPPrefix] {
-        topology.localNetworks + (intent.forwarding?.subnets.map(\.network) ?? [])
+        topology.localNetworks + (intent.forwarding?.subnets.map(\.lan) ?? [])
     }
 
     /// The rules by which other VPNs keep their own packets out of tunnels.

@@ -1,15 +1,6 @@
 import NetAddress
 
-/// A LAN that the mesh reaches under another prefix of the same family and length (1:1 NAT).
-package struct PrefixMapping: Hashable, Sendable {
-    package var lan: IPPrefix
-    package var advertised: IPPrefix
-
-    package init(lan: IPPrefix, advertised: IPPrefix) {
-        self.lan = lan
-        self.advertised = advertised
-    }
-
+extension PrefixMapping {
     /// The advertised address of a LAN address; `nil` for other addresses.
     package func map(_ address: IPAddress) -> IPAddress? {
         guard lan.contains(address) else { return nil }

@@ -1,27 +1,18 @@
 import MeshNode
 import NetAddress
 
-/// A value of `--route`: `LAN`, or `LAN=ADVERTISED` for 1:1 NAT.
-struct SubnetRoute: Hashable, Sendable {
-    let lan: IPPrefix
-    let advertised: IPPrefix
-
-    var isMapped: Bool { lan != advertised }
-
-    /// `nil` unless both prefixes are networks that a router can forward to.
+extension PrefixMapping {
+    /// Parses a value of `--route`. Returns `nil` unless a router can forward to both prefixes.
     init?(_ text: String) {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         let prefixes = parts.compactMap { offeredNetwork(String($0)) }
         guard prefixes.count == parts.count, let first = prefixes.first, let last = prefixes.last
         else { return nil }
-        lan = first
-        advertised = last
+        self.init(lan: first, advertised: last)
     }
 
-    private var text: String { isMapped ? "\(lan)=\(advertised)" : "\(lan)" }
-
     /// Returns the conflicts that would make translation ambiguous in either direction.
-    static func conflicts(among routes: [SubnetRoute]) -> [(message: String, fix: String)] {
+    static func conflicts(among routes: [PrefixMapping]) -> [(message: String, fix: String)] {
         var found: [(message: String, fix: String)] = []
         for (index, route) in routes.enumerated() {
             if let problem = route.problem { found.append(problem) }
@@ -44,7 +35,7 @@ struct SubnetRoute: Hashable, Sendable {
         )
     }
 
-    private func conflict(with other: SubnetRoute) -> (message: String, fix: String)? {
+    private func conflict(with other: PrefixMapping) -> (message: String, fix: String)? {
         guard self != other, isMapped || other.isMapped else { return nil }
         let both = "\(text) and \(other.text)"
         if advertised.overlaps(other.advertised) {
