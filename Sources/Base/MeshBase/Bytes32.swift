@@ -23,6 +23,12 @@ public struct Bytes32: Hashable, Comparable, Sendable {
             word2: UInt64(bigEndian: words.2), word3: UInt64(bigEndian: words.3))
     }
 
+    /// Returns `nil` unless `text` is 64 hexadecimal digits of either case.
+    package init?(hex text: some StringProtocol) {
+        guard let bytes = [UInt8](hex: text) else { return nil }
+        self.init(bytes)
+    }
+
     /// The 32 bytes, most significant word first.
     package var bytes: [UInt8] { withBytes { Array($0) } }
 
@@ -72,7 +78,7 @@ extension Bytes32: Codable {
     public init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
         let text = try container.decode(String.self)
-        guard let value = [UInt8](hex: text).flatMap({ Bytes32($0) }) else {
+        guard let value = Bytes32(hex: text) else {
             throw DecodingError.dataCorruptedError(in: container, debugDescription: "not 32 bytes")
         }
         self = value

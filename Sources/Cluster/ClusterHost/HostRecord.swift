@@ -108,9 +108,7 @@ struct HostRecord: Equatable {
             guard let equals = line.firstIndex(of: "=") else { continue }
             fields[line[..<equals]] = line[line.index(after: equals)...]
         }
-        func hash(_ key: Substring) -> Bytes32? {
-            fields[key].flatMap { [UInt8](hex: $0) }.flatMap { Bytes32($0) }
-        }
+        func hash(_ key: Substring) -> Bytes32? { fields[key].flatMap { Bytes32(hex: $0) } }
         let endpoints = (fields["endpoints"] ?? "").split(separator: ",")
             .map { IPAddress(String($0)) }
         let certified = hash("settings")

@@ -21,7 +21,7 @@ extension NodeOption {
         "owner", "key",
         "Accept this public key as the mesh's owner, even without the previous owner's "
             + "signature. (default: the token's root key, or its successor)",
-        takes: "a public key of 64 hex digits", { [UInt8](hex: $0).flatMap { Bytes32($0) } }
+        takes: "a public key of 64 hex digits", { Bytes32(hex: $0) }
     ) { $0.owner = NodeID($1) }.shared
 
     package static let stateDirectory = NodeOption(

@@ -27,7 +27,7 @@ package struct MachineResolver: Sendable {
     package func machine(_ text: String) throws(ConfigError) -> NodeID? {
         let name = text.lowercased()
         let isHex = name.utf8.count >= minimumDigits && name.allSatisfy(\.isHexDigit)
-        if isHex, let id = [UInt8](hex: name).flatMap({ Bytes32($0) }) { return NodeID(id) }
+        if isHex, let id = Bytes32(hex: name) { return NodeID(id) }
         var matches = machinesByName[name] ?? []
         if isHex { matches.formUnion(isOnline.keys.filter { $0.description.hasPrefix(name) }) }
         guard matches.count > 1 else { return matches.first }

@@ -8,7 +8,7 @@ import ProcessSupport
 // Resolves what the operator types. A name that matches twice is an error, never a guess.
 
 func nodeID(_ text: String, _ option: String) throws(CommandFailure) -> NodeID {
-    guard let bytes = [UInt8](hex: text.lowercased()), let id = Bytes32(bytes) else {
+    guard let id = Bytes32(hex: text.lowercased()) else {
         throw .usageError(
             option, "\(text.prefix(80).description.printable) is not a valid ID",
             fix: "use an ID of 64 hexadecimal digits")

@@ -45,7 +45,7 @@ extension DemoRunner {
                 // The output includes standard error, where warnings may come first.
                 let json = Array(text.drop { $0 != "{" }.utf8)
                 let digits = (try? decodeJSON([String: String].self, from: json))?["id"] ?? ""
-                guard let bytes = [UInt8](hex: digits), let id = Bytes32(bytes) else {
+                guard let id = Bytes32(hex: digits) else {
                     throw StepFailure("`id --json` printed no node ID: \(text)")
                 }
                 mode = .designated(NodeID(id))

@@ -16,8 +16,7 @@ package struct TunnelKeyChange: Sendable {
         var peer: StaticPublicKey?
         for line in request.split(separator: "\n").dropFirst() {
             let parts = line.split(separator: "=", maxSplits: 1)
-            guard parts.count == 2, let bytes = [UInt8](hex: parts[1]), let key = Bytes32(bytes)
-            else { return nil }
+            guard parts.count == 2, let key = Bytes32(hex: parts[1]) else { return nil }
             switch (parts[0], peer) {
             case ("private_key", nil): privateKey = StaticPrivateKey(SecretBytes(key))
             case ("public_key", _):

@@ -74,7 +74,7 @@ extension TokenCommand {
         @OptionGroup var token: TokenOptions
 
         func run() throws {
-            guard let bytes = [UInt8](hex: id), let key = Bytes32(bytes) else {
+            guard let key = Bytes32(hex: id) else {
                 throw CommandFailure.usageError(
                     "ID", "a node ID must have 64 hexadecimal digits",
                     fix: "run `edgevpn-swift id` on that machine")

@@ -34,8 +34,7 @@ enum GuestEntry: Hashable, Sendable {
     static func key(of guest: StaticPublicKey) -> String { guest.bytes.description }
 
     static func guest(ofKey text: String) -> StaticPublicKey? {
-        guard text.utf8.count == 64, let bytes = [UInt8](hex: text) else { return nil }
-        return Bytes32(bytes).map(StaticPublicKey.init)
+        Bytes32(hex: text).map(StaticPublicKey.init)
     }
 
     var encoded: [UInt8] {

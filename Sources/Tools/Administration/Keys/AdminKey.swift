@@ -57,8 +57,8 @@ package struct AdminKey {
         hash: Bytes32, generation: UInt32
     ) {
         try require(meshID: status.meshID)
-        guard let digits = status.policyHash, let bytes = [UInt8](hex: digits),
-            let hash = Bytes32(bytes), let generation = status.cluster.generation
+        guard let digits = status.policyHash, let hash = Bytes32(hex: digits),
+            let generation = status.cluster.generation
         else { throw .refused("this mesh has no bootstrap policy", fix: fix) }
         return (hash, UInt32(generation))
     }

@@ -137,7 +137,7 @@ extension NewToken {
         guard let genesis, genesis != "count" else { return .count }
         if genesis.hasPrefix("designated:") {
             let digits = genesis.dropFirst("designated:".count)
-            if let bytes = [UInt8](hex: String(digits)), let id = Bytes32(bytes) {
+            if let id = Bytes32(hex: String(digits)) {
                 return .designated(NodeID(id))
             }
             problems.add(

@@ -80,9 +80,7 @@ package struct LogFieldReader {
     }
 
     mutating func node() throws(LogParseError) -> NodeID {
-        guard let bytes = [UInt8](hex: try word()).flatMap({ Bytes32($0) }) else {
-            throw LogParseError()
-        }
+        guard let bytes = Bytes32(hex: try word()) else { throw LogParseError() }
         return NodeID(bytes)
     }
 
