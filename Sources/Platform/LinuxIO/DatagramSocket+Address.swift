@@ -2,11 +2,11 @@ import Glibc
 import NetAddress
 
 /// A socket address as a `sockaddr_storage`.
-struct KernelAddress {
+package struct KernelAddress {
     private(set) var storage = sockaddr_storage()
     private(set) var length: socklen_t
 
-    init(_ address: SocketAddress) {
+    package init(_ address: SocketAddress) {
         switch address.ip {
         case .v4(let value):
             var v4 = sockaddr_in()
@@ -41,7 +41,7 @@ struct KernelAddress {
         return address
     }
 
-    mutating func withPointer<Result>(
+    package mutating func withPointer<Result>(
         _ body: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Result
     ) -> Result {
         withUnsafeMutablePointer(to: &storage) { pointer in
@@ -78,6 +78,14 @@ func setOption(_ descriptor: Int32, _ level: Int32, _ name: Int32, _ value: Int3
     setsockopt(descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size))
 }
 
+/// Limits how long each blocking send and receive waits. A failure is ignored.
+package func setTimeouts(seconds: Int, of descriptor: Int32) {
+    var limit = timeval(tv_sec: seconds, tv_usec: 0)
+    for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
+        setsockopt(descriptor, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
+    }
+}
+
 /// Marks every packet of a socket (SO_MARK); 0 for none. Needs CAP_NET_ADMIN.
 func setMark(_ firewallMark: UInt32, of descriptor: Int32) {
     if firewallMark != 0 { replaceMark(firewallMark, of: descriptor) }
@@ -95,19 +103,24 @@ func boundAddress(_ descriptor: Int32) -> SocketAddress? {
     return address.socketAddress
 }
 
-/// Connects a Unix socket. Returns whether it succeeded.
+/// Calls `body` with `path` as a `sockaddr_un` and its length.
 ///
 /// - Parameter path: Shorter than 108 bytes. A leading zero selects the abstract namespace.
-func connectUnix(_ descriptor: Int32, to path: [UInt8]) -> Bool {
+package func withUnixAddress(
+    _ path: [UInt8], _ body: (UnsafePointer<sockaddr>, socklen_t) -> Int32
+) -> Int32 {
     var address = sockaddr_un()
     address.sun_family = sa_family_t(AF_UNIX)
     withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
     let length = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
     return withUnsafePointer(to: &address) { pointer in
-        pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-            connect(descriptor, $0, length) == 0
-        }
+        pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { body($0, length) }
     }
+}
+
+/// Connects a Unix socket to a path as in ``withUnixAddress(_:_:)``. Returns whether it succeeded.
+package func connectUnix(_ descriptor: Int32, to path: [UInt8]) -> Bool {
+    withUnixAddress(path) { connect(descriptor, $0, $1) } == 0
 }
 
 /// Opens a non-blocking socket and binds it to `address`.

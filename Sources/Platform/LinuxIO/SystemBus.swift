@@ -25,11 +25,7 @@ package final class SystemBus {
         let opened = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard opened >= 0 else { throw .system(SystemCallError("open a socket")) }
         descriptor = opened
-        var limit = timeval(tv_sec: SystemBus.replyTimeout, tv_usec: 0)
-        for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
-            setsockopt(
-                opened, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
-        }
+        setTimeouts(seconds: SystemBus.replyTimeout, of: opened)
         let bytes = Array(path.utf8)
         guard bytes.count < 108 else { throw .protocolViolation }
         guard connectUnix(opened, to: bytes) else {

@@ -13,7 +13,7 @@ package struct SystemCallError: Error, Hashable, Sendable, CustomStringConvertib
     }
 
     /// Records `errno`, and then closes the descriptor that the operation failed on.
-    init(_ operation: String, closing descriptor: Int32) {
+    package init(_ operation: String, closing descriptor: Int32) {
         self.init(operation)
         close(descriptor)
     }

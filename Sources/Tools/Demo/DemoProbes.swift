@@ -127,10 +127,7 @@ final class ProbeSocket: Sendable {
 
     private init(adopting descriptor: Int32) {
         self.descriptor = descriptor
-        var limit = timeval(tv_sec: 1, tv_usec: 0)
-        let size = socklen_t(MemoryLayout<timeval>.size)
-        setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, size)
-        setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, size)
+        setTimeouts(seconds: 1, of: descriptor)
     }
 
     deinit {
@@ -138,12 +135,14 @@ final class ProbeSocket: Sendable {
     }
 
     func connect(to address: SocketAddress) throws {
-        let status = withSystemAddress(address) { Glibc.connect(descriptor, $0, $1) }
+        var target = KernelAddress(address)
+        let status = target.withPointer { Glibc.connect(descriptor, $0, $1.pointee) }
         guard status == 0 else { throw StepFailure.system("connect to \(address)") }
     }
 
     func listen(at address: SocketAddress) throws {
-        let status = withSystemAddress(address) { bind(descriptor, $0, $1) }
+        var target = KernelAddress(address)
+        let status = target.withPointer { bind(descriptor, $0, $1.pointee) }
         guard status == 0, Glibc.listen(descriptor, 1) == 0 else {
             throw StepFailure.system("listen on \(address)")
         }
@@ -171,34 +170,5 @@ final class ProbeSocket: Sendable {
             throw errno == EAGAIN ? StepFailure("no response within 1 s") : .system("receive")
         }
         return Array(buffer.prefix(count))
-    }
-}
-
-/// Calls `body` with `address` as a `sockaddr`.
-private func withSystemAddress<Result>(
-    _ address: SocketAddress, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
-) -> Result {
-    if address.ip.isIPv4 {
-        var name = sockaddr_in()
-        name.sin_family = sa_family_t(AF_INET)
-        name.sin_port = address.port.bigEndian
-        withUnsafeMutableBytes(of: &name.sin_addr) { $0.copyBytes(from: address.ip.bytes) }
-        return lend(&name, body)
-    }
-    var name = sockaddr_in6()
-    name.sin6_family = sa_family_t(AF_INET6)
-    name.sin6_port = address.port.bigEndian
-    name.sin6_scope_id = address.scope
-    withUnsafeMutableBytes(of: &name.sin6_addr) { $0.copyBytes(from: address.ip.bytes) }
-    return lend(&name, body)
-}
-
-private func lend<Name, Result>(
-    _ name: inout Name, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
-) -> Result {
-    withUnsafePointer(to: &name) { pointer in
-        pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-            body($0, socklen_t(MemoryLayout<Name>.size))
-        }
     }
 }

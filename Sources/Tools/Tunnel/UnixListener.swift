@@ -17,13 +17,9 @@ final class UnixListener: Sendable {
         guard opened >= 0 else { throw SystemCallError(operation) }
         if UnixListener.isAbandoned(path) { unlink(path) }
         // Clients cannot connect until `listen`, by which time the mode is set.
-        guard withLocalAddress(path, { bind(opened, $0, $1) }) == 0, chmod(path, 0o600) == 0,
-            listen(opened, 8) == 0
-        else {
-            let failure = SystemCallError(operation)
-            close(opened)
-            throw failure
-        }
+        guard withUnixAddress(Array(path.utf8), { bind(opened, $0, $1) }) == 0,
+            chmod(path, 0o600) == 0, listen(opened, 8) == 0
+        else { throw SystemCallError(operation, closing: opened) }
         descriptor = opened
         self.path = path
     }
@@ -50,7 +46,7 @@ final class UnixListener: Sendable {
         guard lstat(path, &facts) == 0, facts.st_mode & S_IFMT == S_IFSOCK else { return false }
         let probe = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         defer { close(probe) }
-        return withLocalAddress(path, { connect(probe, $0, $1) }) != 0 && errno == ECONNREFUSED
+        return !connectUnix(probe, to: Array(path.utf8)) && errno == ECONNREFUSED
     }
 }
 
@@ -61,11 +57,7 @@ final class UnixConnection: Sendable {
     fileprivate init(adopting descriptor: Int32) {
         self.descriptor = descriptor
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        var limit = timeval(tv_sec: 2, tv_usec: 0)
-        for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
-            setsockopt(
-                descriptor, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
-        }
+        setTimeouts(seconds: 2, of: descriptor)
     }
 
     deinit {
@@ -102,19 +94,6 @@ final class UnixConnection: Sendable {
                 guard sent > 0 else { return }
                 rest = rest.dropFirst(sent)
             }
-        }
-    }
-}
-
-private func withLocalAddress(
-    _ path: String, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Int32
-) -> Int32 {
-    var address = sockaddr_un()
-    address.sun_family = sa_family_t(AF_UNIX)
-    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path.utf8) }
-    return withUnsafePointer(to: &address) { pointer in
-        pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-            body($0, socklen_t(MemoryLayout<sockaddr_un>.size))
         }
     }
 }
