@@ -48,7 +48,9 @@ struct DiagnosisTests {
 
     @Test("Advice to extend a list keeps its current values")
     func lists() throws {
-        let details = Diagnosis.NodeDetails(peers: ["[fd00::1]:7"], acceptedRoutes: ["10.9.0.0/16"])
+        var details = Diagnosis.NodeDetails()
+        details.peers = ["[fd00::1]:7"]
+        details.acceptedRoutes = ["10.9.0.0/16"]
         let diagnosis = try diagnosis(ignoredRoute, details: details)
         #expect(
             try finding(.routeNotAccepted, in: diagnosis).fix
@@ -103,7 +105,8 @@ struct DiagnosisTests {
             (.manual, "`edgevpn-swift up --token-file FILE`"),
         ])
     func restart(service: ServiceCommands, command: String) throws {
-        var diagnosis = try diagnosis(details: .init(warnings: [NodeWarning(.differentMesh, "w")]))
+        var diagnosis = try diagnosis()
+        diagnosis.details?.warnings = [NodeWarning(.differentMesh, "w")]
         diagnosis.probes.service = service
         #expect(try finding(.differentMesh, in: diagnosis).fix?.hasSuffix(command) == true)
     }

@@ -24,8 +24,7 @@ package struct PingMachine: NodeOperation, Codable {
                 .invalid, "timeoutMs is out of range: \(timeout)",
                 fix: "use 1 to 60000 milliseconds")
         }
-        let name = node
-        guard let target = await asked.runtime.read({ $0.machines.member(named: name) }) else {
+        guard let target = await asked.runtime.read({ $0.machines.member(named: node) }) else {
             throw APIError(
                 .notFound, "unknown node \(node.prefix(80))",
                 fix: "run `edgevpn-swift peers` to list the nodes")

@@ -2,12 +2,13 @@ import MeshBase
 
 /// The status of a lease session.
 package struct LeaseStatus: Hashable, Sendable {
-    package enum Phase: String, Hashable, Sendable {
-        /// Nothing can be decided now: see ``LeaseStatus/cause``.
-        case unavailable
+    /// The API publishes the raw values, in this order.
+    package enum Phase: String, Codable, Hashable, Sendable, CaseIterable {
+        case held
         /// Another session holds the lease, or a decision is in progress.
         case waiting
-        case held
+        /// Nothing can be decided now, or the lease is lost: see ``LeaseStatus/cause``.
+        case unavailable
     }
 
     /// The reason for the current phase.

@@ -5,23 +5,7 @@ import MeshNode
 /// The status of the cluster bootstrap and the datastore, as shown by `status` and `cluster
 /// status`.
 package struct ClusterModel: Codable, Hashable, Sendable {
-    package enum Phase: String, Codable, Hashable, Sendable, CaseIterable {
-        /// `--cluster none`.
-        case none
-        /// The mesh works, but bootstrap is not allowed; `reason` has the fix.
-        case refused
-        case waiting
-        case claiming
-        case starting
-        /// This node bootstrapped the cluster, and the outcome is certified.
-        case ready
-        case joining
-        /// This node joined a cluster that another node bootstrapped.
-        case joined
-        /// This node lost its right to bootstrap and stopped its datastore.
-        case fenced
-        case alarm
-    }
+    package typealias Phase = ClusterView.Phase
 
     /// The phase and the findings, in one word.
     package enum Health: String, Codable, Hashable, Sendable, CaseIterable {
@@ -115,7 +99,7 @@ extension ClusterModel {
         let founding = status.founding
         let cluster = status.cluster
         let hasPolicy = founding.quorum > 0
-        phase = Phase(rawValue: cluster.phase.rawValue) ?? .none
+        phase = cluster.phase
         servers = status.servers?.voting
         serversResponding = status.servers?.responding
         generation = hasPolicy ? Int(founding.generation) : nil

@@ -19,10 +19,8 @@ package struct RemoveMachine: NodeOperation {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
-        let machine = machine
         do throws(ClusterRemoveError) {
-            let name = try await node.runtime.perform {
-                state throws(ClusterRemoveError) in
+            let name = try await node.runtime.perform { state throws(ClusterRemoveError) in
                 try state.cluster.remove(machine, &state.context)
             }
             return Answer(name: name)

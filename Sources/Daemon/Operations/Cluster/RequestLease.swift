@@ -48,13 +48,6 @@ package struct RequestLease: NodeOperation {
 
 /// The lease status of a session.
 package struct LeaseModel: Codable, Hashable, Sendable {
-    package enum State: String, Codable, Hashable, Sendable, CaseIterable {
-        case held
-        case waiting
-        /// The lease cannot be decided, or it was held and is lost.
-        case unavailable
-    }
-
     /// The reason for the state. Newer nodes may report other causes.
     package struct Cause: RawRepresentable, Codable, Hashable, Sendable {
         package let rawValue: String
@@ -65,7 +58,7 @@ package struct LeaseModel: Codable, Hashable, Sendable {
         package static let deciding = Cause(rawValue: "deciding")
     }
 
-    package var state: State
+    package var state: LeaseStatus.Phase
     /// The fencing token, which is larger than that of every earlier holder.
     package var number: UInt64?
     /// The holder's node ID, if another node holds the lease.
@@ -86,7 +79,7 @@ package struct LeaseModel: Codable, Hashable, Sendable {
 
     /// Converts the local timestamps to durations from `now`.
     init(_ status: LeaseStatus, reason: String, at now: BootInstant) {
-        state = State(status.phase)
+        state = status.phase
         number = status.phase == .held ? status.number : nil
         holder = status.holder.map { "\($0)" }
         validMs = status.deadline.map { ($0 - now).inMilliseconds }
@@ -109,17 +102,6 @@ extension LeaseModel {
     package var isLost: Bool { cause == .lost || cause == nil && reason == "the lease is lost" }
 }
 
-extension LeaseModel.State {
-    fileprivate init(_ phase: LeaseStatus.Phase) {
-        self =
-            switch phase {
-            case .held: .held
-            case .waiting: .waiting
-            case .unavailable: .unavailable
-            }
-    }
-}
-
 extension LeaseModel.Cause {
     fileprivate init(_ cause: LeaseStatus.Cause) {
         self =
@@ -140,8 +122,8 @@ extension LeaseModel.Cause {
 extension NodeRuntime {
     /// Requests a lease for a session, or ends the session.
     func lease(_ name: String, session: UInt64, isOver: Bool) -> LeaseModel {
-        let status = perform { state in
-            state.cluster.lease(name, session: session, isOver: isOver, &state.context)
+        let status = perform {
+            $0.cluster.lease(name, session: session, isOver: isOver, &$0.context)
         }
         let end = SystemClock.boot()
         return LeaseModel(status, reason: read { $0.machines.text(of: status, at: end) }, at: end)

@@ -14,9 +14,7 @@ extension RunningNode {
     package func prepareRevocation(of nodes: [NodeID]) async {
         let end = ContinuousClock.now + RunningNode.handoverLimit
         repeat {
-            let isDone = await runtime.perform { node in
-                node.cluster.moveLeader(from: nodes, &node.context)
-            }
+            let isDone = await runtime.perform { $0.cluster.moveLeader(from: nodes, &$0.context) }
             if isDone { return }
             guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { return }
         } while ContinuousClock.now < end

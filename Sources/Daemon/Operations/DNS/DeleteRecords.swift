@@ -16,8 +16,7 @@ package struct DeleteRecords: NodeOperation {
     package var arguments: Arguments { Arguments(path: path) }
 
     package func perform(on node: RunningNode) async throws(APIError) -> [NameRecordModel] {
-        let path = path
-        return try await node.write { state throws(NameProblem) in
+        try await node.write { state throws(NameProblem) in
             try state.records.deleteNameRecords(
                 path[0], type: path.dropFirst().first, data: path.dropFirst(2).first, &state.context
             )

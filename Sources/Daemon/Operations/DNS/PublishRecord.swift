@@ -21,10 +21,8 @@ package struct PublishRecord: NodeOperation, Codable {
 
     /// - Returns: all records that this node publishes for the name.
     package func perform(on node: RunningNode) async throws(APIError) -> [NameRecordModel] {
-        let (name, type, data, ttl) = (name, type, data, ttl)
         let records = try await node.write { state throws(NameProblem) in
-            try state.publish(
-                name: name, type: type, data: data, ttl: ttl)
+            try state.publish(name: name, type: type, data: data, ttl: ttl)
         } refusing: {
             APIError($0, zone: node.zone)
         }

@@ -22,14 +22,14 @@ extension Diagnosis {
                 .dhtConnected, .good,
                 "\(dht.mode), \(dht.nodesIPv4) IPv4 and \(dht.nodesIPv6) IPv6 nodes")
         }
-        if dht.mode == "private", !status.peers.contains(where: { $0.state == .alive }) {
+        let isAlone = !status.peers.contains { $0.state == .alive }
+        if dht.mode == "private", isAlone {
             return DoctorFinding(
                 .dhtNoBootstrap, .note, "private, with no known member to bootstrap from",
                 fix: "to specify a member, "
                     + advice(adding: "ADDRESS:PORT", to: "peer", details?.peers))
         }
         // Without Internet access, peers that are already connected do not need the DHT.
-        let isAlone = !status.peers.contains { $0.state == .alive }
         return DoctorFinding(
             .dhtUnreachable, isAlone ? .problem : .note, "\(dht.mode), but no DHT node responds",
             fix: "allow outbound UDP on this network, or replace the bootstrap nodes with "

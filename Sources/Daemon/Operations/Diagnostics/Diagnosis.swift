@@ -7,11 +7,11 @@ import ProcessSupport
 package struct Diagnosis: Sendable {
     /// What the node knows about itself in addition to its API models.
     package struct NodeDetails: Sendable {
-        package var warnings: [NodeWarning]
+        package var warnings: [NodeWarning] = []
         /// The values of `--peer` and `--accept-routes`.
-        package var peers: [String]
-        package var acceptedRoutes: [String]
-        package var hasInterface: Bool
+        package var peers: [String] = []
+        package var acceptedRoutes: [String] = []
+        package var hasInterface: Bool = true
         /// Why the node could not reload its configuration.
         package var reloadFailure: String?
         package var ingress: IngressIntent?
@@ -21,15 +21,7 @@ package struct Diagnosis: Sendable {
         var omittedServices: Int?
         package var clusterPorts: ClusterPortMode = .auto
 
-        package init(
-            warnings: [NodeWarning] = [], peers: [String] = [], acceptedRoutes: [String] = [],
-            hasInterface: Bool = true
-        ) {
-            self.warnings = warnings
-            self.peers = peers
-            self.acceptedRoutes = acceptedRoutes
-            self.hasInterface = hasInterface
-        }
+        package init() {}
     }
 
     package var status: StatusModel

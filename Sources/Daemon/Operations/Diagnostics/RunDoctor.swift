@@ -35,10 +35,11 @@ extension RunningNode {
     func diagnosis(isProbing: Bool) async -> Diagnosis {
         let status = await runtime.statusWithFindings()
         let options = runtime.options
-        var details = Diagnosis.NodeDetails(
-            warnings: status.problems, peers: options.peers.map(\.description),
-            acceptedRoutes: options.acceptedNetworks.map(\.description),
-            hasInterface: options.interfaceName != nil)
+        var details = Diagnosis.NodeDetails()
+        details.warnings = status.problems
+        details.peers = options.peers.map(\.description)
+        details.acceptedRoutes = options.acceptedNetworks.map(\.description)
+        details.hasInterface = options.interfaceName != nil
         details.ingress = await runtime.read { IngressIntent(options, $0) }
         details.clusterPorts = options.clusterPorts
         details.dnsUpstreams = options.dnsUpstreams ?? []

@@ -26,10 +26,8 @@ package struct AddGuest: NodeOperation, Codable {
                 .invalid, "the public key must be 32 bytes in standard base64",
                 fix: "use the output of `wg pubkey`")
         }
-        let (name, allowsExit) = (name, allowExit ?? false)
         let guest = try await node.write { state throws(GuestProblem) in
-            try state.addGuest(
-                name, key: StaticPublicKey(key), allowsExit: allowsExit)
+            try state.addGuest(name, key: StaticPublicKey(key), allowsExit: allowExit ?? false)
         } refusing: {
             APIError($0)
         }

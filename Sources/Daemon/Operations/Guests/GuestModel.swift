@@ -79,7 +79,6 @@ extension RunningNode {
         -> GuestAccessModel
     {
         let hasNames = await dnsCounters() != nil
-        let zone = zone
         let model = await runtime.read { node -> GuestAccessModel? in
             let member = name.flatMap { node.machines.member(named: $0) }
             guard name == nil || member != nil, let access = node.guestAccess(via: member) else {

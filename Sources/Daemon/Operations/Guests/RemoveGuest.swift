@@ -13,7 +13,6 @@ package struct RemoveGuest: NodeOperation {
     package var arguments: Arguments { Arguments(path: [name]) }
 
     package func perform(on node: RunningNode) async throws(APIError) -> GuestModel {
-        let name = name
         let guest = try await node.write { state throws(GuestProblem) in
             try state.removeGuest(name)
         } refusing: {

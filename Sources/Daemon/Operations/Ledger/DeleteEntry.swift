@@ -28,7 +28,6 @@ package struct DeleteEntry: NodeOperation {
                 fix: "run `edgevpn-swift ledger get` to list entries; only an entry's owner "
                     + "can delete it")
         }
-        let (bucket, key) = (bucket, key)
         try await node.write { state throws(LedgerWriteError) in
             try state.records.delete(bucket: bucket, key: key, &state.context)
         } refusing: {

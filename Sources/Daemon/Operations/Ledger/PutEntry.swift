@@ -50,7 +50,6 @@ package struct PutEntry: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> LedgerEntryModel {
         try requireUserWritable(into: bucket)
-        let (bucket, key, value) = (bucket, key, value)
         try await node.write { state throws(LedgerWriteError) in
             try state.records.put(bucket: bucket, key: key, value: value, &state.context)
         } refusing: {

@@ -1,3 +1,4 @@
+import MeshBase
 import ProcessSupport
 
 /// Writes the Prometheus text format, version 0.0.4.
@@ -31,11 +32,6 @@ package struct MetricsText {
 
     /// The format allows control characters in a label value, but people read it with curl.
     private static func escaped(_ value: String) -> String {
-        var result = ""
-        for scalar in value.printable.unicodeScalars {
-            if scalar == "\\" || scalar == "\"" { result.unicodeScalars.append("\\") }
-            result.unicodeScalars.append(scalar)
-        }
-        return result
+        value.printable.escaping(["\\": #"\\"#, "\"": #"\""#])
     }
 }

@@ -19,10 +19,7 @@ package struct BypassExit: NodeOperation, Codable {
                 .invalid, "a bypass cannot last \(seconds) seconds",
                 fix: "pass a number from 1 to \(Self.durations.upperBound)")
         }
-        let duration = Duration.seconds(seconds)
-        let isBypassed = await node.runtime.perform { state in
-            state.bypassExit(for: duration)
-        }
+        let isBypassed = await node.runtime.perform { $0.bypassExit(for: .seconds(seconds)) }
         guard isBypassed, let exit = await node.runtime.status().exit else {
             throw APIError(
                 .refused, "the kill switch is not blocking any traffic",

@@ -36,9 +36,7 @@ actor MaintenanceExecutor: Service {
 
     private func execute(_ task: MaintenanceTask, for part: MaintenancePart) async {
         let result = await host.perform(task)
-        await runtime.perform { node in
-            node.finishMaintenanceTask(of: part, with: result)
-        }
+        await runtime.perform { $0.finishMaintenanceTask(of: part, with: result) }
     }
 
     /// Returns once the command has passed its checks and started.

@@ -182,9 +182,21 @@ package struct ClusterAgent: Codable, Hashable, Sendable {
 
 /// What `cluster status` prints.
 package struct ClusterView: Hashable, Sendable {
-    /// The founder reports `ready`; all other nodes report `joined`.
-    package enum Phase: String, Hashable, Sendable {
-        case none, refused, waiting, claiming, starting, ready, joining, joined, fenced, alarm
+    /// The API publishes the raw values, in this order.
+    package enum Phase: String, Codable, Hashable, Sendable, CaseIterable {
+        /// `--cluster none`.
+        case none
+        /// The mesh works, but bootstrap is not allowed; `reason` has the fix.
+        case refused
+        case waiting, claiming, starting
+        /// This node bootstrapped the cluster, and the outcome is certified.
+        case ready
+        case joining
+        /// This node joined a cluster that another node bootstrapped.
+        case joined
+        /// This node lost its right to bootstrap and stopped its datastore.
+        case fenced
+        case alarm
     }
 
     package var phase: Phase
