@@ -32,7 +32,7 @@ extension Founding {
         switch body {
         case .promise(let register, _, _, _), .accepted(let register, _, _, _):
             precondition(
-                savedAcceptors[register] == self[register].acceptor,
+                savedAcceptors[register] == record[register].acceptor,
                 "I6: a vote was sent before it was durable")
         case .probe, .status, .prepare, .accept, .refusal, .hold, .holdGrant, .holdRefusal,
             .votes, .reset:

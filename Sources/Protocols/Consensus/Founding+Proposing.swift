@@ -117,7 +117,7 @@ extension Founding {
         let due = proposalDue ?? now + turnDelay(for: wanted, at: now, random: &random)
         proposalDue = max(due, backoffUntil)
         if now >= max(due, backoffUntil) {
-            propose(wanted, at: now, random: &random, into: &actions)
+            propose(wanted, at: now, into: &actions)
         }
     }
 
@@ -150,11 +150,10 @@ extension Founding {
     }
 
     private mutating func propose(
-        _ wanted: RegisterValue, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [FoundingAction]
+        _ wanted: RegisterValue, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
         let register = wanted.register
-        let promised = self[register].acceptor.promised?.round ?? 0
+        let promised = record[register].acceptor.promised?.round ?? 0
         let round = max(promised, highestRound)
         guard round < Ballot.roundLimit else {
             backoffUntil = .distantFuture
@@ -170,9 +169,9 @@ extension Founding {
             resendAt: now + timing.resendInterval, endsAt: now + timing.attempt)
         highestRound = ballot.round
         // Persisting its own promise ensures that this node never reuses the ballot.
-        guard self[register].acceptor.prepare(ballot) == .yes else { return }
+        guard record[register].acceptor.prepare(ballot) == .yes else { return }
         saveVote(into: &actions)
-        let accepted = self[register].acceptor.accepted
+        let accepted = record[register].acceptor.accepted
         ask(into: &actions)
         notePromise(by: node, accepted: accepted, known: [], at: now, into: &actions)
     }
@@ -237,7 +236,7 @@ extension Founding {
         _ proposer: Proposer, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
         guard isAllowed(proposer.value), !isBlockedByHold(proposer.value, at: now) else { return }
-        let answer = self[proposer.register].acceptor.accept(
+        let answer = record[proposer.register].acceptor.accept(
             proposer.ballot, proposer.value, rules: rules)
         guard answer == .yes else { return }
         saveVote(into: &actions)

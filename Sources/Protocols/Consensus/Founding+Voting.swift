@@ -146,7 +146,7 @@ extension Founding {
             send(.refusal(register, ballot, .held), to: ballot.node, into: &actions)
             return
         }
-        switch self[register].acceptor.prepare(ballot) {
+        switch record[register].acceptor.prepare(ballot) {
         case .promisedHigher(let higher):
             send(
                 .refusal(register, ballot, .promisedHigher(higher)), to: ballot.node, into: &actions
@@ -158,7 +158,7 @@ extension Founding {
             yield(to: ballot, at: now)
         case .again: break
         }
-        let accepted = self[register].acceptor.accepted
+        let accepted = record[register].acceptor.accepted
         // The previous release treats q promises as enough, and cannot parse a promise with a voter
         // list.
         let namesVoters = sendsVoterList(ballot.node) || quorum > certificateQuorum
@@ -181,7 +181,7 @@ extension Founding {
             send(.refusal(register, ballot, .held), to: ballot.node, into: &actions)
             return
         }
-        switch self[register].acceptor.accept(ballot, value, rules: rules) {
+        switch record[register].acceptor.accept(ballot, value, rules: rules) {
         case .promisedHigher(let higher):
             send(
                 .refusal(register, ballot, .promisedHigher(higher)), to: ballot.node, into: &actions
@@ -207,16 +207,6 @@ extension Founding {
                     for: VoteStatement(
                         generation: record.generation, ballot: ballot, value: value))),
             to: ballot.node, into: &actions)
-    }
-
-    subscript(register: RegisterKind) -> WriteOnceRegister {
-        get { register == .claim ? record.claim : record.outcome }
-        set {
-            switch register {
-            case .claim: record.claim = newValue
-            case .outcome: record.outcome = newValue
-            }
-        }
     }
 
     /// Whether the policy and the certified claim allow this value.

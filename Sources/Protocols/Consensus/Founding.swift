@@ -310,7 +310,7 @@ package struct Founding: Sendable {
 
     private mutating func noteSavedVotes() {
         for register in RegisterKind.allCases {
-            savedAcceptors[register] = self[register].acceptor
+            savedAcceptors[register] = record[register].acceptor
         }
     }
 

@@ -208,7 +208,7 @@ extension FoundingMessage {
             statement.encode(into: &writer)
             writer.write(UInt8(votes.count))
             for vote in votes { vote.encode(into: &writer) }
-        case .reset(let reset): reset.encode(into: &writer)
+        case .reset(let reset): writer.write(raw: reset.encoded)
         }
     }
 

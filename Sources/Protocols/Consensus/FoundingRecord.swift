@@ -59,6 +59,11 @@ package struct FoundingRecord: Hashable, Sendable {
         self.policyHash = policyHash
     }
 
+    package internal(set) subscript(register: RegisterKind) -> WriteOnceRegister {
+        get { register == .claim ? claim : outcome }
+        set { if register == .claim { claim = newValue } else { outcome = newValue } }
+    }
+
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 1_024)
         writer.write(Self.layoutVersion)

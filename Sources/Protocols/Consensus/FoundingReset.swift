@@ -1,6 +1,25 @@
 import Cryptography
 import MeshBase
 
+/// A reset or a choice: a statement about the bootstrap that is signed with the admin key.
+protocol AdminOrder {
+    static var label: String { get }
+    /// The encoding without the signature.
+    var fields: [UInt8] { get }
+    var signature: [UInt8] { get }
+    var encoded: [UInt8] { get }
+}
+
+extension AdminOrder {
+    func signedBytes(meshID: [UInt8], policyHash: Bytes32) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write(shortText: Self.label)
+        writer.write(short: meshID)
+        writer.write(policyHash)
+        return writer.bytes + fields
+    }
+}
+
 /// A statement, signed with the admin key, that voids all generations before `generation`. An
 /// operator uses it after losing too many voters, or to recreate the cluster.
 ///
@@ -11,12 +30,13 @@ import MeshBase
 ///     4     the new generation, 2...2^31-1
 ///     64    admin key signature over the label, the length-prefixed mesh ID, the policy hash
 ///           and the generation
-package struct FoundingReset: Hashable, Sendable {
+package struct FoundingReset: AdminOrder, Hashable, Sendable {
     package let generation: UInt32
     /// 64 bytes.
-    let signature: [UInt8]
+    private(set) var signature: [UInt8] = []
 
     package static let encodedCount = 68
+    static let label = "edgevpn-swift founding reset v1"
 
     /// - Parameters:
     ///   - generation: one more than the generation to end.
@@ -26,40 +46,17 @@ package struct FoundingReset: Hashable, Sendable {
     ) {
         precondition((2...FoundingMessage.generationLimit).contains(generation))
         self.generation = generation
-        signature = sign(
-            Self.signedBytes(generation: generation, meshID: meshID, policyHash: policyHash))
+        signature = sign(signedBytes(meshID: meshID, policyHash: policyHash))
         precondition(signature.count == 64, "a signature has 64 bytes")
     }
 
-    func isValid(
-        meshID: [UInt8], policyHash: Bytes32, root: NodeID, signer: any FoundingSigner
-    ) -> Bool {
-        let bytes = Self.signedBytes(
-            generation: generation, meshID: meshID, policyHash: policyHash)
-        return signer.verify(signature, bytes, by: root)
-    }
-
-    private static func signedBytes(
-        generation: UInt32, meshID: [UInt8], policyHash: Bytes32
-    ) -> [UInt8] {
-        var writer = ByteWriter(capacity: 128)
-        writer.write(shortText: "edgevpn-swift founding reset v1")
-        writer.write(short: meshID)
-        writer.write(policyHash)
+    var fields: [UInt8] {
+        var writer = ByteWriter()
         writer.write(generation)
         return writer.bytes
     }
 
-    package var encoded: [UInt8] {
-        var writer = ByteWriter(capacity: Self.encodedCount)
-        encode(into: &writer)
-        return writer.bytes
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.write(generation)
-        writer.write(raw: signature)
-    }
+    package var encoded: [UInt8] { fields + signature }
 
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
@@ -111,7 +108,7 @@ extension Founding {
         }
         if let recordProblem { throw FoundingCommandError(recordProblem) }
         if let choice = try? SplitBrainChoice(decoding: encoded) {
-            guard isSignedByAdminKey(choice) else {
+            guard isValid(choice) else {
                 throw FoundingCommandError(
                     "the choice is not signed with this mesh's admin key, or is for another "
                         + "generation"
@@ -141,15 +138,18 @@ extension Founding {
         guard let reset = try? FoundingReset(decoding: encoded),
             reset.generation <= record.generation
         else { return false }
-        return reset.isValid(
-            meshID: configuration.meshID, policyHash: policyHash, root: owner, signer: signer)
+        return isSigned(reset, by: owner)
     }
 
-    private func isSignedByAdminKey(_ reset: FoundingReset) -> Bool {
-        if configuration.keptOrders.contains(sha256(reset.encoded)) { return true }
+    func isSignedByAdminKey(_ order: some AdminOrder) -> Bool {
+        if configuration.keptOrders.contains(sha256(order.encoded)) { return true }
         guard let root = configuration.root else { return false }
-        return reset.isValid(
-            meshID: configuration.meshID, policyHash: policyHash, root: root, signer: signer)
+        return isSigned(order, by: root)
+    }
+
+    private func isSigned(_ order: some AdminOrder, by key: NodeID) -> Bool {
+        let bytes = order.signedBytes(meshID: configuration.meshID, policyHash: policyHash)
+        return signer.verify(order.signature, bytes, by: key)
     }
 
     mutating func receiveReset(

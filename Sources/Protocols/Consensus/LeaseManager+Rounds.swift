@@ -200,7 +200,7 @@ extension LeaseManager {
             sendVoters(.settled(name, round.ballot), into: &actions)
             if isVoter { settle(name, round.ballot, into: &actions) }
             unsettled.remove(name)
-            chosen(name, state, by: round.intent, at: now, into: &actions)
+            chosen(name, state, by: round.intent, at: now)
         case (.voters, .voters(let members)):
             let votes = round.votes.sorted { $0.key < $1.key }
                 .map { Vote(voter: $0.key, signature: $0.value) }

@@ -231,8 +231,7 @@ extension LeaseManager {
 
     /// Handles a value that a majority accepted.
     mutating func chosen(
-        _ name: String, _ state: LeaseState, by intent: Round.Intent, at now: BootInstant,
-        into actions: inout [LeaseAction]
+        _ name: String, _ state: LeaseState, by intent: Round.Intent, at now: BootInstant
     ) {
         switch intent {
         case .acquire(let id):

@@ -9,13 +9,14 @@ import MeshBase
 ///     32    the founder of the cluster to keep
 ///     64    admin key signature over the label, the length-prefixed mesh ID, the policy hash
 ///           and the fields above
-package struct SplitBrainChoice: Hashable, Sendable {
+package struct SplitBrainChoice: AdminOrder, Hashable, Sendable {
     package let generation: UInt32
     package let founder: NodeID
     /// 64 bytes.
-    let signature: [UInt8]
+    private(set) var signature: [UInt8] = []
 
     package static let encodedCount = 100
+    static let label = "edgevpn-swift founding choice v1"
 
     /// - Parameter sign: signs bytes with the admin key.
     package init(
@@ -24,39 +25,18 @@ package struct SplitBrainChoice: Hashable, Sendable {
     ) {
         self.generation = generation
         self.founder = founder
-        signature = sign(
-            Self.signedBytes(
-                generation: generation, founder: founder, meshID: meshID, policyHash: policyHash))
+        signature = sign(signedBytes(meshID: meshID, policyHash: policyHash))
         precondition(signature.count == 64, "a signature has 64 bytes")
     }
 
-    func isValid(
-        meshID: [UInt8], policyHash: Bytes32, root: NodeID, signer: any FoundingSigner
-    ) -> Bool {
-        let bytes = Self.signedBytes(
-            generation: generation, founder: founder, meshID: meshID, policyHash: policyHash)
-        return signer.verify(signature, bytes, by: root)
-    }
-
-    private static func signedBytes(
-        generation: UInt32, founder: NodeID, meshID: [UInt8], policyHash: Bytes32
-    ) -> [UInt8] {
-        var writer = ByteWriter(capacity: 160)
-        writer.write(shortText: "edgevpn-swift founding choice v1")
-        writer.write(short: meshID)
-        writer.write(policyHash)
+    var fields: [UInt8] {
+        var writer = ByteWriter()
         writer.write(generation)
         writer.write(founder)
         return writer.bytes
     }
 
-    package var encoded: [UInt8] {
-        var writer = ByteWriter(capacity: Self.encodedCount)
-        writer.write(generation)
-        writer.write(founder)
-        writer.write(raw: signature)
-        return writer.bytes
-    }
+    package var encoded: [UInt8] { fields + signature }
 
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
@@ -85,12 +65,8 @@ extension Founding {
     }
 
     /// Whether the choice is signed with the admin key and is for this generation.
-    func isSignedByAdminKey(_ choice: SplitBrainChoice) -> Bool {
-        guard choice.generation == record.generation else { return false }
-        if configuration.keptOrders.contains(sha256(choice.encoded)) { return true }
-        guard let root = configuration.root else { return false }
-        return choice.isValid(
-            meshID: configuration.meshID, policyHash: policyHash, root: root, signer: signer)
+    func isValid(_ choice: SplitBrainChoice) -> Bool {
+        choice.generation == record.generation && isSignedByAdminKey(choice)
     }
 
     /// Applies the operator's choice. A node of the discarded cluster drops its certificates, keeps
@@ -99,7 +75,7 @@ extension Founding {
         _ choice: SplitBrainChoice, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
         guard self.choice != choice else { return }
-        guard isSignedByAdminKey(choice) else {
+        guard isValid(choice) else {
             actions.append(.dropped(choice.generation == record.generation ? .badVote : .stale))
             return
         }
