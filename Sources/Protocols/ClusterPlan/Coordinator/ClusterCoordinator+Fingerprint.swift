@@ -30,10 +30,7 @@ extension ClusterCoordinator {
         print.mix(handover.nonce)
         print.mix(handover.sentAt)
         print.mix(handover.isDone)
-        for (node, fact) in mesh.siteFacts.sorted(by: { $0.key < $1.key }) {
-            print.mix(node)
-            print.mix(fact.encoded)
-        }
+        print.mix(mesh.siteFacts, \.encoded)
         if let sponsor = lifecycle.sponsor { print.mix(sponsor) }
         if let since = lifecycle.admissions.slotHeldSince { print.mix(since) }
         if let move = lifecycle.move {
@@ -71,24 +68,12 @@ extension MeshView {
             print.mix(name)
             print.mix(node)
         }
-        for owner in roleFacts.keys.sorted() {
-            print.mix(owner)
-            print.mix(roleFacts[owner]?.encoded ?? [])
-        }
+        print.mix(roleFacts, \.encoded)
         for member in confirmedList?.members ?? [] { print.mix(member.id) }
-        for owner in memberFacts.keys.sorted() {
-            print.mix(owner)
-            print.mix(memberFacts[owner]?.encoded ?? [])
-        }
-        for owner in conflicts.keys.sorted() {
-            print.mix(owner)
-            print.mix(conflicts[owner]?.bytes ?? [])
-        }
+        print.mix(memberFacts, \.encoded)
+        print.mix(conflicts, \.bytes)
         conflictAlarms.fingerprint(into: &print)
-        for owner in joinStatuses.keys.sorted() {
-            print.mix(owner)
-            print.mix(joinStatuses[owner]?.encoded ?? [])
-        }
+        print.mix(joinStatuses, \.encoded)
     }
 
     private func mixFounding(into print: inout Fingerprint) {
@@ -251,6 +236,16 @@ extension HostCommand {
         case .moveLeader: 15
         case .shareSecret: 16
         case .acceptSecret: 17
+        }
+    }
+}
+
+extension Fingerprint {
+    /// Mixes each owner and its fact, ascending by owner.
+    fileprivate mutating func mix<Fact>(_ facts: [NodeID: Fact], _ bytes: (Fact) -> [UInt8]) {
+        for (owner, fact) in facts.sorted(by: { $0.key < $1.key }) {
+            mix(owner)
+            mix(bytes(fact))
         }
     }
 }

@@ -148,7 +148,7 @@ package struct ClusterCoordinator: Sendable {
             case .refusal(let nonce, let reason):
                 lifecycle.handleRejection(nonce, reason, from: sender, at: now, random: &random)
             case .confirm(let nonce, let memberID):
-                lifecycle.handleConfirm(nonce, memberID, from: sender, at: now, random: &random)
+                lifecycle.handleConfirm(nonce, memberID, from: sender, at: now)
             case .leave(let nonce):
                 lifecycle.admissions.handleLeave(
                     nonce, from: peer, members: members, pending: pending, into: &actions)

@@ -68,21 +68,21 @@ package struct ClusterHealthState: Hashable, Sendable {
 
     /// The local node.
     package var node: NodeID
-    package var founding: FoundingSummary.Phase
+    package var founding: FoundingSummary.Phase = .ready
     /// All known machines, including this one.
-    package var machines: [NodeID: Machine]
-    package var members: [Member]
-    package var agents: [ClusterAgent]
+    package var machines: [NodeID: Machine] = [:]
+    package var members: [Member] = []
+    package var agents: [ClusterAgent] = []
     /// The target number of servers.
-    package var serverLimit: Int
+    package var serverLimit: Int = 3
     /// Nodes that were revoked with the admin key.
-    package var revoked: Set<NodeID>
+    package var revoked: Set<NodeID> = []
     /// The local datastore's last error message, for display only.
-    package var detail: String
+    package var detail: String = ""
     /// Whether this machine is the founder and its datastore failed to start.
     package var isFounderStartFailing = false
     /// Whether the cluster can be restored from a single server's data.
-    package var isRestorable: Bool
+    package var isRestorable: Bool = false
     package var condition = LocalCondition.working
     /// Whether this machine's datastore exited or failed to start several times in a row.
     package var isCrashLooping = false
@@ -96,22 +96,7 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var isMemberListReliable = true
     package var siteFacts: [NodeID: SiteFact] = [:]
 
-    package init(
-        node: NodeID, founding: FoundingSummary.Phase = .ready,
-        machines: [NodeID: Machine] = [:], members: [Member] = [], agents: [ClusterAgent] = [],
-        serverLimit: Int = 3, revoked: Set<NodeID> = [], detail: String = "",
-        isRestorable: Bool = false
-    ) {
-        self.node = node
-        self.founding = founding
-        self.machines = machines
-        self.members = members
-        self.agents = agents
-        self.serverLimit = serverLimit
-        self.revoked = revoked
-        self.detail = detail
-        self.isRestorable = isRestorable
-    }
+    package init(node: NodeID) { self.node = node }
 }
 
 // MARK: - Servers and the quorum

@@ -60,14 +60,12 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
         guard try reader.readByte() >= 1 else { throw .field("version") }
         cluster = try reader.readCluster()
         number = try reader.readUInt32()
-        guard let phase = Phase(rawValue: try reader.readByte()) else { throw .field("phase") }
+        phase = try reader.readCase("phase")
         proof = try reader.readBytes32()
         let count = Int(try reader.readByte())
         guard count <= ClusterRestoreRequest.memberLimit else { throw .field("count") }
-        var members: [NodeID] = []
+        members = []
         for _ in 0..<count { members.append(try reader.readNodeID()) }
-        self.phase = phase
-        self.members = members
     }
 
     /// Computes an HMAC that only a holder of cluster admin credentials can produce.
@@ -116,7 +114,6 @@ package struct ClusterRestoreResponse: Hashable, Sendable {
         guard try reader.readByte() >= 1 else { throw .field("version") }
         restorer = try reader.readNodeID()
         number = try reader.readUInt32()
-        guard let state = State(rawValue: try reader.readByte()) else { throw .field("state") }
-        self.state = state
+        state = try reader.readCase("state")
     }
 }

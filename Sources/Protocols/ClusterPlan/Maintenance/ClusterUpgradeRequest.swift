@@ -57,8 +57,7 @@ package struct ClusterUpgradeRequest: Hashable, Sendable {
         var reader = ByteReader(bytes)
         guard try reader.readByte() >= 1 else { throw .field("version") }
         number = try reader.readUInt64()
-        guard let phase = Phase(rawValue: try reader.readByte()) else { throw .field("phase") }
-        self.phase = phase
+        phase = try reader.readCase("phase")
         target = try reader.readNodeID()
         hash = try reader.readBytes32()
         proof = try reader.readBytes32()
@@ -123,12 +122,8 @@ package struct ClusterUpgradeResponse: Hashable, Sendable {
         var reader = ByteReader(bytes)
         guard try reader.readByte() >= 1 else { throw .field("version") }
         number = try reader.readUInt64()
-        guard let phase = ClusterUpgradeRequest.Phase(rawValue: try reader.readByte()) else {
-            throw .field("phase")
-        }
-        self.phase = phase
-        guard let state = State(rawValue: try reader.readByte()) else { throw .field("state") }
-        self.state = state
+        phase = try reader.readCase("phase")
+        state = try reader.readCase("state")
         text = try reader.readShortText()
     }
 }

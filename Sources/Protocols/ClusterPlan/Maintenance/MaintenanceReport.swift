@@ -80,7 +80,7 @@ extension MaintenanceReport {
     ///   - host: the machine's name.
     package func findings(at now: UInt64, host: String) -> [UpkeepFinding] {
         [
-            snapshotFinding(now, host), certificateFinding(now, host), caExpiryFinding(now, host),
+            snapshotFinding(now, host), certificateFinding(now, host), caExpiryFinding(now),
             imagesFinding(host),
         ].compactMap { $0 }
     }
@@ -136,7 +136,7 @@ extension MaintenanceReport {
             remedy: "restart K3s there to renew them")
     }
 
-    private func caExpiryFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
+    private func caExpiryFinding(_ now: UInt64) -> UpkeepFinding? {
         guard let end = caExpiry, end < now + MaintenanceReport.notice else { return nil }
         return UpkeepFinding(
             problem: end <= now

@@ -72,22 +72,14 @@ package struct UpgradeRun: Hashable, Sendable {
         say("verifying the file on \(counted(machines.count))")
     }
 
-    package var isOver: Bool {
-        switch stage {
-        case .done, .failed: true
-        case .checking, .waiting, .replacing: false
-        }
-    }
-
     /// - Returns: the request to publish now; `nil` if it is unchanged.
     package mutating func advance(_ view: View, at now: BootInstant) -> Request? {
-        guard !isOver else { return nil }
-        guard view.holdsLease else { return fail("lost the lease for this upgrade") }
         switch stage {
+        case .done, .failed: return nil
+        case _ where !view.holdsLease: return fail("lost the lease for this upgrade")
         case .checking: return check(view, now)
         case .waiting(let index): return wait(index, view, now)
         case .replacing(let index): return watch(index, view, now)
-        case .done, .failed: return nil
         }
     }
 

@@ -41,13 +41,10 @@ package struct RoleFact: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         guard try reader.readByte() == 1 else { throw .field("version") }
-        let cluster = try reader.readCluster()
-        guard let role = DatastoreRole(rawValue: try reader.readByte()) else {
-            throw .field("role")
-        }
-        let flag = try reader.readByte()
-        let name = try reader.readShortText()
-        self.init(cluster: cluster, role: role, isReady: flag & 1 != 0, name: name)
+        cluster = try reader.readCluster()
+        role = try reader.readCase("role")
+        isReady = try reader.readByte() & 1 != 0
+        name = try reader.readShortText()
     }
 }
 
@@ -144,6 +141,14 @@ extension ByteWriter {
 }
 
 extension ByteReader {
+    /// Reads a one-byte enumeration, and rejects an unknown value as an invalid `field`.
+    mutating func readCase<Value: RawRepresentable<UInt8>>(_ field: StaticString)
+        throws(DecodingFailure) -> Value
+    {
+        guard let value = Value(rawValue: try readByte()) else { throw .field(field) }
+        return value
+    }
+
     mutating func readCluster() throws(DecodingFailure) -> ClusterIdentity {
         let generation = try readUInt32()
         return ClusterIdentity(generation: generation, caHash: try readBytes32())

@@ -156,11 +156,7 @@ extension JoinMessage {
             self = .handOver(nonce: nonce, from: nodes)
         case 9: self = .handedOver(nonce: nonce)
         case 10: self = .secret(try reader.readLongBytes(limit: JoinMessage.partSize))
-        case 11:
-            guard let role = DatastoreRole(rawValue: try reader.readByte()) else {
-                throw .field("role")
-            }
-            self = .changeRole(role)
+        case 11: self = .changeRole(try reader.readCase("role"))
         default: throw .field("type")
         }
     }
@@ -169,10 +165,8 @@ extension JoinMessage {
         _ nonce: [UInt8], _ reader: inout ByteReader
     ) throws(DecodingFailure) -> JoinRequest {
         let cluster = try reader.readCluster()
-        guard let preference = RolePreference(rawValue: try reader.readByte()), preference != .none
-        else {
-            throw .field("preference")
-        }
+        let preference: RolePreference = try reader.readCase("preference")
+        guard preference != .none else { throw .field("preference") }
         let replaces = try reader.readUInt64()
         let request = try reader.readLongBytes(limit: requestLimit)
         guard !request.isEmpty else { throw .field("signing request") }
@@ -184,9 +178,7 @@ extension JoinMessage {
     private static func readPart(
         _ nonce: [UInt8], _ reader: inout ByteReader
     ) throws(DecodingFailure) -> GrantPart {
-        guard let role = DatastoreRole(rawValue: try reader.readByte()) else {
-            throw .field("role")
-        }
+        let role: DatastoreRole = try reader.readCase("role")
         let index = Int(try reader.readByte())
         let count = Int(try reader.readByte())
         guard (1...partLimit).contains(count), index < count else { throw .field("part") }

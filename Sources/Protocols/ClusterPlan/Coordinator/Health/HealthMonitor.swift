@@ -106,12 +106,17 @@ struct HealthMonitor: Sendable {
                 name: member.name, node: view.machine(behind: member), isVoter: !member.isLearner,
                 isStarted: member.isStarted, isStalled: observed.isStalled(member, at: now))
         }
-        var evidence = ClusterHealthState(
-            node: mesh.configuration.node, founding: mesh.founding.phase, machines: machines,
-            members: members.filter { isDiscoveryComplete || $0.node != nil },
-            agents: view.knownAgents.filter { isDiscoveryComplete || machines[$0.node] != nil },
-            serverLimit: mesh.wantedServers, revoked: revoked, detail: lifecycle.lastErrorMessage,
-            isRestorable: mesh.configuration.kind.isRestorable)
+        var evidence = ClusterHealthState(node: mesh.configuration.node)
+        evidence.founding = mesh.founding.phase
+        evidence.machines = machines
+        evidence.members = members.filter { isDiscoveryComplete || $0.node != nil }
+        evidence.agents = view.knownAgents.filter {
+            isDiscoveryComplete || machines[$0.node] != nil
+        }
+        evidence.serverLimit = mesh.wantedServers
+        evidence.revoked = revoked
+        evidence.detail = lifecycle.lastErrorMessage
+        evidence.isRestorable = mesh.configuration.kind.isRestorable
         evidence.isFounderStartFailing =
             cluster == nil && mesh.isParticipating && !lifecycle.lastErrorMessage.isEmpty
         // A K3s without the EtcdIsVoter condition still lists the previous servers after a restore.

@@ -43,6 +43,12 @@ struct JoinAttempt: Hashable, Sendable {
         return known.flatMap { $0 }
     }
 
+    /// Sets when to send the next request, and from then the time limit for a response.
+    mutating func scheduleRequest(at instant: BootInstant) {
+        sendAt = instant
+        giveUpAt = instant + ClusterTiming.joinResponseTimeout
+    }
+
     /// Drops the current server. Its nonce, and therefore any grant from it, becomes invalid.
     mutating func leaveTarget() {
         if let target { tried.append(target) }

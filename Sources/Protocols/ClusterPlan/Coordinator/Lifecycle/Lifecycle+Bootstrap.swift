@@ -9,7 +9,7 @@ extension Lifecycle {
                 actions.append(.host(.release(ready)))
                 enter(.running(ready, .server), at: now)
                 lastErrorMessage = ""
-                advanceRunning(ready, .server, mesh: mesh, at: now, into: &actions)
+                advanceRunning(.server, mesh: mesh, at: now, into: &actions)
             } else if !mesh.founding.isOwner || run.cluster != nil
                 || ready.generation != run.generation
             {

@@ -46,8 +46,7 @@ extension Lifecycle {
             }
             attempt.target = next
             attempt.nonce = random.bytes(JoinMessage.nonceCount)
-            attempt.sendAt = now.boot
-            attempt.giveUpAt = now.boot + ClusterTiming.joinResponseTimeout
+            attempt.scheduleRequest(at: now.boot)
         }
         if let target = attempt.target, let sendAt = attempt.sendAt, sendAt <= now.boot {
             attempt.sendAt = now.boot + ClusterTiming.requestInterval
@@ -124,16 +123,14 @@ extension Lifecycle {
     ) -> ClusterDropReason? {
         guard var attempt = attempt(nonce, sender) else { return .unexpected }
         attempt.answer = .wait(reason)
+        let range = reason == .full ? ClusterTiming.fullRetryRange : ClusterTiming.retryRange
+        let retryAt = now.boot + random.duration(in: range)
         if reason == .notServing {
             attempt.leaveTarget()
-            stage = .requesting(attempt)
-            notBefore = now.boot + random.duration(in: ClusterTiming.retryRange)
-            return nil
+            notBefore = retryAt
+        } else {
+            attempt.scheduleRequest(at: retryAt)
         }
-        let range = reason == .full ? ClusterTiming.fullRetryRange : ClusterTiming.retryRange
-        let sendAt = now.boot + random.duration(in: range)
-        attempt.sendAt = sendAt
-        attempt.giveUpAt = sendAt + ClusterTiming.joinResponseTimeout
         stage = .requesting(attempt)
         return nil
     }
@@ -152,14 +149,12 @@ extension Lifecycle {
 
     /// Only a node without local data gets here, so the member with its name is known to be lost.
     mutating func handleConfirm(
-        _ nonce: [UInt8], _ memberID: UInt64, from sender: NodeID, at now: Now,
-        random: inout SeededGenerator
+        _ nonce: [UInt8], _ memberID: UInt64, from sender: NodeID, at now: Now
     ) -> ClusterDropReason? {
         guard var attempt = attempt(nonce, sender), memberID != 0 else { return .unexpected }
         attempt.replaces = memberID
         attempt.answer = .replaces
-        attempt.sendAt = now.boot
-        attempt.giveUpAt = now.boot + ClusterTiming.joinResponseTimeout
+        attempt.scheduleRequest(at: now.boot)
         stage = .requesting(attempt)
         return nil
     }

@@ -102,7 +102,7 @@ struct Lifecycle: Sendable {
             }
         case .running(let cluster, let role):
             guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
-            advanceRunning(cluster, role, mesh: mesh, at: now, into: &actions)
+            advanceRunning(role, mesh: mesh, at: now, into: &actions)
         case .archivingData(let generation, let reason):
             if pending == nil, notBefore == nil {
                 order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
@@ -174,8 +174,7 @@ struct Lifecycle: Sendable {
     }
 
     mutating func advanceRunning(
-        _ cluster: ClusterIdentity, _ role: DatastoreRole, mesh: MeshView, at now: Now,
-        into actions: inout [ClusterAction]
+        _ role: DatastoreRole, mesh: MeshView, at now: Now, into actions: inout [ClusterAction]
     ) {
         guard pending == nil else { return }
         let isProbeDue = observed.probeAt.map { $0 <= now.boot } ?? false

@@ -26,10 +26,6 @@ struct MeshView: Sendable {
     /// When this run started. Peers may be undiscovered shortly afterward.
     var startedAt: BootInstant?
 
-    init(configuration: ClusterConfiguration) {
-        self.configuration = configuration
-    }
-
     mutating func replacePeers(with list: [ClusterPeer], at now: BootInstant) {
         peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })
         for node in revoked where node != configuration.node { peers[node] = nil }
