@@ -123,7 +123,7 @@ extension Simulation {
     private func checkAddresses() {
         for machine in machines {
             guard case .server(let cluster) = machine.disk.datastore,
-                let id = machine.withNode({ $0.configuration.identity.node.bytes.prefix64 }),
+                let id = machine.id?.bytes.prefix64,
                 let own = datastores.clusters[cluster]?.members.first(where: { $0.id == id })
             else { continue }
             let ipv4 = machine.withNode { $0.ipv4 }
@@ -172,7 +172,7 @@ extension Simulation {
 
     /// Whether every running node knows all others and has the sessions that it wants.
     package var isFullyConnected: Bool {
-        let present = Set(included.compactMap { $0.node?.configuration.identity.node })
+        let present = Set(included.compactMap(\.id))
         return included.allSatisfy { machine in
             guard let node = machine.node else { return false }
             let own = node.configuration.identity.node
@@ -210,7 +210,7 @@ extension Simulation {
     /// Checks that every acknowledged write can be read on every machine.
     private var writeProblems: [String] {
         for author in included {
-            guard let owner = author.node?.configuration.identity.node else { continue }
+            guard let owner = author.id else { continue }
             for (key, value) in author.written.sorted(by: { $0.key < $1.key }) {
                 for machine in included {
                     let held = machine.node?.ledgerEntries(bucket: "users")

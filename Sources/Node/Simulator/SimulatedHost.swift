@@ -131,7 +131,7 @@ extension Simulation {
     }
 
     private func perform(_ command: HostCommand, on machine: SimulatedMachine) -> HostReport? {
-        guard let node = machine.node?.configuration.identity.node else { return nil }
+        guard let node = machine.id else { return nil }
         if case .found(_, let generation, let deadline) = command {
             machine.host.deadline = max(machine.host.deadline, deadline)
             guard machine.clock.local(now) < deadline else {

@@ -88,6 +88,11 @@ final class SimulatedMachine {
     var outerAddress: IPAddress { routers.last?.address ?? address.ip }
 
     var name: String { "n\(index)" }
+
+    /// The node's ID and tunnel key; `nil` while the machine is down.
+    var id: NodeID? { withNode { $0.configuration.identity.node } }
+    var staticKey: StaticPublicKey? { withNode { $0.configuration.identity.staticKey.publicKey } }
+
     /// The LAN that all machines share, unless they have their own.
     static let network = IPPrefix(.v4(0xC0A8_0000), length: 16) ?? IPPrefix(host: .v4(0xC0A8_0000))
     var network = SimulatedMachine.network

@@ -152,17 +152,13 @@ extension Simulation {
 
     /// Injects a control frame from one member to another, bypassing the sender's node.
     package func say(_ frame: ControlFrame, as index: Int, to other: Int) {
-        guard let key = machines[index].node?.configuration.identity.staticKey.publicKey else {
-            return
-        }
+        guard let key = machines[index].staticKey else { return }
         step(machines[other], .controlFrame(frame.encode(), from: key))
     }
 
     /// Reports bulk traffic from one machine to another.
     package func sendBulk(from index: Int, to other: Int) {
-        guard let key = machines[other].node?.configuration.identity.staticKey.publicKey else {
-            return
-        }
+        guard let key = machines[other].staticKey else { return }
         step(machines[index], .bulkSent(key))
     }
 

@@ -87,15 +87,13 @@ extension Simulation {
     }
 
     func finish(_ task: MaintenanceTask, for part: MaintenancePart, on machine: SimulatedMachine) {
-        guard let node = machine.withNode({ $0.configuration.identity.node }) else { return }
+        guard let node = machine.id else { return }
         let result = result(of: task, on: machine, node)
         maintenanceObserver?(machine.index, task)
         guard machine.isUp else { return }
         // The task took effect, but the machine crashes before the node receives the result.
         guard machine.actionsUntilCrash == nil else { return crashNow(machine) }
-        perform(on: machine.index) {
-            $0.finishMaintenanceTask(of: part, with: result)
-        }
+        perform(on: machine.index) { $0.finishMaintenanceTask(of: part, with: result) }
     }
 
     private func result(of task: MaintenanceTask, on machine: SimulatedMachine, _ node: NodeID)
@@ -181,7 +179,7 @@ extension Simulation {
             entry.flatMap { try? ClusterRestoreRequest(decoding: $0.value) }?.members ?? []
         let excluded = datastores[node].checkpoint?.excluded ?? []
         for machine in machines where machine.host.isRunning {
-            guard let id = machine.node?.configuration.identity.node,
+            guard let id = machine.id,
                 id == node || members.contains(id) && !excluded.contains("\(id)")
             else { continue }
             report("\(restorer.name) resets the datastore while it runs on \(machine.name)")

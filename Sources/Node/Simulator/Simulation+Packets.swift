@@ -106,11 +106,8 @@ extension Simulation {
         return machine.withNode { $0.ipv4 } == address
             || machine.settings.offeredNetworks.contains { $0.contains(address) }
             || machine.settings.offersExit && !address.isPrivate
-            || machine.withNode { node in
-                let id = node.configuration.identity.node
-                return node.guestStatus(at: time).contains {
-                    $0.server == id && $0.addresses.contains(address)
-                }
+            || machine.withNode { $0.guestStatus(at: time) }?.contains {
+                $0.server == machine.id && $0.addresses.contains(address)
             } == true
     }
 
@@ -125,8 +122,7 @@ extension Simulation {
 
     /// Completes a handshake with a machine as a standard WireGuard client.
     func connectGuest(_ key: StaticPrivateKey, to machine: SimulatedMachine) {
-        guard let server = machine.withNode({ $0.configuration.identity.staticKey.publicKey })
-        else { return }
+        guard let server = machine.staticKey else { return }
         let (address, time) = (
             SocketAddress(ip: .v4(0xCB00_7105), port: 5_000), machine.clock.now(now)
         )

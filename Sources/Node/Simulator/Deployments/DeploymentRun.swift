@@ -141,6 +141,6 @@ package final class DeploymentRun {
 
     func id(of index: Int) -> NodeID {
         let machine = simulation.machines[index]
-        return machine.withNode { $0.configuration.identity.node } ?? machine.disk.identity.node
+        return machine.id ?? machine.disk.identity.node
     }
 }

@@ -247,12 +247,12 @@ final class FoundingChecker {
         }
         switch message.body {
         case .promise(let register, let ballot, let accepted, _):
-            let acceptor = (register == .claim ? record.claim : record.outcome).acceptor
+            let acceptor = record[register].acceptor
             if acceptor.promised != ballot || acceptor.accepted != accepted {
                 fail("I6: a promise is sent before it is on disk")
             }
         case .accepted(let register, let ballot, let hash, _):
-            let acceptor = (register == .claim ? record.claim : record.outcome).acceptor
+            let acceptor = record[register].acceptor
             if acceptor.accepted?.ballot != ballot || acceptor.accepted?.value.hash != hash {
                 fail("I6: a vote is sent before it is on disk")
             }

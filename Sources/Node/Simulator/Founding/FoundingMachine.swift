@@ -60,9 +60,7 @@ final class FoundingMachine {
         self.number = number
         self.isClone = isClone
         random = SeededGenerator(seed: seed &* 1_000 &+ UInt64(index))
-        cluster = ClusterCoordinator(
-            configuration: FoundingMachine.clusterConfiguration(
-                number: number, index: index, servers: servers))
+        cluster = FoundingMachine.coordinator(number: number, index: index, servers: servers)
     }
 
     /// Bounds the memory used for disk snapshots.
@@ -72,13 +70,12 @@ final class FoundingMachine {
 
     var name: String { isClone ? "n\(index)(clone)" : "n\(index)" }
 
-    static func clusterConfiguration(
-        number: Int, index: Int, servers: Int
-    ) -> ClusterConfiguration {
-        ClusterConfiguration(
+    static func coordinator(number: Int, index: Int, servers: Int) -> ClusterCoordinator {
+        let configuration = ClusterConfiguration(
             kind: .etcd, role: .auto, node: FoundingSimulation.node(number),
             staticPublicKey: key(number), serverLimit: servers, hostname: "n\(index)",
             zone: "sim.internal")
+        return ClusterCoordinator(configuration: configuration)
     }
 
     static func key(_ number: Int) -> StaticPublicKey {

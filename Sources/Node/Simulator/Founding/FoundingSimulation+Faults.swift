@@ -122,9 +122,8 @@ extension FoundingSimulation {
             Founding(
                 configuration: configuration, restoring: machine.disk.record,
                 at: self.clock(of: machine).boot, signer: KeyedHashSigner(node: machine.identity)))
-        machine.cluster = ClusterCoordinator(
-            configuration: FoundingMachine.clusterConfiguration(
-                number: machine.number, index: machine.index, servers: scenario.policy.servers))
+        machine.cluster = FoundingMachine.coordinator(
+            number: machine.number, index: machine.index, servers: scenario.policy.servers)
         tell("\(machine.name) starts\(reboots ? " after a boot" : "")")
         timeout(machine, midStepCrash)
         guard machine.isUp else { return }

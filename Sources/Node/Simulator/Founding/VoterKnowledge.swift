@@ -26,7 +26,7 @@ struct VoterKnowledge {
             if group[voter] == nil { group[voter] = Set(record.voters) }
         }
         for register in RegisterKind.allCases {
-            let acceptor = (register == .claim ? record.claim : record.outcome).acceptor
+            let acceptor = record[register].acceptor
             guard let ballot = acceptor.promised else { continue }
             if let accepted = acceptor.accepted, accepted.ballot == ballot {
                 let statement = VoteStatement(
