@@ -17,10 +17,10 @@ package struct NetlinkError: Error, Hashable, Sendable, CustomStringConvertible 
         reason = String(cString: nl_geterror(code))
     }
 
-    package init(operation: String, code: Int32, reason: String) {
-        self.operation = operation
-        self.code = code
-        self.reason = reason
+    package init(missingInterface name: String) {
+        operation = "find interface \(name)"
+        code = NLE_NODEV
+        reason = "no such device"
     }
 
     package var description: String { "cannot \(operation): \(reason)" }

@@ -47,8 +47,7 @@ package final class PersistentDevice: Sendable {
     ) throws(NetlinkError) {
         let netlink = try Netlink()
         guard let link = try netlink.interfaces().first(where: { $0.name == device.name }) else {
-            throw NetlinkError(
-                operation: "find interface \(device.name)", code: 19, reason: "no such device")
+            throw NetlinkError(missingInterface: device.name)
         }
         let wasLeft = link.alias == Self.mark(name)
         // The kernel may have filled in a number.
