@@ -8,14 +8,17 @@ import Foundation
 ///
 /// Our mesh is ready when ten sampled nodes list all others as alive. Nebula does not track its
 /// members, so it is ready when those nodes reach their successors. The idle cost is measured for
-/// 20 seconds after `--rest` seconds. More than 32 nodes need larger
+/// two minutes after `--rest` seconds. More than 32 nodes need larger
 /// `net.ipv4.neigh.default.gc_thresh*` and `net.ipv6.neigh.default.gc_thresh*` limits.
 enum SiteRun {
+    /// Nodes that start together also probe together, so a short window sees all probes or none.
+    private static let idleWindow: TimeInterval = 120
+
     static func run(_ arguments: [String]) throws {
         let options = try Options(
             arguments,
             defaults: [
-                "--nebula": "nebula", "--nodes": "100", "--rest": "60", "--baseline": "",
+                "--nebula": "nebula", "--nodes": "100", "--rest": "90", "--baseline": "",
                 "--limit": "300",
             ])
         let (count, rest) = (try options.count("--nodes"), try options.count("--rest"))
@@ -58,7 +61,7 @@ enum SiteRun {
         guard isReady else { return start + [deaths] }
         Thread.sleep(forTimeInterval: Double(rest))
         let before = Usage(of: processes)
-        Thread.sleep(forTimeInterval: 20)
+        Thread.sleep(forTimeInterval: idleWindow)
         let after = Usage(of: processes)
         let pings = try site.sample.compactMap { node in
             try vpn.stranger(node).map { address in
@@ -70,8 +73,8 @@ enum SiteRun {
         }
         return start + [
             deaths, String(format: "%.0f", before.bytes / 1e3),
-            String(format: "%.0f", (after.bytes - before.bytes) / 20),
-            String(format: "%.3f", (after.seconds - before.seconds) / 20 * 100),
+            String(format: "%.0f", (after.bytes - before.bytes) / idleWindow),
+            String(format: "%.3f", (after.seconds - before.seconds) / idleWindow * 100),
             median(pings).map { String(format: "%.1f", $0) } ?? "-",
         ]
     }
