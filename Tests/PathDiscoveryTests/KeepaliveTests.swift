@@ -24,6 +24,38 @@ func oneSidedKeepalive() {
     #expect((12...19).contains(network.sent[1]), "\(network.sent)")
 }
 
+@Test(
+    "Messages replace most probes on the same link, but none across links",
+    arguments: [true, false])
+func messagesPostponeProbes(onOneLink: Bool) {
+    var network = TestNetwork(2, onOneLink: onOneLink)
+    network.keepAlive(1, for: .seconds(2_000))
+    network.run(.seconds(100))
+    network.resetCounters()
+    for _ in 0..<30 {
+        network.sendMessage(from: 0, to: 1)
+        network.sendMessage(from: 1, to: 0)
+        network.run(.seconds(20))
+        #expect(network.state == .live)
+    }
+    // Each node's probes, and its responses to those of the other.
+    let probes = network.sent[0] - 30
+    #expect(onOneLink ? (2...6).contains(probes) : probes > 30, "\(probes)")
+}
+
+@Test("An idle on-link path that works in one direction only is detected within five minutes")
+func oneWayOnLinkPathBreaks() {
+    var network = TestNetwork(2)
+    network.keepAlive(1, for: .seconds(2_000))
+    network.run(.seconds(100))
+    network.losses = [0: .max]
+    for _ in 0..<15 {
+        network.sendMessage(from: 1, to: 0)
+        network.run(.seconds(20))
+    }
+    #expect(network.state == .broken)
+}
+
 /// There may be a NAT between them, and only members with live mappings can help to punch a hole.
 @Test("Both nodes send keepalives on a path that is not on-link")
 func acrossLinks() {

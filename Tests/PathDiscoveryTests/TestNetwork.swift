@@ -75,6 +75,13 @@ struct TestNetwork {
         execute(actions, of: 0)
     }
 
+    /// Sends a message that is not a path message, as the failure detector does.
+    mutating func sendMessage(from sender: Int, to receiver: Int) {
+        var actions: [PathAction] = []
+        finders[sender].send([1], to: node(receiver), random: &random, into: &actions)
+        execute(actions, of: sender)
+    }
+
     mutating func resetCounters() {
         sent = addresses.map { _ in 0 }
         sentTo = [:]

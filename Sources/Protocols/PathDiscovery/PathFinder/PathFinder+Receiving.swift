@@ -199,6 +199,10 @@ extension PathFinder {
         if let message {
             handle(message, of: node, from: source, at: now, random: &random, into: &actions)
         } else {
+            // The failure detector's messages show that a neighbor on a local link is still there.
+            if isNewest, peers[node]?.selected == source, localEndpoints.isOnLink(source) {
+                peers[node]?.paths[source]?.postponeProbe(at: now)
+            }
             actions.append(.message(from: node, opened.body))
         }
         if isFirstProof { actions.append(.keyProven(node)) }

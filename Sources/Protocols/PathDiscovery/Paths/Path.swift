@@ -69,6 +69,9 @@ struct Path {
     /// Allows for two lost probes on an idle path.
     static let validity = Duration.seconds(65)
 
+    /// Only a probe measures the RTT, and shows that the path also works towards the peer.
+    private static let postponementLimit: Duration = .seconds(240)
+
     /// A relayed probe crosses twice as many links, so more of them are lost by chance.
     private let minimumLossLimit: Int
 
@@ -99,6 +102,14 @@ struct Path {
     // MARK: - Events
 
     mutating func recordPacket() { hasReceived = true }
+
+    /// Lets a message from the peer stand in for the next probe of a live path.
+    mutating func postponeProbe(at now: BootInstant) {
+        guard state(at: now) == .live, outstanding.isEmpty, let lastProbe,
+            now - lastProbe < Self.postponementLimit
+        else { return }
+        lastResponse = now
+    }
 
     mutating func recordProbe(_ id: UInt64, at now: BootInstant) {
         if outstanding.count == Self.probeLimit { outstanding.removeFirst() }

@@ -33,11 +33,12 @@ extension PeerPaths {
         let use = TrafficState(of: self, hasExtraSocket: hasExtraSocket, at: now)
         return paths.compactMap { address, path in
             if isIdleBackup(path, at: address, use, now), isOnLink(address) { return nil }
-            guard var interval = probeInterval(of: path, at: address, use, now) else { return nil }
+            guard let interval = probeInterval(of: path, at: address, use, now) else { return nil }
+            guard let lastProbe = path.lastProbe else { return (address, now) }
             if address == selected, use.isDirect, !use.isActive, isOnLink(address) {
-                interval = Self.onLinkInterval
+                return (address, max(lastProbe, path.lastResponse ?? .zero) + Self.onLinkInterval)
             }
-            return (address, path.lastProbe.map { $0 + interval } ?? now)
+            return (address, lastProbe + interval)
         }
     }
 
