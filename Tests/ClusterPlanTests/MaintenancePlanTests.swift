@@ -128,9 +128,9 @@ import Testing
                   - "server: y"
                 etcd-snapshot-dir: "/mnt/s"  # big
                 """)
-        let files = [text, "etcd-snapshot-dir: /srv/s\n", "other: 1"]
-        #expect(K3sPlan.value(of: "etcd-snapshot-dir", inFiles: files) == "/srv/s")
-        #expect(K3sPlan.value(of: "etcd-snapshot-dir", inFiles: [text]) == "/mnt/s")
-        #expect(K3sPlan.value(of: "absent", inFiles: files) == nil)
+        let files = [text, "etcd-snapshot-dir: '/my disk/#1'\n", "other: 1"]
+        #expect(K3sPlan.items(of: "etcd-snapshot-dir", inFiles: files) == ["/my disk/#1"])
+        #expect(K3sPlan.items(of: "etcd-snapshot-dir", inFiles: [text]) == ["/mnt/s"])
+        #expect(K3sPlan.items(of: "absent", inFiles: files) == nil)
     }
 }

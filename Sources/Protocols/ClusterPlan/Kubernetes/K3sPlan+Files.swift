@@ -7,18 +7,6 @@ extension K3sPlan {
             .joined(separator: "\n")
     }
 
-    /// Returns the effective value, which comes from the last file that sets the key.
-    package static func value(of wanted: String, inFiles texts: [String]) -> String? {
-        for text in texts.reversed() {
-            for line in text.split(separator: "\n") where key(of: line) == wanted {
-                guard let colon = line.firstIndex(of: ":") else { continue }
-                let value = line[line.index(after: colon)...].prefix { $0 != "#" }
-                return String(value.filter { !"\"' \r".contains($0) })
-            }
-        }
-        return nil
-    }
-
     /// Keys may be quoted; an indented line belongs to the key above it.
     private static func key(of line: Substring) -> String? {
         guard line.first != " ", line.first != "#", let colon = line.firstIndex(of: ":") else {
