@@ -1,26 +1,20 @@
 import DataPlane
 import Logging
 import MeshNode
+import NetAddress
 import WireGuard
 
 extension ForwardingSnapshot {
     /// Converts a node's peers and relay channels for the packet threads.
-    init(_ peers: [ForwardingPeer], relaying: RelayingRoutes, budget: RelayBudget) {
-        let limit: UInt64? =
+    init(_ peers: [ForwardingPeer], relaying: ForwardingChannels, budget: RelayBudget) {
+        var channels = relaying
+        channels.bytesPerSecond =
             switch budget {
             case .off: 0
             case .limited(let bytesPerSecond): bytesPerSecond
             case .unlimited: nil
             }
-        self.init(
-            peers: peers,
-            channels: ForwardingChannels(
-                carried: relaying.carried.map {
-                    .init(channel: $0.channel, first: $0.first, second: $0.second)
-                },
-                ended: relaying.ended.map {
-                    .init(channel: $0.channel, relay: $0.relay, address: $0.address)
-                }, bytesPerSecond: limit))
+        self.init(peers: peers, channels: channels)
     }
 }
 

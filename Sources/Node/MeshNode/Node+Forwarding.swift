@@ -71,15 +71,9 @@ extension Node {
     }
 
     /// The relay channels for the packet threads.
-    package var relaying: RelayingRoutes {
-        RelayingRoutes(
+    package var relaying: ForwardingChannels {
+        ForwardingChannels(
             carried: reachability.paths.forwardedChannels, ended: reachability.paths.relayedChannels
         )
     }
-}
-
-/// The relay channels that this node forwards (`carried`) and terminates (`ended`).
-package struct RelayingRoutes: Hashable, Sendable {
-    package let carried: [ForwardedChannel]
-    package let ended: [RelayedChannel]
 }

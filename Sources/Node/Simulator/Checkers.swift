@@ -291,6 +291,6 @@ extension Simulation {
 struct ForwardingSample: Equatable {
     let snapshot: Int
     let peers: [ForwardingPeer]
-    let relaying: RelayingRoutes
+    let relaying: ForwardingChannels
     let internet: InternetPath
 }

@@ -168,21 +168,21 @@ extension PathFinder {
     // MARK: - Data plane
 
     /// The channels on which this node forwards, sorted.
-    package var forwardedChannels: [ForwardedChannel] {
+    package var forwardedChannels: [ForwardingChannels.TransitChannel] {
         relayServer.channels.sorted { $0.key < $1.key }.compactMap { number, channel in
             guard let first = unrelayedAddress(of: channel.first),
                 let second = unrelayedAddress(of: channel.second)
             else { return nil }
-            return ForwardedChannel(channel: number, first: first, second: second)
+            return .init(channel: number, first: first, second: second)
         }
     }
 
     /// The channels on which relays forward for this node, sorted.
-    package var relayedChannels: [RelayedChannel] {
+    package var relayedChannels: [ForwardingChannels.TerminatedChannel] {
         relayClient.channels.sorted { $0.value.number < $1.value.number }.compactMap {
             address, channel in
             unrelayedAddress(of: channel.relay).map {
-                RelayedChannel(channel: channel.number, relay: $0, address: address)
+                .init(channel: channel.number, relay: $0, address: address)
             }
         }
     }

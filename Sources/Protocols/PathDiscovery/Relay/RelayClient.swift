@@ -233,12 +233,3 @@ extension PeerPaths {
         return !paths.contains { $0.key != selected && $0.value.state(at: now) == .live }
     }
 }
-
-/// A channel that terminates at this node, for the data plane.
-package struct RelayedChannel: Hashable, Sendable {
-    package let channel: UInt32
-    /// The relay's address.
-    package let relay: SocketAddress
-    /// The peer's virtual address.
-    package let address: SocketAddress
-}

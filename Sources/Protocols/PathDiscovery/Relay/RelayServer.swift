@@ -76,10 +76,3 @@ package struct RelayServer {
         channels.values.contains { $0.first == node || $0.second == node }
     }
 }
-
-/// A channel that this node forwards, with both addresses, for the data plane.
-package struct ForwardedChannel: Hashable, Sendable {
-    package let channel: UInt32
-    package let first: SocketAddress
-    package let second: SocketAddress
-}
