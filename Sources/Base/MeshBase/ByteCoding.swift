@@ -45,6 +45,14 @@ package struct ByteReader {
         return bytes[offset]
     }
 
+    /// Reads a one-byte enumeration, and rejects an unknown value as an invalid `field`.
+    package mutating func readCase<Value: RawRepresentable<UInt8>>(_ field: StaticString)
+        throws(DecodingFailure) -> Value
+    {
+        guard let value = Value(rawValue: try readByte()) else { throw .field(field) }
+        return value
+    }
+
     /// Reads a byte that must be 0 or 1.
     package mutating func readFlag() throws(DecodingFailure) -> Bool {
         let flag = try readByte()

@@ -261,9 +261,7 @@ extension FoundingMessage {
     private static func register(from reader: inout ByteReader) throws(DecodingFailure)
         -> RegisterKind
     {
-        guard let register = RegisterKind(rawValue: try reader.readByte()) else {
-            throw .field("register")
-        }
+        let register: RegisterKind = try reader.readCase("register")
         return register
     }
 

@@ -73,9 +73,7 @@ struct GrantHeader {
 
     init(from reader: inout ByteReader, version: UInt8) throws(DecodingFailure) {
         guard try reader.readByte() == version else { throw .field("version") }
-        guard let role = DatastoreRole(rawValue: try reader.readByte()) else {
-            throw .field("role")
-        }
+        let role: DatastoreRole = try reader.readCase("role")
         self.role = role
         nonce = try reader.readBytes(JoinMessage.nonceCount)
         node = try reader.readNodeID()

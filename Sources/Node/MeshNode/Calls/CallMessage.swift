@@ -56,9 +56,7 @@ package struct CallMessage: Hashable, Sendable {
             body = .part(index: index, count: count, Array(reader.readRest()))
         case 4: body = .working
         case 5:
-            guard let reason = CallFailure(rawValue: try reader.readByte()) else {
-                throw .field("reason")
-            }
+            let reason: CallFailure = try reader.readCase("reason")
             body = .rejected(reason)
         default: throw .field("type")
         }

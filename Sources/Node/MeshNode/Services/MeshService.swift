@@ -85,7 +85,7 @@ extension MeshService {
 
     private init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
-        guard let kind = Kind(rawValue: try reader.readByte()) else { throw .field("kind") }
+        let kind: Kind = try reader.readCase("kind")
         self.init(
             kind: kind, namespace: try reader.readShortText(), name: try reader.readShortText())
         guard kind == .ingress || [namespace, name].allSatisfy(MachineRecord.isValidHostname) else {

@@ -175,8 +175,7 @@ extension EtcdPlan {
     /// Reads an agent's registration. Returns `nil` for other keys, which any client can write.
     package static func agent(key: String, value: String) -> ClusterAgent? {
         guard key.hasPrefix(agentPrefix),
-            let bytes = [UInt8](hex: key.dropFirst(agentPrefix.count)),
-            let node = Bytes32(bytes), value.utf8.count <= nameLimit
+            let node = Bytes32(hex: key.dropFirst(agentPrefix.count)), value.utf8.count <= nameLimit
         else { return nil }
         return ClusterAgent(name: printable(value, limit: nameLimit), node: NodeID(node))
     }

@@ -99,7 +99,7 @@ package struct K3sToken: Hashable, Sendable {
         guard text.hasPrefix("K10"), text.utf8.count > 70 else { return nil }
         let hex = text.dropFirst(3).prefix(64)
         let rest = text.dropFirst(67)
-        guard rest.hasPrefix("::"), let bytes = [UInt8](hex: hex), let hash = Bytes32(bytes),
+        guard rest.hasPrefix("::"), let hash = Bytes32(hex: hex),
             let colon = rest.dropFirst(2).firstIndex(of: ":")
         else { return nil }
         let user = String(rest.dropFirst(2)[..<colon])

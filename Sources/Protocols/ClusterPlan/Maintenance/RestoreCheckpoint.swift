@@ -57,8 +57,7 @@ package struct RestoreCheckpoint: Codable, Hashable, Sendable {
             fields[line[..<equals]] = line[line.index(after: equals)...]
         }
         guard let number = fields["number"].flatMap({ UInt32($0) }),
-            let restorer = fields["restorer"].flatMap({ [UInt8](hex: $0) })
-                .flatMap({ Bytes32($0) }),
+            let restorer = fields["restorer"].flatMap({ Bytes32(hex: $0) }),
             let stage = fields["stage"].flatMap({ Stage(rawValue: String($0)) })
         else { return nil }
         self.init(

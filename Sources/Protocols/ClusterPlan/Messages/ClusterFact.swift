@@ -141,14 +141,6 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Reads a one-byte enumeration, and rejects an unknown value as an invalid `field`.
-    mutating func readCase<Value: RawRepresentable<UInt8>>(_ field: StaticString)
-        throws(DecodingFailure) -> Value
-    {
-        guard let value = Value(rawValue: try readByte()) else { throw .field(field) }
-        return value
-    }
-
     mutating func readCluster() throws(DecodingFailure) -> ClusterIdentity {
         let generation = try readUInt32()
         return ClusterIdentity(generation: generation, caHash: try readBytes32())

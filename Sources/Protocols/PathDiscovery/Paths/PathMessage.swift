@@ -136,9 +136,7 @@ package enum PathMessage: Hashable {
         case .relayRefused:
             self = .relayRefused(to: try reader.readNodeID())
         case .portGuessing:
-            guard let step = PortGuessingStep(rawValue: try reader.readByte()) else {
-                throw .field("step")
-            }
+            let step: PortGuessingStep = try reader.readCase("step")
             self = .portGuessing(step, try SocketAddress(from: &reader))
         case nil:
             throw .field("path message kind")
