@@ -41,10 +41,3 @@ extension NodeRuntime {
     /// The mesh's name in the token, which is not unique.
     package var meshName: String { node.configuration.token.name }
 }
-
-extension Node {
-    /// Reads a value in place. A read through a class property copies the node, which retains
-    /// hundreds of references.
-    @inline(never)
-    mutating func peek<Value>(_ body: (inout Node) -> Value) -> Value { body(&self) }
-}

@@ -358,7 +358,7 @@ package actor NodeRuntime {
     private func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
         namesAreDirty = true
         forwardingIsDirty = true
-        host?.update { $0.addresses = node.interfaceAddresses }
+        host?.update { $0.addresses = interfaceAddresses(of: node) }
         proxy?.setAddresses(ipv4: ipv4, ipv6: ipv6)
         listenForQueries(ipv4: ipv4, ipv6: ipv6)
         exposure?.listen(ipv4: ipv4, ipv6: ipv6)

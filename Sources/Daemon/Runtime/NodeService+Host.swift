@@ -79,7 +79,7 @@ extension HostIntent {
         forwarding.managesPods = options.clusterKind.needsPodNetwork
         self.forwarding = forwarding
         ingress = IngressIntent(options, node)
-        addresses = node.interfaceAddresses
+        addresses = interfaceAddresses(of: node)
         routes = node.routedSubnets
         exit = options.exitNode.map { _ in
             var exit = ExitIntent(
@@ -125,17 +125,13 @@ extension DaemonOptions {
     }
 }
 
-extension Node {
-    /// The addresses of the TUN interface. Their prefixes route the mesh's ranges to it.
-    var interfaceAddresses: [InterfaceAddress] {
-        [
-            ipv4.flatMap {
-                InterfaceAddress($0, prefixLength: configuration.token.ipv4Range.length)
-            },
-            InterfaceAddress(ipv6, prefixLength: 48),
-            cluster.servicePrefixes(of: configuration.identity.node, machines).first.flatMap {
-                InterfaceAddress($0.address, prefixLength: 32)
-            },
-        ].compactMap { $0 }
-    }
+/// The addresses of the TUN interface. Their prefixes route the mesh's ranges to it.
+func interfaceAddresses(of node: Node) -> [InterfaceAddress] {
+    let served = node.cluster.servicePrefixes(of: node.configuration.identity.node, node.machines)
+    let length = node.configuration.token.ipv4Range.length
+    return [
+        node.ipv4.flatMap { InterfaceAddress($0, prefixLength: length) },
+        InterfaceAddress(node.ipv6, prefixLength: 48),
+        served.first.flatMap { InterfaceAddress($0.address, prefixLength: 32) },
+    ].compactMap { $0 }
 }

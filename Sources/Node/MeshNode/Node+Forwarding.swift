@@ -11,8 +11,7 @@ extension Node {
     /// The forwarding entries for all members and for the guests served here.
     package var forwarding: [ForwardingPeer] {
         let machines = machines
-        return members.keys.sorted().compactMap { forwarding(to: $0, machines) } + guestForwarding
-            + restrictedForwarding
+        return members.keys.sorted().compactMap { forwarding(to: $0, machines) } + otherForwarding
     }
 
     /// Returns the ``forwarding`` entry of the member or guest that owns a session.
@@ -20,17 +19,13 @@ extension Node {
         if let member = membership.member(ofSession: localIndex) {
             return forwarding(to: member, machines)
         }
-        return (guestForwarding + restrictedForwarding).first { peer in
-            peer.receiving.contains { $0.localIndex == localIndex }
-        }
+        return otherForwarding.first { $0.receiving.contains { $0.localIndex == localIndex } }
     }
 
-    private var guestForwarding: [ForwardingPeer] {
-        guests.tunnels.isEmpty ? [] : guests.forwarding(routedSubnets: routedSubnets, machines)
-    }
-
-    private var restrictedForwarding: [ForwardingPeer] {
-        restricted.forwarding.filter { guests.book.guests[$0.key] == nil }
+    /// The entries of guests and of restricted sessions.
+    private var otherForwarding: [ForwardingPeer] {
+        (guests.tunnels.isEmpty ? [] : guests.forwarding(routedSubnets: routedSubnets, machines))
+            + restricted.forwarding.filter { guests.book.guests[$0.key] == nil }
     }
 
     private func forwarding(to node: NodeID, _ machines: MachineDirectory) -> ForwardingPeer? {

@@ -50,6 +50,12 @@ extension Node {
         cluster.serviceEnvironment(zone: configuration.zone, guests: guests.book, machines)
     }
 
+    /// Accesses the node in place. A read through a class property would copy hundreds of references.
+    @inlinable @inline(never)
+    package mutating func peek<Value>(_ body: (inout Node) throws -> Value) rethrows -> Value {
+        try body(&self)
+    }
+
     package func ledgerEntries(bucket: String?) -> [LedgerEntry] { records.entries(bucket: bucket) }
 
     package func clusterHealth(at now: BootInstant) -> ClusterHealthState {

@@ -195,11 +195,7 @@ package struct Node {
     /// node and the next one.
     private mutating func changeSettings(to new: NodeSettings) {
         guard new != settings else { return }
-        routes.settingsChanged(from: settings, to: new, at: context.now.boot)
-        // After a rename, the exit node's name may belong to another machine than this one.
-        if new.exitNode != settings.exitNode || routes.exit.machine == id {
-            routes.exit = ExitNodeTracker(new)
-        }
+        routes.settingsChanged(from: settings, to: new, on: id, at: context.now.boot)
         configuration.settings = new
         context.revisions.settings &+= 1
         records.setHostname(new.hostname, &context)

@@ -171,7 +171,7 @@ final class SimulatedMachine {
     /// Accesses the node in place, because even a read from a copy costs many retains. Returns
     /// `nil` while the machine is down.
     func withNode<Result>(_ body: (inout Node) throws -> Result?) rethrows -> Result? {
-        try node?.apply(body)
+        try node?.peek(body)
     }
 
     /// Returns a session's peer from the latest forwarding snapshot.
@@ -213,14 +213,6 @@ final class SimulatedMachine {
         if wakes.second != second { wakes = (second, 0) }
         wakes.count += 1
         return wakes.count
-    }
-}
-
-extension Node {
-    fileprivate mutating func apply<Result>(_ body: (inout Node) throws -> Result) rethrows
-        -> Result
-    {
-        try body(&self)
     }
 }
 

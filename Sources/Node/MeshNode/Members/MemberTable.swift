@@ -37,4 +37,13 @@ final class MemberChange: Sendable {
     init(id: NodeID, before: Member?, after: Member?) {
         (self.id, self.before, self.after) = (id, before, after)
     }
+
+    var hasReturned: Bool { after?.state == .alive && before?.state != .alive }
+
+    /// Whether the member may have restarted with another admin log. Earlier releases have none.
+    var mayHaveAnotherLog: Bool {
+        guard let after, after.facts.release >= .hasAdminLog else { return false }
+        return hasReturned || after.sending != nil && after.sending != before?.sending
+            || after.facts[.release] != before?.facts[.release]
+    }
 }

@@ -44,20 +44,10 @@ extension Node {
             return
         }
         if member.certificate != change.before?.certificate { follow(member.certificate) }
-        let hasReturned = member.state == .alive && change.before?.state != .alive
-        if hasReturned { records.ledger.markSeenAlive(id) }
+        if change.hasReturned { records.ledger.markSeenAlive(id) }
         guard member.isConnected else { return }
-        guard wasConnected else {
-            trust.connect(id, &context)
-            return records.connected(id, pullsOwners: member.pullsOwners, &context)
-        }
-        // It may have restarted with another log. Earlier releases would never respond.
-        let isNewSession = member.sending != nil && member.sending != change.before?.sending
-        if hasReturned || isNewSession || member.facts[.release] != change.before?.facts[.release],
-            member.facts.release >= .hasAdminLog
-        {
-            trust.connect(id, &context)
-        }
+        if !wasConnected || change.mayHaveAnotherLog { trust.connect(id, &context) }
+        if !wasConnected { records.connected(id, pullsOwners: member.pullsOwners, &context) }
     }
 
     private mutating func follow(_ certificate: MembershipCertificate) {

@@ -102,7 +102,7 @@ struct Routes: Sendable {
 
     /// Forgets the subnets that are no longer configured, and schedules a reevaluation.
     mutating func settingsChanged(
-        from former: NodeSettings, to settings: NodeSettings, at now: BootInstant
+        from former: NodeSettings, to settings: NodeSettings, on node: NodeID, at now: BootInstant
     ) {
         attached = attached.filter {
             settings.offeredNetworks.contains($0)
@@ -110,6 +110,10 @@ struct Routes: Sendable {
         }.union(reached(settings))
         deadline = now
         if settings.exitFallback != former.exitFallback { exit.endBypass() }
+        // After a rename, the exit node's name may belong to another machine than this one.
+        if settings.exitNode != former.exitNode || exit.machine == node {
+            exit = ExitNodeTracker(settings)
+        }
     }
 
     /// Selects the next hop of each subnet.
