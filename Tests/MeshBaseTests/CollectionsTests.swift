@@ -85,3 +85,14 @@ func fingerprintsAreDeterministic() {
                 $0.mix(2); $0.mix(1)
             })
 }
+
+@Test("The shared sort has the same stable order as the standard one", arguments: [0, 1, 2, 500])
+func sharedSortMatchesStandardSort(count: Int) {
+    var random = SeededGenerator(seed: 1)
+    var pairs = (0..<count).map { (key: random.next() % 8, position: $0) }
+    var expected = ContiguousArray(pairs)
+    expected.sort { $0.key < $1.key }
+    #expect(pairs.map(\.key).sorted() == expected.map(\.key))
+    pairs.sort { $0.key < $1.key }
+    #expect(pairs.map(\.position) == expected.map(\.position))
+}
