@@ -55,6 +55,10 @@ package final class RootHelper: Sendable {
         ProcessLog.format = options.logFormat
         let helper = RootHelper(setup, options, channel)
         channel.send(HelperChannel.Message(call: 0, true))
+        try? WorkerThread(name: "evpn-request") {
+            sleep(10)
+            StartupMemory.release()
+        }.detach()
         while let message = channel.receive() { helper.accept(message) }
         _exit(0)
     }
