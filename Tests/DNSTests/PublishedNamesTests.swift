@@ -84,7 +84,8 @@ struct PublishedNamesTests {
         let original = try entry(
             "web", "A 10.1.0.7", "60 TXT \"a b\"", "nonsense", "A 10.1.0.7", "TYPE9999 \\# 0")
         #expect(original.records.map(\.ttl) == [20, 60, 20])
-        let again = PublishedName(key: original.key(zone: zone), value: original.value, zone: zone)
+        let again = PublishedName(
+            key: PublishedName.key(original.owner, zone: zone), value: original.value, zone: zone)
         #expect(again == original)
         #expect(PublishedName.key(.name(try name("Web.Rack2")), zone: zone) == "web.rack2")
         // Keys must be canonical, or one name could have two entries.

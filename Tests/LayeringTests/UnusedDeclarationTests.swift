@@ -14,7 +14,7 @@ import Testing
 
     /// Names that only tests use, because they have no other access to that behavior.
     private static let forTests: Set<String> = [
-        "knownSources", "knownOwners", "allSupport", "skipsUnknown", "enterNew", "inject",
+        "knownSources", "knownOwners", "allSupport", "skipsUnknown", "enterNew",
         "recordedDatagrams", "isPulling", "confinesGuests",
     ]
 

@@ -157,7 +157,7 @@ struct SystemTests {
         first.ring()
         second.ring()
         #expect(Set(poller.wait(until: .distantFuture)) == [1, 2])
-        poller.remove(first.descriptor)
+        first.answer()
         second.answer()
         let deadline = SystemClock.boot() + .milliseconds(5)
         #expect(poller.wait(until: deadline) == [])

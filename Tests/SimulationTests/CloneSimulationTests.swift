@@ -182,7 +182,7 @@ struct CloneSimulationTests {
         world.run(until: world.now + .seconds(6))
         for index in 0...1 {
             let before = world.pongs(of: index)
-            world.command(.ping(id: 1, original), on: index)
+            world.inject(.command(.ping(id: 1, original)), into: index)
             world.run(until: world.now + .seconds(1))
             #expect(world.pongs(of: index) == before + 1, "\(world.traceTail())")
         }

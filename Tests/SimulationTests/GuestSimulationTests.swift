@@ -48,13 +48,13 @@ private struct Phone {
             let own = route.receiving.first(where: { $0.localIndex == session.remoteIndex })
         else { return false }
         if route.sending !== own {
-            world.receive(.sessionConfirmed(localIndex: own.localIndex), on: index)
+            world.inject(.sessionConfirmed(localIndex: own.localIndex), into: index)
         }
         return true
     }
 
     private func tell(_ datagram: [UInt8], to index: Int, of world: Simulation) -> [[UInt8]] {
-        world.receive(.datagram(datagram, from: address), on: index).compactMap {
+        world.inject(.datagram(datagram, from: address), into: index).compactMap {
             if case .send(let bytes, address) = $0 { bytes } else { nil }
         }
     }

@@ -19,7 +19,8 @@ struct MeteredTests {
 
     private func reaches(_ target: Int, from source: Int, in world: Simulation) throws -> Bool {
         let pongs = world.pongs(of: source)
-        world.command(.ping(id: 1, try #require(world.status(of: target)).id), on: source)
+        world.inject(
+            .command(.ping(id: 1, try #require(world.status(of: target)).id)), into: source)
         return world.run(until: world.now + .seconds(10)) { $0.pongs(of: source) > pongs }
     }
 

@@ -139,7 +139,7 @@ func holePunchingCrossesPermissiveRouters() {
         let pongs = world.pongs(of: near)
         let begin = world.now
         for second in 0..<5 as Range<UInt32> where world.pongs(of: near) == pongs {
-            world.command(.ping(id: UInt32(near) << 8 | second, other), on: near)
+            world.inject(.command(.ping(id: UInt32(near) << 8 | second, other)), into: near)
             world.run(until: world.now + .seconds(1)) { $0.pongs(of: near) > pongs }
         }
         #expect(world.pongs(of: near) > pongs, "\(near) to \(far): \(world.now - begin)")

@@ -52,7 +52,7 @@ func prefersLossyDirectPathToRelay() {
         world.run(until: world.now + .seconds(60)) { $0.isFullyConnected }
         for second in 0..<120 {
             if second % 2 == 0, let other = world.status(of: 2)?.id {
-                world.command(.ping(id: UInt32(second), other), on: 1)
+                world.inject(.command(.ping(id: UInt32(second), other)), into: 1)
             }
             world.run(until: world.now + .seconds(1))
             guard second >= 30 else { continue }
@@ -108,7 +108,7 @@ func prefersLossyDirectPathToRelay() {
                 beat += 1
                 for (near, far) in [(1, 2), (2, 1)] {
                     guard let other = world.status(of: far)?.id else { continue }
-                    world.command(.ping(id: beat * 2 + UInt32(near), other), on: near)
+                    world.inject(.command(.ping(id: beat * 2 + UInt32(near), other)), into: near)
                 }
                 if world.run(until: world.now + .milliseconds(500), isDone: bothDirect) {
                     return true
@@ -159,8 +159,9 @@ func prefersLossyDirectPathToRelay() {
                 beat += 1
                 for (near, far) in [(pair[0], pair[1]), (pair[1], pair[0])] {
                     guard let other = world.status(of: far)?.id else { continue }
-                    world.command(
-                        .ping(id: beat * 2 + UInt32(near == pair[0] ? 0 : 1), other), on: near)
+                    world.inject(
+                        .command(.ping(id: beat * 2 + UInt32(near == pair[0] ? 0 : 1), other)),
+                        into: near)
                 }
                 world.run(until: world.now + .milliseconds(100))
             }

@@ -140,7 +140,7 @@ func memberMovesToAnotherAddress() {
         expectConvergedQuickly(world)
         let pongs = world.pongs(of: 0)
         if let peer = world.node(of: 1)?.configuration.identity.node {
-            world.command(.ping(id: 1, peer), on: 0)
+            world.inject(.command(.ping(id: 1, peer)), into: 0)
         }
         world.run(until: world.now + .seconds(2))
         #expect(world.pongs(of: 0) == pongs + 1, "\(world.traceTail())")

@@ -30,7 +30,7 @@ private func timeToAnswer(
     let (begin, pongs) = (world.now, world.pongs(of: near))
     for second in 0..<seconds {
         let id = UInt32(truncatingIfNeeded: begin.nanoseconds / 1_000_000) &+ second
-        world.command(.ping(id: id, other), on: near)
+        world.inject(.command(.ping(id: id, other)), into: near)
         let isAnswered = world.run(until: world.now + .seconds(1)) { $0.pongs(of: near) > pongs }
         if isAnswered { return world.now - begin }
     }

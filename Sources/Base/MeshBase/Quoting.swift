@@ -35,7 +35,6 @@ extension String {
     package func escaping(_ escapes: [Unicode.Scalar: String]) -> String {
         unicodeScalars.map { escapes[$0] ?? String($0) }.joined()
     }
-
 }
 
 extension Unicode.Scalar {

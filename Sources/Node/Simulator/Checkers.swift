@@ -246,11 +246,6 @@ extension Simulation {
         story.suffix(count).joined(separator: "\n")
     }
 
-    /// Sends a command to a node, as its API would.
-    package func command(_ command: NodeCommand, on index: Int) {
-        step(machines[index], .command(command))
-    }
-
     /// One node's status, `nil` while it is down.
     package func status(of index: Int) -> NodeStatus? {
         machines[index].node?.status(at: machines[index].clock.local(now))
@@ -280,11 +275,6 @@ extension Simulation {
 
     /// Returns the number of ping replies that the machine received.
     package func pongs(of index: Int) -> Int { machines[index].pongs }
-
-    /// Feeds an arbitrary input to a node.
-    package func inject(_ input: NodeInput, into index: Int) {
-        step(machines[index], input)
-    }
 }
 
 /// What a node would pass to its packet threads.

@@ -131,7 +131,7 @@ extension Simulation {
         var (requests, results) = ([TunnelAction](), [TunnelAction]())
         device.connect(server, at: time, random: &random, into: &requests)
         for case .send(let initiation, _) in requests {
-            let responses = receive(.datagram(initiation, from: address), on: machine.index)
+            let responses = inject(.datagram(initiation, from: address), into: machine.index)
             for case .send(let response, address) in responses {
                 device.receive(
                     response, from: machine.address, at: time, random: &random, into: &results)

@@ -205,11 +205,13 @@ package final class Simulation {
             wallError: error == 0 ? 0 : Int64.random(in: -error...error, using: &random))
     }
 
-    func step(_ machine: SimulatedMachine, _ input: NodeInput) { receive(input, on: machine.index) }
+    func step(_ machine: SimulatedMachine, _ input: NodeInput) {
+        inject(input, into: machine.index)
+    }
 
     /// Passes an input to a machine's node, and returns the actions that it has executed.
     @discardableResult
-    package func receive(_ input: NodeInput, on index: Int) -> [NodeAction] {
+    package func inject(_ input: NodeInput, into index: Int) -> [NodeAction] {
         let machine = machines[index]
         guard machine.isUp else { return [] }
         observer?(machine.index, input)

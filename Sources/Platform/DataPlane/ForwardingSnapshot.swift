@@ -1,6 +1,5 @@
 import AccessPolicy
 import Cryptography
-import MeshBase
 import NetAddress
 import WireGuard
 

@@ -190,8 +190,6 @@ struct SessionTable: BitwiseCopyable {
         entries.deallocate()
     }
 
-    var capacity: Int { mask + 1 }
-
     /// Returns the session's position, or -1.
     @inline(__always)
     func find(_ localIndex: UInt32) -> Int {

@@ -54,10 +54,6 @@ package struct Poller: ~Copyable {
         try poller.add(watched, .input, token: token)
     }
 
-    package func remove(_ watched: Int32) {
-        poller.remove(watched)
-    }
-
     /// Waits for input or until `deadline`; `nil` waits for input alone.
     ///
     /// - Returns: The tokens that are ready, at most 16; empty when the deadline passed or a

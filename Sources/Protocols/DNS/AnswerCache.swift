@@ -54,8 +54,6 @@ package struct AnswerCache {
         self.capacity = max(1, capacity)
     }
 
-    package var count: Int { slots.count }
-
     /// Returns the fresh or stale reply for `key`, or `nil` if there is none or it is too old to
     /// serve stale.
     mutating func find(_ key: QueryKey, at now: BootInstant) -> Hit? {

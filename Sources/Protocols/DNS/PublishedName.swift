@@ -61,8 +61,6 @@ package struct PublishedName: Hashable, Sendable {
         }
     }
 
-    package func key(zone: DNSName) -> String { PublishedName.key(owner, zone: zone) }
-
     package var value: [UInt8] {
         Array(
             records.map { "\($0.ttl) \($0.data.type) \($0.data.text)" }.joined(separator: "\n").utf8

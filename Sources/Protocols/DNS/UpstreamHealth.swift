@@ -1,5 +1,4 @@
 import MeshBase
-import NetAddress
 
 /// Recent latency and failure statistics for an upstream.
 struct UpstreamHealth {

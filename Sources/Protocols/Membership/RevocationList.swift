@@ -31,8 +31,6 @@ package struct RevocationList: Hashable, Sendable {
         raiseMinimumEpoch(to: other.minimumEpoch)
     }
 
-    package var isEmpty: Bool { self == RevocationList() }
-
     package func covers(_ certificate: MembershipCertificate) -> Bool {
         if let serial = serials[certificate.nodeID], certificate.serial <= serial { return true }
         return issuers.contains(certificate.delegation.issuer) || certificate.epoch < minimumEpoch

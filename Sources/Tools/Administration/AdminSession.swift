@@ -168,7 +168,6 @@ package struct AdminSession {
             try await Task.sleep(for: .milliseconds(200))
         }
     }
-
 }
 
 extension APIClient {

@@ -71,5 +71,4 @@ package struct Prompt {
         }
         return answer
     }
-
 }

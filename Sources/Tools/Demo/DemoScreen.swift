@@ -93,7 +93,6 @@ struct DemoScreen {
         let time = step.sinceStart.map { " [\(rounded($0, 2)) s]" } ?? ""
         return mark + step.name + time + (step.detail.isEmpty ? "" : ": \(step.detail)")
     }
-
 }
 
 private func terminalWidth() -> Int {

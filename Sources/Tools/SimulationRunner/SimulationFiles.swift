@@ -10,11 +10,7 @@ func save(_ lines: [String], to file: String) throws {
 
 func contents(of file: String, option: String) throws -> String {
     // The log of a long run is several megabytes.
-    guard let text = fileText(file, limit: 1 << 28) else {
-        throw CommandFailure.usageError(
-            option, "cannot read \(file)", fix: "specify a readable file")
-    }
-    return text
+    String(decoding: try readFile(file, limit: 1 << 28, option: option), as: UTF8.self)
 }
 
 func unwritable(_ file: String, option: String) -> CommandFailure {

@@ -187,7 +187,7 @@ final class AdministeredMesh {
         paths.timeout(at: world.now, random: &random, into: &sends)
         guard case .send(let hello, _)? = sends.first else { throw NoHello() }
         try #require(world.node(of: index) != nil)
-        return world.receive(.datagram(hello, from: source), on: index).contains {
+        return world.inject(.datagram(hello, from: source), into: index).contains {
             if case .send(_, source) = $0 { true } else { false }
         }
     }

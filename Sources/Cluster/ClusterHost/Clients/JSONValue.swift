@@ -49,7 +49,6 @@ package indirect enum JSONValue: Hashable, Sendable {
                 .map { "\($0.key.doubleQuoted): \($0.value.text)" }.joined(separator: ", ") + "}"
         }
     }
-
 }
 
 extension JSONValue: ExpressibleByStringInterpolation, ExpressibleByIntegerLiteral,

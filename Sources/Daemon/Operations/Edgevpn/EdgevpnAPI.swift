@@ -1,5 +1,3 @@
-import HTTPAPI
-
 /// The paths of edgevpn's HTTP API, with its field names, so that existing scripts keep working.
 package enum EdgevpnAPI {
     static let operations: [any NodeOperation.Type] = [

@@ -1,7 +1,6 @@
 import Cryptography
 import Membership
 import MeshBase
-import NetAddress
 import WireGuard
 
 /// The node component that tracks members, their liveness and their sessions.

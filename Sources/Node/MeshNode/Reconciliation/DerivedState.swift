@@ -1,5 +1,4 @@
 import MeshBase
-import NetAddress
 
 /// What a node computes from its other state, in the order of computation.
 enum DerivedState: Int, CaseIterable, Sendable {

@@ -1,4 +1,3 @@
-import MeshBase
 import NetAddress
 
 /// The address families in which a machine has Internet access.

@@ -41,7 +41,6 @@ extension ClusterCoordinator {
         lifecycle.admissions.fingerprint(into: &print)
         lifecycle.observed.fingerprint(into: &print)
     }
-
 }
 
 extension MeshView {
@@ -87,7 +86,6 @@ extension MeshView {
         print.mix(founding.isChosen)
         print.mix(founding.reason)
     }
-
 }
 
 extension Stage {
@@ -161,7 +159,6 @@ extension Stage {
         for part in attempt.parts { print.mix(part ?? []) }
         print.mix(attempt.answer.text)
     }
-
 }
 
 extension AdmissionQueue {
@@ -189,7 +186,6 @@ extension AdmissionQueue {
             print.mix(grant.expires)
         }
     }
-
 }
 
 extension ObservedDatastore {

@@ -77,7 +77,6 @@ package enum K3sPlan {
     package static func serverURL(_ address: IPAddress) -> String {
         "https://\(address):\(apiPort)"
     }
-
 }
 
 /// A join token of K3s: `K10<sha256 of the CA>::<user>:<secret>`.

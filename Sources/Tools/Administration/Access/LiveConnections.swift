@@ -70,5 +70,4 @@ struct TCPConnection: Hashable, Sendable {
     init(client: IPAddress, server: IPAddress, port: UInt16) {
         (self.client, self.server, self.port) = (client.unmapped, server.unmapped, port)
     }
-
 }

@@ -143,5 +143,4 @@ extension AdminSession {
         }
         return Set(try hashes.map { try nodeID($0, "entry").bytes })
     }
-
 }

@@ -62,5 +62,4 @@ package struct AdminKey {
         else { throw .refused("this mesh has no bootstrap policy", fix: fix) }
         return (hash, UInt32(generation))
     }
-
 }

@@ -168,5 +168,4 @@ package struct PairedFiles {
         try files.rename(path + PairedFiles.draftSuffix, to: path)
         try files.synchronizeDirectory(path.parentPath)
     }
-
 }

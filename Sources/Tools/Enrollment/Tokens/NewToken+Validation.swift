@@ -156,7 +156,6 @@ extension NewToken {
             return .count
         }
     }
-
 }
 
 extension [ConfigError] {

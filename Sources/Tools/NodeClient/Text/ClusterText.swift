@@ -72,5 +72,4 @@ package enum ClusterText {
         ].map { name, value in "export ETCDCTL_\(name)=\(value.shellQuoted)" }
             .joined(separator: "\n")
     }
-
 }

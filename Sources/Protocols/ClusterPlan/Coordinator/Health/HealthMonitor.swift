@@ -150,5 +150,4 @@ struct HealthMonitor: Sendable {
             }
         return evidence
     }
-
 }

@@ -94,5 +94,4 @@ struct ObservedDatastore: Hashable, Sendable {
             $0.id == member.id && now - $0.since >= ClusterTiming.slowMemberLimit
         }
     }
-
 }

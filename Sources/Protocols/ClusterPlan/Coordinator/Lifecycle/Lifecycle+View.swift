@@ -90,5 +90,4 @@ extension Lifecycle {
                 ipv4: member.ipv4, isVoter: !member.isLearner, isStarted: member.isStarted)
         }
     }
-
 }
