@@ -66,6 +66,26 @@ import Testing
         }
     }
 
+    @Test("An idle root helper unmaps the code that only its start needed")
+    func helperReleasesStartupCode() async throws {
+        try await withMesh { mesh in
+            let daemon = try await mesh.machine("anna").up(["--dht", "off", "--no-mdns"])
+            let tasks = "/proc/\(daemon.identifier)/task"
+            let children = try FileManager.default.contentsOfDirectory(atPath: tasks).flatMap {
+                Lab.contents(of: "\(tasks)/\($0)/children")?.split(separator: " ") ?? []
+            }
+            let helper = try #require(
+                children.first { Lab.contents(of: "/proc/\($0)/comm") == "evpn-helper\n" })
+            // The start maps about 14 MB of the executable, whose code is the first such mapping.
+            try await eventually("the helper maps less than 6 MB of code", within: .seconds(60)) {
+                let words = (Lab.contents(of: "/proc/\(helper)/smaps") ?? "")
+                    .split(whereSeparator: \.isWhitespace)
+                let size = words.drop { $0 != "r-xp" }.drop { $0 != "Rss:" }.dropFirst().first
+                return try #require(size.flatMap { Int($0) }) < 6_000
+            }
+        }
+    }
+
     /// Returns the values of ``fields`` in a directory of /proc.
     private func privileges(at directory: String) throws -> [String] {
         guard let status = Lab.contents(of: "\(directory)/status"), !status.isEmpty else {
