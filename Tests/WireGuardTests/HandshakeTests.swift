@@ -222,6 +222,22 @@ struct HandshakeTests {
         #expect(!device.contains(peer: pair.alice.key))
     }
 
+    @Test(
+        "With deferred key agreement, only a valid key gets an initiation",
+        arguments: [true, false])
+    func deferredKeyAgreement(isValid: Bool) {
+        let world = TunnelNetwork()
+        let alice = TunnelHost(world, seed: 1, address: "192.0.2.1:1")
+        let bob = TunnelHost(world, seed: 2, address: "192.0.2.2:2")
+        let key = isValid ? bob.key : StaticPublicKey(Bytes32.zero)
+        let isAdded = alice.device.setPeer(
+            TunnelPeerConfiguration(publicKey: key, endpoint: bob.address), defersKeyAgreement: true
+        )
+        alice.perform { $0.connect(key, at: $1, random: &$2, into: &$3) }
+        #expect(isAdded)
+        #expect(world.count(ofType: 1) == (isValid ? 1 : 0))
+    }
+
     @Test("Removing a peer removes its sessions and rejects its initiations")
     func removal() {
         let pair = Pair.connected()

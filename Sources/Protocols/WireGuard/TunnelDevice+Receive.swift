@@ -62,9 +62,8 @@ extension TunnelDevice {
                 sealedStatic: message.sealedStatic)
         else { return .notAuthentic }
         guard var peer = peers[handshake.peer] else { return .unknownPeer }
-        guard
-            let payload = handshake.readPayload(
-                message.sealedTimestamp, staticShared: peer.staticShared)
+        guard let staticShared = peer.staticShared(with: privateKey),
+            let payload = handshake.readPayload(message.sealedTimestamp, staticShared: staticShared)
         else { return .notAuthentic }
         var reader = ByteReader(payload)
         guard let stamp = try? TAI64N(from: &reader) else { return .notAuthentic }

@@ -115,10 +115,10 @@ extension TunnelDevice {
         random: inout SeededGenerator, into actions: inout [TunnelAction]
     ) {
         let (stamp, reservation) = timestamps.next(at: now.wall)
-        guard
+        guard let staticShared = peer.staticShared(with: privateKey),
             let (handshake, message) = InitiatorHandshake.begin(
                 peer.suite.noiseParameters, local: publicKey,
-                peer: peer.configuration.publicKey, staticShared: peer.staticShared,
+                peer: peer.configuration.publicKey, staticShared: staticShared,
                 ephemeral: StaticPrivateKey(SecretBytes(random.bytes32())), payload: stamp.bytes)
         else { return }
         forgetPending(&peer)

@@ -44,22 +44,24 @@ package struct TunnelDevice: Sendable {
 
     /// Adds or updates a peer. An updated peer keeps its sessions.
     ///
+    /// - Parameter defersKeyAgreement: leaves X25519 with the peer's key to the first handshake. A
+    ///   low-order point then fails every handshake instead of this call.
     /// - Returns: `false`, with nothing changed, if the key is the local key or a low-order point,
     ///   or if ``HandshakePolicy/maximumPeers`` is reached.
     @discardableResult
-    package mutating func setPeer(_ configuration: TunnelPeerConfiguration) -> Bool {
+    package mutating func setPeer(
+        _ configuration: TunnelPeerConfiguration, defersKeyAgreement: Bool = false
+    ) -> Bool {
         let key = configuration.publicKey
         var peer: TunnelPeer
         if let known = peers[key] {
             peer = known
             peer.configuration = configuration
         } else {
+            peer = TunnelPeer(configuration: configuration)
             guard key != publicKey, peers.count < HandshakePolicy.maximumPeers,
-                let staticShared = privateKey.sharedSecret(with: key)
+                defersKeyAgreement || peer.staticShared(with: privateKey) != nil
             else { return false }
-            peer = TunnelPeer(
-                configuration: configuration, staticShared: staticShared,
-                authenticator: MessageAuthenticator(receiver: key))
             order.insert(key, at: order.firstIndex { $0 > key } ?? order.count)
         }
         if let interval = configuration.persistentKeepalive, interval > .zero {

@@ -17,9 +17,8 @@ struct EstablishedSession: Sendable {
 /// The per-peer state of a ``TunnelDevice``.
 struct TunnelPeer: Sendable {
     var configuration: TunnelPeerConfiguration
-    /// X25519 of both static keys, computed once: it saves each handshake one multiplication.
-    let staticShared: SecretBytes
-    let authenticator: MessageAuthenticator
+    /// Saves each handshake one multiplication; see ``staticShared(with:)``.
+    var cachedStaticShared: SecretBytes?
     var endpoint: SocketAddress?
     var cookies = CookieJar()
 
@@ -82,4 +81,15 @@ struct TunnelPeer: Sendable {
     }
 
     var suite: PacketSuite { configuration.suite }
+
+    var authenticator: MessageAuthenticator {
+        MessageAuthenticator(receiver: configuration.publicKey)
+    }
+
+    /// Returns X25519 of both static keys, or `nil` if the peer's key is a low-order point.
+    mutating func staticShared(with privateKey: StaticPrivateKey) -> SecretBytes? {
+        cachedStaticShared =
+            cachedStaticShared ?? privateKey.sharedSecret(with: configuration.publicKey)
+        return cachedStaticShared
+    }
 }

@@ -77,10 +77,11 @@ extension Members {
     }
 
     mutating func configureTunnel(with key: StaticPublicKey, supporting theirs: PacketSuites) {
+        // Most pairs of members in a large mesh never have a session.
         tunnels.setPeer(
             TunnelPeerConfiguration(
                 publicKey: key, presharedKey: presharedKey(with: key),
-                suite: suites.chosen(with: theirs)))
+                suite: suites.chosen(with: theirs)), defersKeyAgreement: true)
     }
 
     /// psk = HKDF(admission secret, "psk" | mesh id | epoch | smaller key | larger key).
