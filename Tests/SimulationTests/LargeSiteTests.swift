@@ -63,6 +63,22 @@ struct LargeSiteTests {
         #expect(world.status(of: 0)?.sentBytes["relay request"] == relayRequests)
     }
 
+    @Test(
+        "A handshake that no traffic waits for is retransmitted early only on a small link",
+        arguments: [4, 36])
+    func earlyHandshakeRetransmission(machines: Int) throws {
+        var options = SimulationOptions(seed: 2, machines: machines)
+        options.startDelays = [1: .seconds(30)]
+        let world = Simulation(options: options)
+        func sent() -> Int? { world.status(of: 1)?.sentBytes["handshake"].map { Int($0) } }
+        world.run(until: world.now + .seconds(40)) { _ in sent() != nil }
+        world.split([1])
+        world.run(until: world.now + .milliseconds(500))
+        let before = try #require(sent())
+        world.run(until: world.now + .seconds(4))
+        #expect((sent() != before) == (machines == 4))
+    }
+
     @Test("The survivors of a power cut detect every dead machine, and only those")
     func mostMachinesFail() {
         let world = settledSite()

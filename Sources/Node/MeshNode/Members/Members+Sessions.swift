@@ -32,11 +32,14 @@ extension Members {
     mutating func beginHandshake(
         with member: NodeID, isPathConfirmed: Bool, _ context: inout StepContext
     ) {
-        guard let key = known[member]?.certificate.staticKey else { return }
+        guard let found = known[member] else { return }
+        // Peers on a crowded link may all be starting. An early retransmission would invalidate the
+        // response that a busy peer is about to send.
+        let isUrgent = !isLinkCrowded || found.hasQueuedTraffic
         var results: [TunnelAction] = []
         tunnels.connect(
-            key, isPathVerified: isPathConfirmed, at: context.now, random: &context.random,
-            into: &results)
+            found.certificate.staticKey, isPathVerified: isPathConfirmed && isUrgent,
+            at: context.now, random: &context.random, into: &results)
         apply(results, &context)
     }
 

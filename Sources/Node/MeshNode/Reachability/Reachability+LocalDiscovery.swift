@@ -18,9 +18,10 @@ extension Reachability {
     }
 
     mutating func runLocalDiscoveryTimers(_ context: inout StepContext) {
-        if let (services, due) = deferredContacts, due <= context.now.boot {
-            deferredContacts = nil
-            for service in services where !isLinkCrowded { contact(service, &context) }
+        if context.isDue(localContacts.deadline) {
+            for addresses in localContacts.take(members: linkMemberCount, random: &context.random) {
+                contact(addresses, &context)
+            }
         }
         guard context.isDue(localDiscovery?.deadline) else { return }
         var results: [LocalDiscoveryAction] = []
@@ -86,37 +87,21 @@ extension Reachability {
         }
     }
 
-    var isLinkCrowded: Bool { (localDiscovery?.memberCount ?? 0) > MulticastDNS.crowdSize }
+    private var linkMemberCount: Int { localDiscovery?.memberCount ?? 0 }
+    var isLinkCrowded: Bool { linkMemberCount > MulticastDNS.crowdSize }
 
-    /// How many members are contacted at once, before the size of the link is known.
-    private static let firstContacts = 3
-    /// How many nodes on a crowded link contact a new member, on average.
-    private static let crowdContacts = 1
-    /// The responses to a query arrive within this time.
-    private static let responseTime = Duration.milliseconds(150)
-
-    /// Contacts a member that was just discovered. On a crowded link only a few nodes do, and the
-    /// others learn of it from the ledger, unless that cannot hold their addresses.
     private mutating func considerContacting(_ service: LocalService, _ context: inout StepContext)
     {
-        let count = localDiscovery?.memberCount ?? 0
-        if count <= Self.firstContacts || announcedAddresses.isEmpty {
-            contact(service, &context)
-        } else if !isLinkCrowded {
-            let due = deferredContacts?.due ?? context.now.boot + Self.responseTime
-            let services = (deferredContacts?.services ?? []) + [service]
-            deferredContacts = (services.suffix(MulticastDNS.crowdSize), due)
-        } else if Int.random(in: 0..<count, using: &context.random) < Self.crowdContacts {
-            contact(service, &context)
-        }
+        // The ledger cannot hold link-local addresses, so it would not lead to the other members.
+        guard !announcedAddresses.isEmpty else { return contact(service.addresses, &context) }
+        localContacts.add(service.addresses, members: linkMemberCount, at: context.now.boot)
     }
 
-    private mutating func contact(_ service: LocalService, _ context: inout StepContext) {
+    private mutating func contact(_ announced: [SocketAddress], _ context: inout StepContext) {
         // A second path to the same link is not worth its probes in a large mesh.
-        let routable = service.addresses.first { !$0.ip.isLinkLocal && paths.isOnLink($0) }
+        let routable = announced.first { !$0.ip.isLinkLocal && paths.isOnLink($0) }
         let addresses =
-            isLinkCrowded || !isFullMesh
-            ? routable.map { [$0] } ?? service.addresses : service.addresses
+            isLinkCrowded || !isFullMesh ? routable.map { [$0] } ?? announced : announced
         for address in addresses { paths.addCandidate(address, source: .lan, at: context.now.boot) }
         context.emit(.pathTimersDue)
     }
@@ -155,8 +140,8 @@ extension Reachability {
     mutating func queryLocalLinks(_ context: inout StepContext) {
         localDiscovery?.queryNow(at: context.now.boot)
         guard isLinkCrowded, let services = localDiscovery?.memberServices else { return }
-        for service in services.shuffled(using: &context.random).prefix(Self.firstContacts) {
-            contact(service, &context)
+        for service in services.shuffled(using: &context.random).prefix(LocalContacts.firstCount) {
+            contact(service.addresses, &context)
         }
     }
 

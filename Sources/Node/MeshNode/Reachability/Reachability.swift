@@ -32,8 +32,7 @@ struct Reachability {
     /// The most recently discovered on-link machine that belongs to another mesh.
     var stranger: IPAddress?
     private(set) var isMetered = false
-    /// Discovered members that are contacted at `due`, unless the link turns out to be crowded.
-    var deferredContacts: (services: [LocalService], due: BootInstant)?
+    var localContacts: LocalContacts = LocalContacts()
 
     /// A metered node uses the DHT and its configured peers only to find its first connection.
     var isDiscoveryPaused: Bool { isMetered && !isIsolated }
@@ -69,7 +68,7 @@ struct Reachability {
 
     var deadline: BootInstant? {
         earlier(
-            earlier(paths.deadline, earlier(localDiscovery?.deadline, deferredContacts?.due)),
+            earlier(paths.deadline, earlier(localDiscovery?.deadline, localContacts.deadline)),
             earlier(isDiscoveryPaused ? nil : dht?.deadline, portMapper?.deadline))
     }
 

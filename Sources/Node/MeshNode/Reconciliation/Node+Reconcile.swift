@@ -53,7 +53,8 @@ extension Node {
     private mutating func follow(_ certificate: MembershipCertificate) {
         let member = certificate.nodeID
         trust.memberAdmitted(certificate, &context)
-        saveFirstContacts()
+        // A large mesh saves them with the next search for neighbors.
+        if membership.isSmall { saveFirstContacts() }
         reachability.acceptMessages(of: certificate)
         records.reveal(member, &context)
         joins.memberAdmitted(member)
