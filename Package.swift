@@ -18,7 +18,7 @@ let optimizedForSpeed: Set<String> = [
 let optimizedForSize: Set<String> = [
     "Kademlia", "PathDiscovery", "Membership", "AdminLog", "Ledger", "Consensus", "ClusterPlan",
     "Proxy", "MeshNode", "Simulator", "Storage", "Runtime", "LinuxIO", "Transport",
-    "BridgedSockets", "PortForwarding",
+    "BridgedSockets", "PortForwarding", "Sandbox", "ProcessSupport",
 ]
 
 /// Swift's own optimizer takes most of a release build, so the other modules use only LLVM's. See

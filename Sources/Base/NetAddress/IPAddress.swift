@@ -41,7 +41,7 @@ extension IPAddress {
     }
 
     /// Creates an address from 4 or 16 bytes in network order. Returns `nil` for any other length.
-    @_specialize(where Bytes == [UInt8])
+    @inlinable
     package init?<Bytes: Collection<UInt8>>(bytes: Bytes) {
         var high: UInt64 = 0
         var low: UInt64 = 0

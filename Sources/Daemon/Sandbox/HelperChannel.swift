@@ -99,8 +99,10 @@ package final class HelperChannel: Sendable {
         while filled < count {
             var arrived = [Int32](repeating: -1, count: Int(CSANDBOX_DESCRIPTOR_LIMIT))
             var arrivedCount: Int32 = 0
-            let size = bytes[filled...].withUnsafeMutableBytes {
-                csandbox_receive(socket, $0.baseAddress, $0.count, &arrived, &arrivedCount)
+            let size = bytes.withUnsafeMutableBytes {
+                csandbox_receive(
+                    socket, $0.baseAddress?.advanced(by: filled), count - filled, &arrived,
+                    &arrivedCount)
             }
             if size == -Int(EINTR) { continue }
             guard size > 0 else { return nil }

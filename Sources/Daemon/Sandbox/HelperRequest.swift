@@ -36,10 +36,12 @@ package enum HelperRequest: Codable, Sendable {
     case resolverReport
     case isServiceRestarting
 
-    /// Whether the request never blocks, and must take effect before the next one.
+    /// Whether the helper finishes the request before it reads the next one. These requests must
+    /// take effect in order, or cost less than a thread.
     var isOrdered: Bool {
         switch self {
-        case .datastore(.execute), .host(.update), .host(.setDNSServers): true
+        case .file(.synchronizeDirectory): false
+        case .file, .datastore(.execute), .host(.update), .host(.setDNSServers): true
         default: false
         }
     }

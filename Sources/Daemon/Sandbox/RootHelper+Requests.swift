@@ -3,6 +3,7 @@ import Configuration
 import Cryptography
 import Daemon
 import Dispatch
+import FoundationEssentials
 import Glibc
 import HostNetwork
 import LinuxIO
@@ -15,12 +16,12 @@ extension RootHelper {
     private typealias Response = HelperChannel.Message
 
     private var own: OwnPrivileges { OwnPrivileges() }
-    private var done: Response { value(true) }
+    private var done: Response { Response(call: 0, body: Data()) }
 
     private func value(_ value: some Encodable) -> Response { Response(call: 0, value) }
 
     private func descriptor(_ descriptor: Int32) -> Response {
-        Response(call: 0, true, descriptors: [descriptor])
+        Response(call: 0, body: Data(), descriptors: [descriptor])
     }
 
     /// Returns `value`, or rejects a request for something that this node does not have.

@@ -25,13 +25,13 @@ package struct EnvironmentSettings {
                     path: name)
             }
         }
-        for name in environment.keys.sorted() where !Self.known.contains(name) {
+        let relevant = environment.keys.filter { !isWhole || $0.hasPrefix("EDGEVPN") }
+        for name in relevant.sorted() where !Self.known.contains(name) {
             let isNoOp =
                 Self.noOpVariables.contains(name)
                 && environment[name].flatMap(parseBoolean) != false
             if isNoOp || Self.isInjectedByPlatform(name) { continue }
             let isOwn = name.hasPrefix("EDGEVPN_") && !Self.edgevpnVariables.contains(name)
-            if isWhole, !name.hasPrefix("EDGEVPN") { continue }
             if isOwn { unknown.append(name) } else { idle.append(name) }
         }
     }

@@ -75,12 +75,9 @@ package struct RouteTable: BitwiseCopyable {
     /// Flattens prefixes into disjoint ranges. Prefixes are either nested or disjoint, so a stack
     /// of the open ones is enough.
     private static func disjoint(_ routes: [(prefix: IPPrefix, slot: Int32)]) -> [Range] {
-        let sorted = routes.enumerated().sorted { first, second in
-            if first.element.prefix != second.element.prefix {
-                return first.element.prefix < second.element.prefix
-            }
-            return first.offset < second.offset
-        }
+        // The sort is stable, and puts a prefix before those that it contains.
+        var sorted = ContiguousArray(routes.lazy.map { (bounds: bounds($0.prefix), slot: $0.slot) })
+        sorted.sort { ($0.bounds.start, $1.bounds.end) < ($1.bounds.start, $0.bounds.end) }
         var ranges = [Range(start: 0, slot: none)]
         var open: [(end: UInt128, slot: Int32)] = []
         func begin(_ start: UInt128, _ slot: Int32) {
@@ -97,11 +94,10 @@ package struct RouteTable: BitwiseCopyable {
                 if !overflow { begin(next, open.last?.slot ?? none) }
             }
         }
-        for (_, route) in sorted {
-            let (start, end) = bounds(route.prefix)
+        for ((start, end), slot) in sorted {
             close(before: start)
-            begin(start, route.slot)
-            open.append((end, route.slot))
+            begin(start, slot)
+            open.append((end, slot))
         }
         close(before: nil)
         return ranges.filter { $0.start <= addressLimit(routes) }
@@ -111,7 +107,7 @@ package struct RouteTable: BitwiseCopyable {
         routes.first?.prefix.address.isIPv4 ?? true ? UInt128(UInt32.max) : .max
     }
 
-    private static func bounds(_ prefix: IPPrefix) -> (UInt128, UInt128) {
+    private static func bounds(_ prefix: IPPrefix) -> (start: UInt128, end: UInt128) {
         let width = prefix.address.bitWidth
         let host: UInt128 =
             width == prefix.length

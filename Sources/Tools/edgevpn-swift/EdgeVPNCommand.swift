@@ -103,7 +103,7 @@ enum Program {
         do {
             let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
             try checkSubcommands(in: arguments)
-            var command = try EdgeVPNCommand.parseAsRoot(arguments)
+            var command = try parse(arguments)
             if let asynchronous = command as? any AsyncParsableCommand {
                 run(PendingCommand(command: asynchronous))
             }
@@ -111,6 +111,15 @@ enum Program {
         } catch {
             finish(with: error)
         }
+    }
+
+    /// The parser builds a subcommand's options again at each level, and `up` has many. Only help
+    /// and errors need the root command, for its name.
+    private static func parse(_ arguments: [String]) throws -> any ParsableCommand {
+        if arguments.first == "up", let up = try? UpCommand.parse(Array(arguments.dropFirst())) {
+            return up
+        }
+        return try EdgeVPNCommand.parseAsRoot(arguments)
     }
 
     /// The main thread hands the command to a task, and never uses it again.

@@ -6,9 +6,8 @@ package enum RunDirectory {
     package static let path: String = "/run/edgevpn"
 
     /// Other network namespaces may share /run and have interfaces of the same name.
-    private static var suffix: String {
+    private static let suffix: String =
         "." + (SystemFile.linkTarget("/proc/self/ns/net") ?? "").filter(\.isNumber)
-    }
 
     static func file(_ name: String) -> String { "\(path)/\(name)\(suffix)" }
 
