@@ -99,11 +99,12 @@ struct Site {
 
     /// Expects that `entry` is rejected for `reason` and leaves no trace.
     mutating func expectRejection(
-        of entry: AdminEntry, _ reason: AdminRejection, at place: SourceLocation = #_sourceLocation
+        of entry: AdminEntry, _ reason: AdminRejection,
+        at location: SourceLocation = #_sourceLocation
     ) {
         let before = (snapshot, file)
-        #expect(merge([entry]).rejected == [entry.hash: reason], sourceLocation: place)
-        #expect(before == (snapshot, file), sourceLocation: place)
+        #expect(merge([entry]).rejected == [entry.hash: reason], sourceLocation: location)
+        #expect(before == (snapshot, file), sourceLocation: location)
     }
 }
 

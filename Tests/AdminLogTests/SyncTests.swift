@@ -41,8 +41,8 @@ private struct Network {
             let roll = Double.random(in: 0..<1, using: &random)
             for _ in 0..<(roll < loss ? 0 : roll < 2 * loss ? 2 : 1) {
                 let at = now + random.duration(in: delay)
-                let place = queue.firstIndex { $0.at <= at } ?? queue.count
-                queue.insert((at, from, try #require(numbers[peer]), body), at: place)
+                let position = queue.firstIndex { $0.at <= at } ?? queue.count
+                queue.insert((at, from, try #require(numbers[peer]), body), at: position)
             }
         }
         sites[from].outbox = []

@@ -119,7 +119,7 @@ struct AdmissionTests {
         for number in UInt64(3)...4 {
             let answer = server.admit(number)
             guard case .admitted(testNode(number), _, .server, _) = answer else {
-                Issue.record("a place is free for \(number): \(String(describing: answer))")
+                Issue.record("a slot is free for \(number): \(String(describing: answer))")
                 return
             }
             AdmissionTests.list(Int(number), in: scratch)
@@ -135,19 +135,19 @@ struct AdmissionTests {
 
         let first = servers[0].admit(3)
         guard case .admitted(testNode(3), _, .server, _) = first else {
-            Issue.record("the first has the last place: \(String(describing: first))")
+            Issue.record("the first has the last slot: \(String(describing: first))")
             return
         }
         // The first joiner is not listed yet; only the join lock records it.
         for server in servers {
             let second = server.admit(4)
             guard case .postponed(testNode(4), _, .anotherJoining) = second else {
-                Issue.record("there may be a place or not: \(String(describing: second))")
+                Issue.record("there may be a slot or not: \(String(describing: second))")
                 return
             }
         }
         guard case .admitted(testNode(3), _, .server, _) = servers[1].admit(3) else {
-            Issue.record("the place is the first one's, whomever it asks")
+            Issue.record("the slot is the first one's, whomever it asks")
             return
         }
         AdmissionTests.list(3, in: scratch)

@@ -202,16 +202,16 @@ import Testing
         #expect(key.count == 32)
         let spellings = [key, Array(key.hex.utf8), Array(key.base64.utf8)]
         let commandLines = run(["/bin/sh", "-c", "cat /proc/[0-9]*/cmdline 2>/dev/null"]).output
-        let places: [(String, [UInt8])] = [
+        let locations: [(String, [UInt8])] = [
             ("the sealed grant", sealed), ("the log", contents(of: server.directory + "/etcd.log")),
             ("the configuration", contents(of: server.directory + "/etcd.yaml")),
             ("the record", contents(of: server.directory + "/record")),
             ("a command line", Array(commandLines.utf8)),
         ]
-        for (place, bytes) in places {
-            #expect(!bytes.isEmpty, "\(place)")
+        for (location, bytes) in locations {
+            #expect(!bytes.isEmpty, "\(location)")
             for spelling in spellings {
-                #expect(!contains(bytes, spelling), "the key is in \(place)")
+                #expect(!contains(bytes, spelling), "the key is in \(location)")
             }
         }
         #expect(contains(key + [7], key))

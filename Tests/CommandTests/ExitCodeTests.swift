@@ -49,11 +49,11 @@ struct ExitCodeTests {
                 ["up", "--config", file, "--role", "boss", "--relay", "some"],
                 environment: ["EDGEVPN_SHARDS": "many", "EDGEVPN_MTUU": "1"])
             #expect(outcome.code == 2)
-            for place in [
+            for location in [
                 "\(file):1: ", "\(file):2: ", "--role: ", "--relay: ", "EDGEVPN_SHARDS: ",
                 "EDGEVPN_MTUU: ",
             ] {
-                #expect(outcome.errors.contains("error: \(place)"), "\(place)")
+                #expect(outcome.errors.contains("error: \(location)"), "\(location)")
             }
         }
     }

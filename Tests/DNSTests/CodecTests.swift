@@ -212,8 +212,8 @@ struct MessageTests {
         for _ in 0..<5_000 {
             var bytes = valid
             for _ in 0...Int.random(in: 0..<6, using: &random) {
-                let place = Int.random(in: 0..<bytes.count, using: &random)
-                bytes[place] = UInt8.random(in: 0...255, using: &random)
+                let position = Int.random(in: 0..<bytes.count, using: &random)
+                bytes[position] = UInt8.random(in: 0...255, using: &random)
             }
             guard let message = try? DNSMessage(decoding: bytes) else { continue }
             accepted += 1

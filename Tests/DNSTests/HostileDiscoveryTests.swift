@@ -90,8 +90,8 @@ struct HostileDiscoveryTests {
         for round in 0..<1_500 {
             var bytes = corpus[round % corpus.count]
             for _ in 0...Int.random(in: 0..<5, using: &random) {
-                let place = Int.random(in: 0..<bytes.count, using: &random)
-                bytes[place] = UInt8.random(in: 0...255, using: &random)
+                let position = Int.random(in: 0..<bytes.count, using: &random)
+                bytes[position] = UInt8.random(in: 0...255, using: &random)
             }
             link.receive(bytes, from: link.outsider, at: 0)
             if round.isMultiple(of: 100) { link.run(.milliseconds(50)) }

@@ -17,8 +17,8 @@ struct ResolverBoundsTests {
             var bench = try ResolverHarness(upstreams: [])
             var bytes = round.isMultiple(of: 3) ? random.bytes(round % 80) : template
             for _ in 0..<(bytes.isEmpty ? 0 : 3) {
-                let place = Int.random(in: 0..<bytes.count, using: &random)
-                bytes[place] = UInt8.random(in: 0...255, using: &random)
+                let position = Int.random(in: 0..<bytes.count, using: &random)
+                bytes[position] = UInt8.random(in: 0...255, using: &random)
             }
             bench.send(bytes)
             let count = bench.actions.count
@@ -70,8 +70,8 @@ struct ResolverBoundsTests {
             let query = try bench.takeUpstreamQuery()
             var bytes = try query.positive().encoded()
             for _ in 0...Int.random(in: 0..<4, using: &random) {
-                let place = Int.random(in: 2..<bytes.count, using: &random)
-                bytes[place] = UInt8.random(in: 0...255, using: &random)
+                let position = Int.random(in: 2..<bytes.count, using: &random)
+                bytes[position] = UInt8.random(in: 0...255, using: &random)
             }
             bench.deliver(query, bytes)
             answered += try bench.takeReplies().count

@@ -34,9 +34,9 @@ struct SourceTests {
         #expect(cookie.isValid(option, of: address, at: seconds - 300))
         #expect(!cookie.isValid(option, of: address, at: seconds - 301))
         #expect(!cookie.isValid(option, of: .v4(1), at: seconds))
-        for place in [0, 8, 15, 23] {
+        for position in [0, 8, 15, 23] {
             var wrong = option
-            wrong[place] ^= 1
+            wrong[position] ^= 1
             #expect(!cookie.isValid(wrong, of: address, at: seconds))
         }
     }

@@ -187,7 +187,7 @@ struct UpstreamFailureTests {
     @Test(
         "A reply with an OPT record outside the additional section is rejected",
         arguments: [MisplacedOPTSection.answers, .authorities])
-    func rejectsOPTInWrongSection(_ place: MisplacedOPTSection) throws {
+    func rejectsOPTInWrongSection(_ location: MisplacedOPTSection) throws {
         var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
@@ -195,7 +195,7 @@ struct UpstreamFailureTests {
         reply.edns = nil
         let options = ResourceRecord(
             .root, .opaque(.opt, []), ttl: 0, recordClass: RecordClass(rawValue: 1232))
-        switch place {
+        switch location {
         case .answers: reply.answers.append(options)
         case .authorities: reply.authorities.append(options)
         }

@@ -291,7 +291,7 @@ struct PlaneTests {
     func roaming() throws {
         let tunnel = try Tunnel()
         let elsewhere = try UDPSocket(port: 0)
-        let place = SocketAddress(ip: .v4(0x7F00_0001), port: elsewhere.port)
+        let socketAddress = SocketAddress(ip: .v4(0x7F00_0001), port: elsewhere.port)
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         let now = SystemClock.boot()
@@ -303,7 +303,7 @@ struct PlaneTests {
         #expect(tunnel.b.events().isEmpty)
         elsewhere.send(packet, to: tunnel.b.address)
         run(&a, &b) { tunnel.b.take() != nil }
-        #expect(tunnel.b.events() == [.endpointMoved(peer: Tunnel.keyA, place)])
+        #expect(tunnel.b.events() == [.endpointMoved(peer: Tunnel.keyA, socketAddress)])
         // A replay from a third address does not move the endpoint.
         tunnel.a.plane.send(datagram: packet, to: tunnel.b.address)
         run(&a, &b) { tunnel.b.plane.drops(.replayed) == 1 }

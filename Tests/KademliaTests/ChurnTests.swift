@@ -34,7 +34,7 @@ struct ChurnTests {
         var live: [SocketAddress] = []
         var born: [SocketAddress: BootInstant] = [:]
         func add(_ dht: inout VirtualDHT) {
-            let address = place(born.count)
+            let address = nodeAddress(born.count)
             let known =
                 live.isEmpty ? [] : [live[Int(dht.random.next(upperBound: UInt64(live.count)))]]
             dht.add(

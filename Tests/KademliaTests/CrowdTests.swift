@@ -12,8 +12,8 @@ struct CrowdTests {
     private func world(_ count: Int, seed: UInt64) -> VirtualDHT {
         var dht = VirtualDHT(seed: seed)
         for index in 0..<count {
-            let known = index == 0 ? [] : [place(index / 2)]
-            dht.add(place(index), rules: .world, bootstrap: known, isPublic: true)
+            let known = index == 0 ? [] : [nodeAddress(index / 2)]
+            dht.add(nodeAddress(index), rules: .world, bootstrap: known, isPublic: true)
             dht.run(for: .milliseconds(200))
         }
         dht.run(until: dht.now + .seconds(120)) { dht in
@@ -68,13 +68,13 @@ struct CrowdTests {
         #expect(knowing.count >= 20, "the liars are in \(knowing.count) tables")
         let read = { (dht: inout VirtualDHT, index: Int) in
             try #require(
-                dht.walk(place(index)) {
+                dht.walk(nodeAddress(index)) {
                     $0.get(signer.publicKey, salt: [], at: $1, random: &$2, into: &$3)
                 })
         }
         let before = try read(&dht, 7)
         let item = MutableItem(signing: .text("here"), with: signer, salt: [], sequence: 1)
-        _ = dht.put(.mutable(item), after: before.operation, from: place(7))
+        _ = dht.put(.mutable(item), after: before.operation, from: nodeAddress(7))
         var finders = 0
         for index in stride(from: 1, to: 100, by: 5) {
             finders += try read(&dht, index).walk.item == item ? 1 : 0
@@ -100,7 +100,7 @@ struct CrowdTests {
             }
         }
         let found = try #require(
-            dht.walk(place(7)) { $0.get(target, at: $1, random: &$2, into: &$3) })
+            dht.walk(nodeAddress(7)) { $0.get(target, at: $1, random: &$2, into: &$3) })
         #expect(found.walk.storageNodes >= 8)
     }
 
@@ -117,7 +117,7 @@ struct CrowdTests {
         }
         for contact in chain { dht.sybils[contact.address] = contact.id }
         dht.fakeContacts = { _ in [] }
-        dht.add(place(0), rules: .plain, bootstrap: [chain[0].address])
+        dht.add(nodeAddress(0), rules: .plain, bootstrap: [chain[0].address])
         dht.run(for: .seconds(5))
         var farthest = 0
         dht.fakeContacts = { liar in
@@ -125,7 +125,7 @@ struct CrowdTests {
             return Array(chain.dropFirst(Int(liar.port)).prefix(1))
         }
         let target = try #require(KademliaID([UInt8](repeating: 0, count: 20)))
-        let found = dht.walk(place(0)) { $0.get(target, at: $1, random: &$2, into: &$3) }
+        let found = dht.walk(nodeAddress(0)) { $0.get(target, at: $1, random: &$2, into: &$3) }
         #expect(found != nil && farthest == 200, "\(farthest) were asked")
     }
 
@@ -133,14 +133,15 @@ struct CrowdTests {
     func nodesIgnoringGetStayInTable() throws {
         var dht = VirtualDHT(seed: 3)
         for index in 0..<8 {
-            dht.add(place(index), rules: .plain, bootstrap: index == 0 ? [] : [place(0)])
+            dht.add(
+                nodeAddress(index), rules: .plain, bootstrap: index == 0 ? [] : [nodeAddress(0)])
         }
-        dht.withoutGet = [place(1), place(2), place(3)]
+        dht.withoutGet = [nodeAddress(1), nodeAddress(2), nodeAddress(3)]
         dht.run(for: .seconds(60))
         var waited: [Duration] = []
         for _ in 0..<4 {
             let begin = dht.now
-            _ = dht.walk(place(0)) {
+            _ = dht.walk(nodeAddress(0)) {
                 $0.get(signer.publicKey, salt: [], at: $1, random: &$2, into: &$3)
             }
             waited.append(dht.now - begin)
@@ -148,7 +149,7 @@ struct CrowdTests {
         }
         #expect(waited[0] > .milliseconds(800), "\(waited)")
         #expect(waited[3] < .milliseconds(500), "\(waited)")
-        let known = Set(dht.agents[place(0)]?.node.contacts(.ipv4).map(\.address) ?? [])
+        let known = Set(dht.agents[nodeAddress(0)]?.node.contacts(.ipv4).map(\.address) ?? [])
         #expect(known.isSuperset(of: dht.withoutGet))
         #expect(known.count == 7)
     }
@@ -158,37 +159,38 @@ struct CrowdTests {
     func fallsBackToAnnouncePeer() {
         var dht = VirtualDHT(seed: 4)
         for index in 0..<20 {
-            dht.add(place(index), rules: .plain, bootstrap: index == 0 ? [] : [place(0)])
+            dht.add(
+                nodeAddress(index), rules: .plain, bootstrap: index == 0 ? [] : [nodeAddress(0)])
         }
-        dht.withoutGet = Set((0..<20).map(place))
+        dht.withoutGet = Set((0..<20).map(nodeAddress))
         dht.run(for: .seconds(20))
         let secret = SecretBytes(copying: [UInt8](repeating: 8, count: 32))
         for index in 20..<23 {
             // Without public addresses, these nodes serve no queries.
             dht.add(
-                place(index), rules: .plain, bootstrap: [place(0)], secret: secret,
+                nodeAddress(index), rules: .plain, bootstrap: [nodeAddress(0)], secret: secret,
                 announces: index != 22)
         }
         let haveMet = dht.run(until: dht.now + .seconds(30)) { dht in
-            dht.peers[place(20)]?.contains(place(21)) == true
-                && dht.peers[place(21)]?.contains(place(20)) == true
+            dht.peers[nodeAddress(20)]?.contains(nodeAddress(21)) == true
+                && dht.peers[nodeAddress(21)]?.contains(nodeAddress(20)) == true
         }
         #expect(haveMet, "\(dht.peers)")
-        #expect(dht.peers[place(22)] == nil, "who was not told to does not take part")
-        #expect(dht.peers[place(20)]?.contains(place(22)) == false)
+        #expect(dht.peers[nodeAddress(22)] == nil, "who was not told to does not take part")
+        #expect(dht.peers[nodeAddress(20)]?.contains(nodeAddress(22)) == false)
     }
 
     @Test("A lone member stays below libtorrent's limit of 50 messages in 10 s for each host")
     func queriesArePaced() throws {
         var dht = world(10, seed: 1)
-        let member = place(500)
+        let member = nodeAddress(500)
         var sent: [SocketAddress: [BootInstant]] = [:]
         dht.observer = { if $0 == member { sent[$1, default: []].append($2) } }
         dht.loss = 0.1
         // Near the full hour, the slots of two epochs are read.
         dht.clockError[member] = -dht.clock(of: member).wall.seconds % 3_600
         dht.add(
-            member, rules: .world, bootstrap: [place(0)], member: signer.publicKey,
+            member, rules: .world, bootstrap: [nodeAddress(0)], member: signer.publicKey,
             secret: SecretBytes(copying: [UInt8](repeating: 7, count: 32)))
         dht.run(for: .seconds(60))
         let spans = sent.values.flatMap { zip($0, $0.dropFirst(49)).map { $1 - $0 } }

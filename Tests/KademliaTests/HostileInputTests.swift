@@ -67,7 +67,7 @@ struct HostileInputTests {
         var before = StateSnapshot(node)
         for input in inputs {
             var actions: [DHTAction] = []
-            node.receive(input, from: place(3), at: start, random: &random, into: &actions)
+            node.receive(input, from: nodeAddress(3), at: start, random: &random, into: &actions)
             let after = StateSnapshot(node)
             // A mutation may produce a valid query, which can trigger a verification ping.
             if case .dropped? = actions.first {
@@ -85,16 +85,16 @@ struct HostileInputTests {
         var node = node(.plain, random: &random)
         let value = StoredValue.immutable(Bencode.text("x").encoded)
         let body = ask(
-            &node, .get(target: value.target, sequence: nil), from: place(1), random: &random)
+            &node, .get(target: value.target, sequence: nil), from: nodeAddress(1), random: &random)
         guard case .response(let response) = body else {
             Issue.record("no answer")
             return
         }
         let token = try #require(response.token)
         let put = KRPCQuery.Method.put(value, comparing: nil, token: token)
-        #expect(ask(&node, put, from: place(2), random: &random) == .failure(.badToken))
+        #expect(ask(&node, put, from: nodeAddress(2), random: &random) == .failure(.badToken))
         #expect(node.status.storedItems == 0)
-        guard case .response = ask(&node, put, from: place(1), random: &random) else {
+        guard case .response = ask(&node, put, from: nodeAddress(1), random: &random) else {
             Issue.record("refused")
             return
         }
@@ -112,7 +112,7 @@ struct HostileInputTests {
         let target = MutableItem.target(key: signer.publicKey, salt: [])
         guard
             case .response(let response) = ask(
-                &node, .get(target: target, sequence: nil), from: place(1), random: &random)
+                &node, .get(target: target, sequence: nil), from: nodeAddress(1), random: &random)
         else {
             Issue.record("no answer")
             return
@@ -120,7 +120,8 @@ struct HostileInputTests {
         let token = try #require(response.token)
         func put(_ item: MutableItem, _ comparing: Int64? = nil) -> KRPCFailure? {
             let body = ask(
-                &node, .put(.mutable(item), comparing: comparing, token: token), from: place(1),
+                &node, .put(.mutable(item), comparing: comparing, token: token),
+                from: nodeAddress(1),
                 random: &random)
             if case .failure(let failure) = body { return failure }
             return nil
@@ -145,7 +146,7 @@ struct HostileInputTests {
         // A client that has the current value gets only the sequence number.
         guard
             case .response(let known) = ask(
-                &node, .get(target: target, sequence: 6), from: place(1), random: &random)
+                &node, .get(target: target, sequence: 6), from: nodeAddress(1), random: &random)
         else {
             Issue.record("no answer")
             return
@@ -189,7 +190,7 @@ struct HostileInputTests {
         for _ in 0..<3_000 {
             now = now + .milliseconds(50)
             let value = StoredValue.immutable(Bencode.bytes(random.bytes(100)).encoded)
-            let source = place(1)
+            let source = nodeAddress(1)
             var actions: [DHTAction] = []
             node.receive(
                 query(
@@ -215,14 +216,14 @@ struct HostileInputTests {
             var actions: [DHTAction] = []
             node.receive(
                 query(.ping, id: KademliaID(random: &random), isReadOnly: isReadOnly),
-                from: place(1), at: start, random: &random, into: &actions)
+                from: nodeAddress(1), at: start, random: &random, into: &actions)
             // One response, plus a verification ping unless the sender is read-only.
             #expect(answers(actions).count == (isReadOnly ? 1 : 2))
         }
         var quiet = self.node(.world, random: &random)
         var actions: [DHTAction] = []
         quiet.receive(
-            query(.ping, id: KademliaID(random: &random)), from: place(1), at: start,
+            query(.ping, id: KademliaID(random: &random)), from: nodeAddress(1), at: start,
             random: &random, into: &actions)
         #expect(answers(actions).isEmpty)
     }
@@ -237,7 +238,7 @@ struct HostileInputTests {
                 isReadOnly: true)
             var actions: [DHTAction] = []
             node.receive(
-                message, from: place(1), room: max(room, message.count), at: start,
+                message, from: nodeAddress(1), room: max(room, message.count), at: start,
                 random: &random, into: &actions)
             for case .send(let bytes, _, _) in actions {
                 #expect(bytes.count <= max(room, message.count))

@@ -5,7 +5,7 @@ import NetAddress
 import Testing
 
 /// Returns the address of machine `index`. Each machine has its own /24.
-func place(_ index: Int) -> SocketAddress {
+func nodeAddress(_ index: Int) -> SocketAddress {
     SocketAddress(ip: .v4(0x2D00_0009 + UInt32(index) << 8), port: 6_881)
 }
 
@@ -18,7 +18,7 @@ struct NetworkTests {
         var dht = VirtualDHT(seed: seed)
         dht.loss = loss
         for index in 0..<count {
-            dht.add(place(index), rules: rules, bootstrap: index == 0 ? [] : [place(0)])
+            dht.add(nodeAddress(index), rules: rules, bootstrap: index == 0 ? [] : [nodeAddress(0)])
             dht.run(for: .milliseconds(100))
         }
         return dht
@@ -27,7 +27,7 @@ struct NetworkTests {
     private func get(_ dht: inout VirtualDHT, _ index: Int) throws
         -> (operation: DHTOperation, walk: DHTLookupResult)
     {
-        let result = dht.walk(place(index)) {
+        let result = dht.walk(nodeAddress(index)) {
             $0.get(signer.publicKey, salt: [], at: $1, random: &$2, into: &$3)
         }
         return try #require(result)
@@ -36,7 +36,7 @@ struct NetworkTests {
     private func put(
         _ value: StoredValue, after operation: DHTOperation, _ dht: inout VirtualDHT, _ index: Int
     ) throws -> DHTWriteResult {
-        let result = dht.put(value, after: operation, from: place(index))
+        let result = dht.put(value, after: operation, from: nodeAddress(index))
         return try #require(result)
     }
 
@@ -68,22 +68,22 @@ struct NetworkTests {
 
         // Peers of an info-hash (BEP 5).
         let infoHash = KademliaID(hashing: Array("something".utf8))
-        _ = dht.walk(place(3)) {
+        _ = dht.walk(nodeAddress(3)) {
             $0.findPeers(of: infoHash, announcing: 6_881, at: $1, random: &$2, into: &$3)
         }
         dht.run(for: .seconds(10))
-        let found = dht.walk(place(41)) {
+        let found = dht.walk(nodeAddress(41)) {
             $0.findPeers(of: infoHash, at: $1, random: &$2, into: &$3)
         }
-        #expect(found?.walk.peers == [place(3)])
+        #expect(found?.walk.peers == [nodeAddress(3)])
 
         // An immutable value.
         let value = StoredValue.immutable(Bencode.text("never changes").encoded)
-        let before = dht.walk(place(11)) {
+        let before = dht.walk(nodeAddress(11)) {
             $0.get(value.target, at: $1, random: &$2, into: &$3)
         }
         _ = try put(value, after: try #require(before?.operation), &dht, 11)
-        let after = dht.walk(place(44)) {
+        let after = dht.walk(nodeAddress(44)) {
             $0.get(value.target, at: $1, random: &$2, into: &$3)
         }
         #expect(after?.walk.value == value.value)
@@ -110,11 +110,11 @@ struct NetworkTests {
     func nodeRejoinsFromSnapshot() throws {
         var dht = network(20, loss: 0, seed: 6)
         dht.run(for: .seconds(30))
-        let snapshot = try #require(dht.agents[place(5)]?.node.snapshot)
-        dht.add(place(5), rules: .plain, bootstrap: [])
-        dht.with(place(5)) { agent, now, _, _ in agent.restore(snapshot, at: now.boot) }
+        let snapshot = try #require(dht.agents[nodeAddress(5)]?.node.snapshot)
+        dht.add(nodeAddress(5), rules: .plain, bootstrap: [])
+        dht.with(nodeAddress(5)) { agent, now, _, _ in agent.restore(snapshot, at: now.boot) }
         let isBack = dht.run(until: dht.now + .seconds(10)) { dht in
-            dht.agents[place(5)]?.node.nodeCount ?? 0 >= 8
+            dht.agents[nodeAddress(5)]?.node.nodeCount ?? 0 >= 8
         }
         #expect(isBack)
     }
@@ -123,10 +123,10 @@ struct NetworkTests {
     func departedNodeLeavesRoutingTables() {
         var dht = network(10, loss: 0, seed: 7)
         dht.run(for: .seconds(30))
-        dht.remove(place(4))
+        dht.remove(nodeAddress(4))
         let isForgotten = dht.run(until: dht.now + .seconds(3_600)) { dht in
-            dht.agents.filter { $0.key != place(4) }.values.allSatisfy { agent in
-                !agent.node.contacts(.ipv4).contains { $0.address == place(4) }
+            dht.agents.filter { $0.key != nodeAddress(4) }.values.allSatisfy { agent in
+                !agent.node.contacts(.ipv4).contains { $0.address == nodeAddress(4) }
             }
         }
         #expect(isForgotten)

@@ -18,14 +18,15 @@ struct RendezvousTests {
         var dht = VirtualDHT(seed: seed)
         dht.loss = loss
         for index in 0..<count {
-            dht.add(place(index), rules: .plain, bootstrap: index == 0 ? [] : [place(0)])
+            dht.add(
+                nodeAddress(index), rules: .plain, bootstrap: index == 0 ? [] : [nodeAddress(0)])
         }
         dht.run(for: .seconds(10))
         return dht
     }
 
     private func hasFound(_ dht: VirtualDHT, _ finder: Int, _ number: UInt8) -> Bool {
-        dht.found[place(finder)]?.contains(member(number).bytes.prefix64) ?? false
+        dht.found[nodeAddress(finder)]?.contains(member(number).bytes.prefix64) ?? false
     }
 
     @Test(
@@ -35,7 +36,8 @@ struct RendezvousTests {
         var dht = strangers(world.count, loss: world.loss, seed: seed)
         for number in [101, 102] {
             dht.add(
-                place(number), rules: .plain, bootstrap: [place(0)], member: member(UInt8(number)),
+                nodeAddress(number), rules: .plain, bootstrap: [nodeAddress(0)],
+                member: member(UInt8(number)),
                 secret: secret)
         }
         let begin = dht.now
@@ -52,11 +54,13 @@ struct RendezvousTests {
     func rendezvousToleratesClockSkew(_ error: Int64) {
         var dht = strangers(10, seed: 4)
         // One member has a wrong clock.
-        dht.clockError[place(101)] = error
+        dht.clockError[nodeAddress(101)] = error
         dht.add(
-            place(101), rules: .plain, bootstrap: [place(0)], member: member(101), secret: secret)
+            nodeAddress(101), rules: .plain, bootstrap: [nodeAddress(0)], member: member(101),
+            secret: secret)
         dht.add(
-            place(102), rules: .plain, bootstrap: [place(0)], member: member(102), secret: secret)
+            nodeAddress(102), rules: .plain, bootstrap: [nodeAddress(0)], member: member(102),
+            secret: secret)
         let haveMet = dht.run(until: dht.now + .seconds(600)) {
             hasFound($0, 101, 102) || hasFound($0, 102, 101)
         }
@@ -68,11 +72,12 @@ struct RendezvousTests {
         var dht = strangers(10, seed: 5)
         for number in 101..<121 {
             dht.add(
-                place(number), rules: .plain, bootstrap: [place(0)], member: member(UInt8(number)),
+                nodeAddress(number), rules: .plain, bootstrap: [nodeAddress(0)],
+                member: member(UInt8(number)),
                 secret: secret)
         }
         let haveMet = dht.run(until: dht.now + .seconds(60)) { dht in
-            (101..<121).allSatisfy { !(dht.found[place($0)] ?? []).isEmpty }
+            (101..<121).allSatisfy { !(dht.found[nodeAddress($0)] ?? []).isEmpty }
         }
         #expect(haveMet, "everybody found somebody")
     }
@@ -84,12 +89,13 @@ struct RendezvousTests {
     func rotatedSecret(publishesUnderToken: Bool) {
         var dht = strangers(10, seed: 8)
         for number in 101...107 {
-            dht.clockError[place(number)] = -600
+            dht.clockError[nodeAddress(number)] = -600
             dht.add(
-                place(number), rules: .plain, bootstrap: [place(0)], member: member(UInt8(number)),
+                nodeAddress(number), rules: .plain, bootstrap: [nodeAddress(0)],
+                member: member(UInt8(number)),
                 secret: secret, announces: true)
             guard number != 107 else { continue }
-            dht.with(place(number)) { agent, now, _, _ in
+            dht.with(nodeAddress(number)) { agent, now, _, _ in
                 agent.setRotatedSecret(otherSecret, at: now.boot)
                 agent.setPublishesUnderToken(publishesUnderToken, at: now.boot)
             }
@@ -97,25 +103,31 @@ struct RendezvousTests {
         dht.run(for: .seconds(20))
         for number in 102...107 { #expect(hasFound(dht, 101, UInt8(number)), "\(number)") }
         #expect(hasFound(dht, 107, 101) == publishesUnderToken)
-        #expect(dht.peers[place(101)]?.isSuperset(of: [place(102), place(107)]) == true)
-        #expect((dht.peers[place(107)] ?? []).contains(place(101)) == publishesUnderToken)
+        #expect(
+            dht.peers[nodeAddress(101)]?.isSuperset(of: [nodeAddress(102), nodeAddress(107)])
+                == true)
+        #expect(
+            (dht.peers[nodeAddress(107)] ?? []).contains(nodeAddress(101)) == publishesUnderToken)
     }
 
     /// Connected members must keep reading, or two working halves would never merge.
     @Test("The halves of a partitioned mesh find each other after the partition heals")
     func rendezvousAfterPartition() {
         var dht = strangers(10, seed: 6)
-        let far = Set([105, 106].map(place) + [place(0), place(2), place(4)])
+        let far = Set(
+            [105, 106].map(nodeAddress) + [nodeAddress(0), nodeAddress(2), nodeAddress(4)])
         dht.farSide = far
         for number in [101, 102, 105, 106] {
-            let guide = number < 105 ? place(1) : place(0)
+            let guide = number < 105 ? nodeAddress(1) : nodeAddress(0)
             dht.add(
-                place(number), rules: .plain, bootstrap: [guide, place(0)],
+                nodeAddress(number), rules: .plain, bootstrap: [guide, nodeAddress(0)],
                 member: member(UInt8(number)), secret: secret)
         }
         dht.run(for: .seconds(120))
         for number in [101, 102, 105, 106] {
-            dht.with(place(number)) { agent, now, _, _ in agent.setIsolated(false, at: now.boot) }
+            dht.with(nodeAddress(number)) { agent, now, _, _ in
+                agent.setIsolated(false, at: now.boot)
+            }
         }
         #expect(!hasFound(dht, 101, 105) && !hasFound(dht, 105, 101))
         dht.run(for: .seconds(1_200))
@@ -134,24 +146,27 @@ struct RendezvousTests {
         var dht = strangers(10, seed: 7)
         for number in [101, 102] {
             dht.add(
-                place(number), rules: .plain, bootstrap: [place(0)], member: member(UInt8(number)),
+                nodeAddress(number), rules: .plain, bootstrap: [nodeAddress(0)],
+                member: member(UInt8(number)),
                 secret: secret)
         }
         dht.run(for: .seconds(60))
         for number in [101, 102] {
-            dht.with(place(number)) { agent, now, _, _ in agent.setIsolated(false, at: now.boot) }
+            dht.with(nodeAddress(number)) { agent, now, _, _ in
+                agent.setIsolated(false, at: now.boot)
+            }
         }
         for hour in 1...3 {
             dht.run(for: .seconds(3_600 + 700 * hour))
             let newcomer = 110 + hour
             dht.add(
-                place(newcomer), rules: .plain, bootstrap: [place(0)],
+                nodeAddress(newcomer), rules: .plain, bootstrap: [nodeAddress(0)],
                 member: member(UInt8(newcomer)), secret: secret)
             let haveMet = dht.run(until: dht.now + .seconds(30)) {
                 hasFound($0, newcomer, 101) || hasFound($0, newcomer, 102)
             }
             #expect(haveMet, "hour \(hour)")
-            dht.remove(place(newcomer))
+            dht.remove(nodeAddress(newcomer))
         }
     }
 
@@ -196,9 +211,10 @@ struct RendezvousTests {
     func differentTokensStayIsolated() {
         var dht = strangers(10, seed: 8)
         dht.add(
-            place(101), rules: .plain, bootstrap: [place(0)], member: member(101), secret: secret)
+            nodeAddress(101), rules: .plain, bootstrap: [nodeAddress(0)], member: member(101),
+            secret: secret)
         dht.add(
-            place(102), rules: .plain, bootstrap: [place(0)], member: member(102),
+            nodeAddress(102), rules: .plain, bootstrap: [nodeAddress(0)], member: member(102),
             secret: otherSecret)
         dht.run(for: .seconds(300))
         #expect(dht.found.isEmpty)
@@ -215,11 +231,11 @@ struct RendezvousTests {
                 RendezvousSlot(of: $0, epoch: slot.epoch) == slot
             })
         var inside = Rendezvous(node: node, secret: secret, at: .zero)
-        inside.setEndpoints([place(1)], at: .zero)
+        inside.setEndpoints([nodeAddress(1)], at: .zero)
         let made = written(by: &inside, slot, at: now, random: &random)
         let item = try #require(made)
         // The value contains no address or node ID in the clear.
-        #expect(!item.value.contains(place(1).compact))
+        #expect(!item.value.contains(nodeAddress(1).compact))
         #expect(!item.value.contains(Array(node.bytes.bytes.prefix(8))))
 
         // The public key alone is not enough to forge a value.
@@ -257,7 +273,7 @@ struct RendezvousTests {
             let slot = RendezvousSlot(of: node, epoch: 472_222)
             guard slot.index == 0 else { continue }
             var meeting = Rendezvous(node: node, secret: secret, at: .zero)
-            meeting.setEndpoints([place(1), place(2)], at: .zero)
+            meeting.setEndpoints([nodeAddress(1), nodeAddress(2)], at: .zero)
             guard
                 let item = written(
                     by: &meeting, slot, over: stored, at: now, random: &random)

@@ -26,26 +26,27 @@ struct StormTests {
     ) -> (Duration?, VirtualDHT) {
         var dht = VirtualDHT(seed: seed)
         dht.loss = loss
-        let machines = (0..<count).map(place) + [place(1_001), place(1_002)]
+        let machines = (0..<count).map(nodeAddress) + [nodeAddress(1_001), nodeAddress(1_002)]
         for machine in machines { dht.clockError[machine] = second }
         let begin = dht.now
         for index in 0..<count {
             dht.add(
-                place(index), rules: .world, bootstrap: index == 0 ? [] : [place(0)],
+                nodeAddress(index), rules: .world, bootstrap: index == 0 ? [] : [nodeAddress(0)],
                 member: member(index), secret: secret(index), isPublic: true)
             dht.run(for: .milliseconds(40))
         }
         dht.run(for: begin + pause - dht.now)
         let start = dht.now
-        for (index, known) in [(1_001, place(0)), (1_002, place(count - 1))] {
+        for (index, known) in [(1_001, nodeAddress(0)), (1_002, nodeAddress(count - 1))] {
             dht.add(
-                place(index), rules: .world, bootstrap: [known],
+                nodeAddress(index), rules: .world, bootstrap: [known],
                 member: member(index % 1_000 + 100),
                 secret: secret(200))
             dht.run(for: .milliseconds(300))
         }
         let haveMet = dht.run(until: start + .seconds(120)) {
-            $0.found[place(1_001)]?.isEmpty == false && $0.found[place(1_002)]?.isEmpty == false
+            $0.found[nodeAddress(1_001)]?.isEmpty == false
+                && $0.found[nodeAddress(1_002)]?.isEmpty == false
         }
         return (haveMet ? dht.now - start : nil, dht)
     }

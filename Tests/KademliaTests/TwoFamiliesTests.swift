@@ -39,7 +39,7 @@ struct TwoFamiliesTests {
         var node = DHTNode(
             configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
         // One node of each family responds to a ping and enters the routing table.
-        for known in [place(1), nodeAddress6(1)] {
+        for known in [nodeAddress(1), nodeAddress6(1)] {
             var actions: [DHTAction] = []
             let query = KRPCMessage(
                 transaction: [1],
@@ -69,11 +69,13 @@ struct TwoFamiliesTests {
             else { return [] }
             return response.nodes.map(\.address)
         }
-        #expect(try nodes(from: place(9), want: []) == [place(1)])
+        #expect(try nodes(from: nodeAddress(9), want: []) == [nodeAddress(1)])
         #expect(try nodes(from: nodeAddress6(9), want: []) == [nodeAddress6(1)])
-        #expect(try nodes(from: place(9), want: [.ipv6]) == [nodeAddress6(1)])
+        #expect(try nodes(from: nodeAddress(9), want: [.ipv6]) == [nodeAddress6(1)])
         #expect(
-            try nodes(from: nodeAddress6(9), want: [.ipv4, .ipv6]) == [place(1), nodeAddress6(1)])
+            try nodes(from: nodeAddress6(9), want: [.ipv4, .ipv6]) == [
+                nodeAddress(1), nodeAddress6(1),
+            ])
     }
 
     @Test("An IPv6-only DHT converges, uses BEP 42 IDs and stores peers")

@@ -20,9 +20,11 @@ import Testing
                         $0.trimmingCharacters(in: .whitespaces)
                     }
                     guard cells.count == 4, let bound = Int(cells[1]) else { return nil }
-                    let place = cells[2].trimmingCharacters(in: ["`"]).components(separatedBy: ": ")
-                    try #require(place.count == 2, "\(line)")
-                    return Row(what: cells[0], bound: bound, file: place[0], constant: place[1])
+                    let location = cells[2].trimmingCharacters(in: ["`"]).components(
+                        separatedBy: ": ")
+                    try #require(location.count == 2, "\(line)")
+                    return Row(
+                        what: cells[0], bound: bound, file: location[0], constant: location[1])
                 }
         }
     }

@@ -98,13 +98,13 @@ struct LayeringTests {
     func importsOnlyLowerLayers() throws {
         for target in SourceTree.targets {
             guard let layer = layers[target] else { continue }
-            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
+            for (module, location) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
                 guard let other = layers[module] else { continue }
                 #expect(
                     other < layer,
-                    "\(place): \(target) (layer \(layer)) imports \(module) (layer \(other))")
+                    "\(location): \(target) (layer \(layer)) imports \(module) (layer \(other))")
                 if target == "LinuxIO" {
-                    #expect(other <= 1, "\(place): LinuxIO imports layers 0 and 1 only")
+                    #expect(other <= 1, "\(location): LinuxIO imports layers 0 and 1 only")
                 }
             }
         }
@@ -114,9 +114,10 @@ struct LayeringTests {
     func groupsDependDownward() throws {
         for (target, group) in SourceTree.groups {
             let rank = try #require(groupOrder.firstIndex(of: group), "unknown group \(group)")
-            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
+            for (module, location) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
                 guard let other = SourceTree.groups[module] else { continue }
-                #expect(groupOrder[...rank].contains(other), "\(place) imports \(other)/\(module)")
+                #expect(
+                    groupOrder[...rank].contains(other), "\(location) imports \(other)/\(module)")
             }
         }
     }
@@ -124,8 +125,8 @@ struct LayeringTests {
     @Test("No module has a forbidden import", arguments: rules)
     fileprivate func noForbiddenImports(_ rule: Rule) throws {
         for target in rule.targets {
-            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
-                #expect(!rule.modules.contains(module), "\(place) imports \(module). \(rule)")
+            for (module, location) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
+                #expect(!rule.modules.contains(module), "\(location) imports \(module). \(rule)")
             }
         }
     }
@@ -207,11 +208,11 @@ struct LayeringTests {
         for target in SourceTree.targets {
             let dependencies = try #require(
                 manifest[target], "Sources/\(target) is not a target in Package.swift")
-            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target))
+            for (module, location) in try SourceTree.imports(in: SourceTree.folder(of: target))
             where layers[module] != nil {
                 #expect(
                     dependencies.contains(module),
-                    "\(place): \(target) imports \(module); declare it in Package.swift")
+                    "\(location): \(target) imports \(module); declare it in Package.swift")
             }
         }
     }

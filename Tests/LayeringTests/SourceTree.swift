@@ -47,7 +47,7 @@ enum SourceTree {
     }
 
     /// Every import below `folder`: the module's name and its location.
-    static func imports(in folder: String) throws -> [(module: String, place: String)] {
+    static func imports(in folder: String) throws -> [(module: String, location: String)] {
         var result: [(String, String)] = []
         for path in files(in: folder, suffixes: [".swift"]) {
             for (number, line) in try text(path).split(

@@ -36,19 +36,20 @@ struct TrapTests {
     private func expect(
         only allowed: [Place], where canTrap: (_ path: String, _ line: String) -> Bool
     ) throws {
-        var places = Dictionary(uniqueKeysWithValues: allowed.map { ($0.file, $0) })
+        var locations = Dictionary(uniqueKeysWithValues: allowed.map { ($0.file, $0) })
         for path in TrapTests.sources {
             let lines = try SourceTree.code(path).enumerated().filter { canTrap(path, $0.element) }
-            let place = places.removeValue(forKey: TrapTests.name(of: path))
+            let location = locations.removeValue(forKey: TrapTests.name(of: path))
             #expect(
-                lines.count == place?.count ?? 0,
+                lines.count == location?.count ?? 0,
                 """
                 \(path), line \(lines.map { "\($0.offset + 1)" }.joined(separator: ", ")), can \
-                trap; \(place.map { "\($0.count) are listed: \($0.reason)" } ?? "add a guard, or list it here with a reason")
+                trap; \(location.map { "\($0.count) are listed: \($0.reason)" } ?? "add a guard, or list it here with a reason")
                 """)
         }
         #expect(
-            places.isEmpty, "remove the rows of files that no longer exist: \(places.keys.sorted())"
+            locations.isEmpty,
+            "remove the rows of files that no longer exist: \(locations.keys.sorted())"
         )
     }
 

@@ -136,11 +136,11 @@ struct PolicyTests {
             victim.state.entry(bucket: "machines", key: "self", owner: newcomer.state.local) != nil)
         // Removing owners frees their space.
         var actions: [LedgerAction] = []
-        let keeper = victim.state.local
+        let holder = victim.state.local
         victim.state.reverify(
             with: {
                 ledgerConfiguration(ledgerKey(1)).certificateVerifier($0).flatMap {
-                    $0 == keeper ? $0 : nil
+                    $0 == holder ? $0 : nil
                 }
             }, into: &actions)
         #expect(victim.state.userByteCount == 0)

@@ -139,16 +139,19 @@ struct FalseClaimTests {
         var node = try #require(world.node(of: 0))
         var phone = TunnelDevice(privateKey: key, lastTimestamp: nil)
         let server = node.configuration.identity.staticKey.publicKey
-        let place = SocketAddress(ip: .v4(0xCB00_7105), port: 5_000)
-        phone.setPeer(TunnelPeerConfiguration(publicKey: server, endpoint: place))
+        let socketAddress = SocketAddress(ip: .v4(0xCB00_7105), port: 5_000)
+        phone.setPeer(TunnelPeerConfiguration(publicKey: server, endpoint: socketAddress))
         var random = SeededGenerator(seed: 1)
         var said: [TunnelAction] = []
         phone.connect(server, at: world.clock(of: 0), random: &random, into: &said)
         var answers: [NodeAction] = []
         for case .send(let initiation, _) in said {
-            node.receive(.datagram(initiation, from: place), at: world.clock(of: 0), into: &answers)
+            node.receive(
+                .datagram(initiation, from: socketAddress), at: world.clock(of: 0), into: &answers)
         }
-        let isAnswered = answers.contains { if case .send(_, place) = $0 { true } else { false } }
+        let isAnswered = answers.contains {
+            if case .send(_, socketAddress) = $0 { true } else { false }
+        }
         #expect(isAnswered)
     }
 
@@ -391,7 +394,7 @@ struct FalseClaimTests {
         world.split([0])
         world.run(until: world.now + .seconds(10))
         var machines = [try #require(world.node(of: 0)), try #require(world.node(of: 1))]
-        let places = [1, 2].map { SocketAddress(ip: .v4(0xC0A8_0100 + $0), port: 51_820) }
+        let locations = [1, 2].map { SocketAddress(ip: .v4(0xC0A8_0100 + $0), port: 51_820) }
         let owner = machines[1].configuration
         let liar = try Liar(
             1, token: owner.token, tunnelKey: owner.identity.staticKey.publicKey)
@@ -408,7 +411,7 @@ struct FalseClaimTests {
         var random = SeededGenerator(seed: 3)
         var now = world.clock(of: 0)
         var hellos: [PathAction] = []
-        paths.addCandidate(places[0], source: .configured, at: now.boot)
+        paths.addCandidate(locations[0], source: .configured, at: now.boot)
         paths.timeout(at: now.boot, random: &random, into: &hellos)
         guard case .send(let hello, _)? = hellos.first else {
             Issue.record("no hello")
@@ -420,7 +423,7 @@ struct FalseClaimTests {
         #expect(machines[0].members[liar.node] != nil)
 
         // Then the key's owner connects.
-        var waiting: [(to: Int, input: NodeInput)] = [(1, .candidates([places[0]]))]
+        var waiting: [(to: Int, input: NodeInput)] = [(1, .candidates([locations[0]]))]
         for _ in 0..<200 {
             now.boot = now.boot + .milliseconds(50)
             waiting += [(0, .timeout), (1, .timeout)]
@@ -429,10 +432,10 @@ struct FalseClaimTests {
                 machines[index].receive(input, at: now, into: &actions)
                 waiting.removeFirst()
                 for case .send(let datagram, let target) in actions {
-                    guard let other = places.firstIndex(of: target), other != index else {
+                    guard let other = locations.firstIndex(of: target), other != index else {
                         continue
                     }
-                    waiting.append((other, .datagram(datagram, from: places[index])))
+                    waiting.append((other, .datagram(datagram, from: locations[index])))
                 }
             }
         }

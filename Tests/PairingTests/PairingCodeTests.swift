@@ -30,10 +30,10 @@ struct PairingCodeTests {
     @Test("The check digit detects every single wrong character")
     func checkDigitDetectsSingleErrors() throws {
         let right = Array(code(5).digits)
-        for place in right.indices {
-            for other in "0123456789ABCDEFGHJKMNPQRSTVWXYZ" where other != right[place] {
+        for position in right.indices {
+            for other in "0123456789ABCDEFGHJKMNPQRSTVWXYZ" where other != right[position] {
                 var wrong = right
-                wrong[place] = other
+                wrong[position] = other
                 #expect(throws: PairingCodeError.misspelled) {
                     try PairingCode(parsing: String(wrong))
                 }

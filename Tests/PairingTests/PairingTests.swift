@@ -278,9 +278,10 @@ struct PairingTests {
                 changed.append(packet)
                 changed[changed.count - 1].bytes = Array(packet.bytes.prefix(length))
             }
-            for place in 0..<20 {
+            for position in 0..<20 {
                 changed.append(packet)
-                changed[changed.count - 1].bytes[place] ^= UInt8.random(in: 1...255, using: &random)
+                changed[changed.count - 1].bytes[position] ^= UInt8.random(
+                    in: 1...255, using: &random)
             }
             for bytes in [random.bytes(68), random.bytes(1_400), packet.bytes + [0]] {
                 changed.append(packet)

@@ -35,13 +35,13 @@ struct ExhaustionTests {
     }
 
     /// Runs first contact with the node from `place`.
-    private mutating func meet(_ finder: inout PathFinder, at place: SocketAddress) {
+    private mutating func meet(_ finder: inout PathFinder, at socketAddress: SocketAddress) {
         finder.addCandidate(nodeAddress, source: .lan, at: now)
-        exchange(&finder, at: place, [])
+        exchange(&finder, at: socketAddress, [])
     }
 
     private mutating func exchange(
-        _ finder: inout PathFinder, at place: SocketAddress, _ first: [PathAction]
+        _ finder: inout PathFinder, at socketAddress: SocketAddress, _ first: [PathAction]
     ) {
         var toNode = first
         finder.timeout(at: now, random: &random, into: &toNode)
@@ -51,9 +51,9 @@ struct ExhaustionTests {
             (toNode, toMember) = ([], [])
             for case .send(let datagram, nodeAddress) in outgoing {
                 node.receive(
-                    datagram, from: place, at: now, random: &random, into: &toMember)
+                    datagram, from: socketAddress, at: now, random: &random, into: &toMember)
             }
-            for case .send(let datagram, place) in incoming {
+            for case .send(let datagram, socketAddress) in incoming {
                 finder.receive(
                     datagram, from: nodeAddress, at: now, random: &random, into: &toNode)
             }
@@ -215,12 +215,12 @@ struct ExhaustionTests {
     // MARK: - Relays
 
     private mutating func announceChannels(
-        _ numbers: ClosedRange<UInt32>, by relay: inout PathFinder, at place: SocketAddress
+        _ numbers: ClosedRange<UInt32>, by relay: inout PathFinder, at socketAddress: SocketAddress
     ) {
         for channel in numbers {
             let peer = testConfiguration(UInt8(30 + channel % 100)).node
             let body = PathMessage.relayOpened(to: peer, channel: channel).encode()
-            _ = deliver(seal(body, &relay), from: place)
+            _ = deliver(seal(body, &relay), from: socketAddress)
         }
     }
 

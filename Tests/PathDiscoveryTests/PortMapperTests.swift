@@ -191,10 +191,10 @@ func upnp() {
     bench.wait(6)
     let searches = bench.sent().map { String(decoding: $0, as: UTF8.self) }
     #expect(searches.contains { $0.hasPrefix("M-SEARCH * HTTP/1.1\r\n") })
-    let place = SocketAddress(ip: gateway, port: 1_900)
+    let socketAddress = SocketAddress(ip: gateway, port: 1_900)
     bench.receive(
         Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/root.xml\r\n\r\n".utf8),
-        from: place)
+        from: socketAddress)
     var (number, request) = bench.request()
     #expect(request.hasPrefix("GET /root.xml HTTP/1.1\r\nHost: 192.168.1.1:5000\r\n"))
     let description = """
@@ -306,16 +306,16 @@ func absentUPnPGateway() {
 
 @Test("A UPnP description on another host is not fetched")
 func foreignDescription() {
-    for place in [
+    for url in [
         "http://192.168.1.9:5000/", "http://gateway/", "https://192.168.1.1/", "http://[::1]/",
         "http://192.168.1.1:0/", "http://192.168.1.1:99999/", "http://192.168.1.1/a b",
     ] {
         var bench = Bench()
         bench.wait(6)
         bench.receive(
-            Array("HTTP/1.1 200 OK\r\nLOCATION: \(place)\r\n\r\n".utf8),
+            Array("HTTP/1.1 200 OK\r\nLOCATION: \(url)\r\n\r\n".utf8),
             from: SocketAddress(ip: gateway, port: 1_900))
-        #expect(bench.request().0 == 0, "\(place)")
+        #expect(bench.request().0 == 0, "\(url)")
     }
 }
 

@@ -313,7 +313,7 @@ extension CrashingDisk {
         guard !isOff else { throw error(.write) }
         let number = steps
         switch step() {
-        case .done: place(bytes, in: inode(handle), at: offset, step: number)
+        case .done: storeBytes(bytes, in: inode(handle), at: offset, step: number)
         case .cut, .failed:
             // An interrupted write is partial.
             let part = Array(bytes.prefix(bytes.count / 2))
@@ -323,7 +323,7 @@ extension CrashingDisk {
     }
 
     /// Applies a write, with any fault that is injected at this step.
-    private func place(_ bytes: [UInt8], in inode: Int, at offset: Int, step: Int) {
+    private func storeBytes(_ bytes: [UInt8], in inode: Int, at offset: Int, step: Int) {
         switch silentFault {
         case .lost(step: step): break
         case .misplaced(step: step, by: let distance):

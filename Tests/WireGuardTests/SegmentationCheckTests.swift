@@ -49,10 +49,10 @@ private struct SimulatedBulkPath {
         for action in actions {
             switch action {
             case .probe(let first, let isBatched):
-                for place in 0..<SegmentationCheck.runLength {
+                for position in 0..<SegmentationCheck.runLength {
                     probes += 1
                     if arrives(isBatched, turn, &random) {
-                        answers.append((now + answerTime, first + UInt32(place)))
+                        answers.append((now + answerTime, first + UInt32(position)))
                     }
                     turn += 1
                 }

@@ -72,8 +72,8 @@ private struct MulticastHistory {
             // The payload is pairs of an offset and a replacement byte.
             var datagram = Self.recordings[Int(number) % Self.recordings.count]
             var changes = text[...]
-            while let place = changes.popFirst(), let byte = changes.popFirst() {
-                datagram[Int(place) % datagram.count] = byte
+            while let position = changes.popFirst(), let byte = changes.popFirst() {
+                datagram[Int(position) % datagram.count] = byte
             }
             receive(datagram, port: number < 224 ? 5_353 : 9)
         }

@@ -117,9 +117,9 @@ private func fuzzUPnPResponses(_ bytes: [UInt8]) {
         now = max(now, mapper.deadline ?? now)
         mapper.timeout(at: now, random: &random, into: &actions)
     }
-    let place = Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/d.xml\r\n\r\n".utf8)
+    let location = Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/d.xml\r\n\r\n".utf8)
     mapper.receive(
-        place, from: SocketAddress(ip: gateway, port: 1_900), at: now, random: &random,
+        location, from: SocketAddress(ip: gateway, port: 1_900), at: now, random: &random,
         into: &actions)
     for _ in 0..<8 {
         var exchange: UInt32?

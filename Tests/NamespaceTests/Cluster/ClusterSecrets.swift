@@ -155,7 +155,7 @@ struct ClusterSecrets {
                     continue
                 }
                 let found = memory.names(of: plain)
-                let place = "in the memory of \(program ?? "?") on \(node.name)"
+                let location = "in the memory of \(program ?? "?") on \(node.name)"
                 if process == daemon {
                     // Positive control: the daemon's own seed must be found.
                     #expect(
@@ -163,12 +163,12 @@ struct ClusterSecrets {
                 } else if process == node.helper() {
                     // It decrypts grants with the tunnel key, and needs no other secret of the mesh.
                     let held = found.filter { isMeshSecret($0) }
-                    #expect(held == ["\(node.name)'s tunnel secret"], "\(place)")
+                    #expect(held == ["\(node.name)'s tunnel secret"], "\(location)")
                 } else if program == ownProgram {
                     supervisors += 1
-                    #expect(found == [], "\(place)")
+                    #expect(found == [], "\(location)")
                 } else {
-                    #expect(found.filter { isMeshSecret($0) } == [], "\(place)")
+                    #expect(found.filter { isMeshSecret($0) } == [], "\(location)")
                 }
                 let foreign = found.filter { name in
                     name.hasPrefix("the mesh's root key")
@@ -176,9 +176,9 @@ struct ClusterSecrets {
                             other !== node && name.hasPrefix("\(other.name)'s ")
                         }
                 }
-                #expect(foreign == [], "\(place)")
+                #expect(foreign == [], "\(location)")
                 if agents.contains(where: { $0 === node }) {
-                    #expect(memory.names(of: serverSecrets) == [], "\(place), an agent")
+                    #expect(memory.names(of: serverSecrets) == [], "\(location), an agent")
                 }
             }
         }
@@ -194,23 +194,23 @@ struct ClusterSecrets {
 
     /// Expects no secret anywhere that another user or machine could read.
     func expectNoLeaks(in cluster: ClusterLab) async throws {
-        var places = 0
-        func look(_ place: String, _ content: Data) {
-            places += 1
-            #expect(leaks(in: content) == [], "\(place)")
+        var locations = 0
+        func search(_ location: String, _ content: Data) {
+            locations += 1
+            #expect(leaks(in: content) == [], "\(location)")
         }
         for node in cluster.nodes {
             #expect(
                 !leaks(in: try Data(contentsOf: URL(filePath: "\(node.state)/identity"))).isEmpty)
-            look("the log of \(node.name)", Data(node.log.utf8))
-            look(
+            search("the log of \(node.name)", Data(node.log.utf8))
+            search(
                 "the founding log of \(node.name)",
                 try Data(contentsOf: URL(filePath: node.foundingLog)))
             for process in node.processes() {
                 for file in ["cmdline", "environ"] {
                     let path = "/proc/\(process)/\(file)"
                     guard let content = Lab.contents(of: path) else { continue }
-                    look("\(path) on \(node.name): \(content)", Data(content.utf8))
+                    search("\(path) on \(node.name): \(content)", Data(content.utf8))
                 }
             }
             for words in [
@@ -222,18 +222,18 @@ struct ClusterSecrets {
                         [try Lab.binary()] + words + option
                             + ["--api", "unix:\(node.directory)/api"])
                     #expect(answer.status == 0, "\(words): \(answer.output)")
-                    look("\(words) of \(node.name)", Data(answer.output.utf8))
+                    search("\(words) of \(node.name)", Data(answer.output.utf8))
                 }
             }
             let cluster = ["etcd.log", "etcd.yaml", "record", "k3s.log", "settings"]
             for path in cluster.map({ "\(node.files)/\($0)" }) + [node.dropIn] {
                 guard let content = FileManager.default.contents(atPath: path) else { continue }
-                look(path, content)
+                search(path, content)
             }
             try expectPrivate(node.state)
         }
         // Positive control: every node has a log, a command line and command output.
-        #expect(places >= cluster.nodes.count * 14)
+        #expect(locations >= cluster.nodes.count * 14)
     }
 
     /// Expects that only the owner can access the files under `path`.

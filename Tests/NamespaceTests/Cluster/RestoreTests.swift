@@ -153,13 +153,13 @@ extension ClusterNode {
     /// Installs a private copy of the fake K3s on this machine.
     fileprivate func ownK3s(_ source: String) async throws -> String {
         let files = FileManager.default
-        let place = "\(directory)/bin"
-        try files.createDirectory(atPath: place, withIntermediateDirectories: true)
-        try await host.run(["cp", source, "\(place)/k3s"])
+        let location = "\(directory)/bin"
+        try files.createDirectory(atPath: location, withIntermediateDirectories: true)
+        try await host.run(["cp", source, "\(location)/k3s"])
         let parts = URL(filePath: standInK3s).deletingLastPathComponent().appending(path: "lib")
             .path
-        try files.createSymbolicLink(atPath: "\(place)/lib", withDestinationPath: parts)
-        return "\(place)/k3s"
+        try files.createSymbolicLink(atPath: "\(location)/lib", withDestinationPath: parts)
+        return "\(location)/k3s"
     }
 
     fileprivate func upgrade(to file: String) async throws -> (status: Int32, output: String) {
@@ -192,16 +192,16 @@ extension ClusterNode {
 
     /// - Returns: the snapshot's path, outside of K3s' directory.
     func snapshot() async throws -> String {
-        let place = "\(directory)/snapshots"
+        let location = "\(directory)/snapshots"
         let answer = try await host.attempt([
-            standInK3s, "etcd-snapshot", "save", "--data-dir=\(k3sData)", "--dir=\(place)",
+            standInK3s, "etcd-snapshot", "save", "--data-dir=\(k3sData)", "--dir=\(location)",
             "--name=early",
         ])
         #expect(answer.status == 0, "\(answer.output)")
-        let names = try FileManager.default.contentsOfDirectory(atPath: place)
+        let names = try FileManager.default.contentsOfDirectory(atPath: location)
         let name = try #require(
             names.first { $0.hasPrefix("early") && !$0.hasSuffix(".bootstrap") })
-        return "\(place)/\(name)"
+        return "\(location)/\(name)"
     }
 
     fileprivate func restoreCommand(_ words: [String]) throws -> [String] {

@@ -54,8 +54,8 @@ struct TroubleshootingAdviceTests {
             }
             let refused = try await bert.reads("edgevpn-swift up")
             #expect(refused.status == 1)
-            let look = try await bert.types(bert.command("ss ", in: refused.words))
-            #expect(look.contains("dnsmasq"), "\(look)")
+            let listing = try await bert.types(bert.command("ss ", in: refused.words))
+            #expect(listing.contains("dnsmasq"), "\(listing)")
             try await bert.starts(bert.command("edgevpn-swift up", in: refused.words))
             try await bert.waitUntilHealthy(beside: "anna")
         }
@@ -81,11 +81,12 @@ struct TroubleshootingAdviceTests {
             bert.settings["EDGEVPN_CONFIG"] = file
             let refused = try await bert.reads("edgevpn-swift up")
             #expect(refused.status == 2)
-            let place = try #require(
+            let location = try #require(
                 refused.words.firstMatch(of: /(\S+):(\d+): unknown key (\w+); did you mean (\w+)\?/)
             )
-            #expect(place.1 == file[...])
-            try await bert.types("sed -i '\(place.2)s/\(place.3)/\(place.4)/' \(place.1)")
+            #expect(location.1 == file[...])
+            try await bert.types(
+                "sed -i '\(location.2)s/\(location.3)/\(location.4)/' \(location.1)")
             try await bert.starts()
             try await bert.waitUntilHealthy(beside: "anna")
             try await machines[1].host.ip("link show edgevpn7")
@@ -114,14 +115,14 @@ struct TroubleshootingAdviceTests {
             try await operators[1].starts()
             try await operators[1].waitUntilHealthy(beside: "anna")
             #expect(chmod(mesh.lab.directory, 0o711) == 0)
-            let place = "\(mesh.lab.directory)/edgevpn-swift"
-            try await machines[1].host.run(["install", "-m", "755", try Lab.binary(), place])
+            let location = "\(mesh.lab.directory)/edgevpn-swift"
+            try await machines[1].host.run(["install", "-m", "755", try Lab.binary(), location])
             var user = operators[1]
             user.commandPrefix = ["setpriv", "--reuid", "65534", "--clear-groups"]
             // The tests' user is root already.
             try mesh.lab.program("sudo", "exec \"$@\"")
             for (command, expected) in [("peers", "anna"), ("doctor", "bert is healthy")] {
-                let refused = try await user.reads("\(place) \(command)")
+                let refused = try await user.reads("\(location) \(command)")
                 #expect(refused.status == 1)
                 let told = try operators[1].command(
                     "sudo edgevpn-swift \(command)", in: refused.words)

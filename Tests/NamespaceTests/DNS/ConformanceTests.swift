@@ -257,7 +257,7 @@ private func compare(_ count: Int) throws -> [Comparison] {
     defer { server.stop() }
     let others = ["unbound": UInt32(0x7F00_0002), "dnsmasq": 0x7F00_0003]
         .mapValues { SocketAddress(ip: .v4($0), port: 5300) }
-    for place in others.values { try awaitServer(place) }
+    for socketAddress in others.values { try awaitServer(socketAddress) }
 
     var random = SeededGenerator(seed: sha(1))
     return try (0..<count).map { number in
@@ -275,26 +275,28 @@ private func compare(_ count: Int) throws -> [Comparison] {
 
 private func sha(_ byte: UInt8) -> Bytes32 { Bytes32(Array(repeating: byte, count: 32)) ?? .zero }
 
-private func awaitServer(_ place: SocketAddress) throws {
+private func awaitServer(_ socketAddress: SocketAddress) throws {
     var query = DNSMessage(id: 7, flags: .recursionDesired)
     query.questions = [DNSQuestion(DNSName("node-1.\(zone)") ?? .root, .a)]
     for _ in 0..<100 {
-        if let reply = try DNSExchange.udp(query.encoded(), to: place, timeout: 100),
+        if let reply = try DNSExchange.udp(query.encoded(), to: socketAddress, timeout: 100),
             reply.count > 12
         {
             return
         }
         usleep(50_000)
     }
-    throw SystemCallError("ask \(place)", code: ETIMEDOUT)
+    throw SystemCallError("ask \(socketAddress)", code: ETIMEDOUT)
 }
 
 private func ask(
-    _ bytes: [UInt8], _ question: DNSQuestion, at place: SocketAddress, _ way: QueryTransport
+    _ bytes: [UInt8], _ question: DNSQuestion, at socketAddress: SocketAddress,
+    _ way: QueryTransport
 ) throws -> ResponseSummary {
     let reply =
         way.isStream
-        ? try DNSExchange.tcp(bytes, to: place) : try DNSExchange.udp(bytes, to: place)
+        ? try DNSExchange.tcp(bytes, to: socketAddress)
+        : try DNSExchange.udp(bytes, to: socketAddress)
     guard let reply, let message = try? DNSMessage(decoding: reply) else {
         return ResponseSummary(
             code: 0xFFFF, isAuthoritative: false, isCut: false, answers: [], hasAuthority: false,

@@ -14,10 +14,10 @@ struct DNSPropagationWatcher: Sendable {
         var servers: [(machine: String, socket: DatagramSocket)] = []
         for machine in machines {
             let server = try #require(try await machine.status().node.ipv6)
-            let place = try #require(SocketAddress("[\(server)]:53"))
+            let socketAddress = try #require(SocketAddress("[\(server)]:53"))
             let socket = try await machine.host.inside {
                 let socket = try DatagramSocket(boundTo: SocketAddress(ip: .v6(0, 0), port: 0))
-                try socket.connect(to: place)
+                try socket.connect(to: socketAddress)
                 return socket
             }
             servers.append((machine.name, socket))

@@ -211,13 +211,13 @@ struct DNSServerTests {
                 table: NameTable(
                     zone: zone, nameServer: "node-1", serial: 1, prefixes: [], hosts: [host]))
             defer { server.stop() }
-            let place = try address("127.0.0.1:5300")
-            let socket = try StreamSocket(connectingTo: place)
+            let socketAddress = try address("127.0.0.1:5300")
+            let socket = try StreamSocket(connectingTo: socketAddress)
             guard try runQuery(on: socket) else { return 0 }
             _ = socket.send(Array(repeatElement(framedQuery(), count: 1_000).joined())[...])
             // One thread serves both connections, so a response on the second means that the first
             // was handled.
-            guard try runQuery(on: StreamSocket(connectingTo: place)) else { return 0 }
+            guard try runQuery(on: StreamSocket(connectingTo: socketAddress)) else { return 0 }
             return try exchange(socket, [], expecting: 1_000).count
         }
         #expect((1..<1_000).contains(count))
@@ -278,9 +278,9 @@ private func withServers(
 }
 
 private func makeServer(
-    at place: String?, upstreams: [String], table: NameTable
+    at socketAddress: String?, upstreams: [String], table: NameTable
 ) throws -> DNSServer {
-    let fixed = try place.map { [try address($0)] } ?? []
+    let fixed = try socketAddress.map { [try address($0)] } ?? []
     return try DNSServer(
         DNSServerConfiguration(
             fixedAddresses: fixed, upstreams: try upstreams.map(address)), table: table

@@ -162,9 +162,9 @@ private func hostileMessages() -> [HostileMessage] {
     plain.edns = nil
     let bare = plain.encoded()
     let options = Array(good[bare.count...])
-    func changed(_ bytes: [UInt8], _ places: [Int: UInt8]) -> [UInt8] {
+    func changed(_ bytes: [UInt8], _ locations: [Int: UInt8]) -> [UInt8] {
         var bytes = bytes
-        for (place, value) in places { bytes[place] = value }
+        for (offset, value) in locations { bytes[offset] = value }
         return bytes
     }
     func asking(_ name: [UInt8]) -> [UInt8] { Array(bare.prefix(12)) + name + [0, 1, 0, 1] }
@@ -242,12 +242,12 @@ private struct NameServerNode: Sendable {
     let machine: MeshMachine
     let process: LabProcess
 
-    static let place = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
+    static let socketAddress = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
 
     func inside<Value: Sendable>(
         _ body: @escaping @Sendable (SocketAddress) throws -> Value
     ) async throws -> Value {
-        try await machine.host.inside { try body(NameServerNode.place) }
+        try await machine.host.inside { try body(NameServerNode.socketAddress) }
     }
 
     /// Returns whether the process is still running and resolves a valid query.
@@ -268,7 +268,7 @@ private struct NameServerNode: Sendable {
     /// Returns the process's open files once the DNS thread has handled all earlier input. Call it
     /// from a thread in the node's namespace.
     func openFiles() throws -> Set<String> {
-        for _ in 0..<3 { _ = try DNSExchange.udp(goodQuery().encoded(), to: Self.place) }
+        for _ in 0..<3 { _ = try DNSExchange.udp(goodQuery().encoded(), to: Self.socketAddress) }
         let directory = "/proc/\(process.identifier)/fd"
         let names = try FileManager.default.contentsOfDirectory(atPath: directory)
         return Set(names.compactMap { SystemFile.linkTarget("\(directory)/\($0)") })

@@ -15,8 +15,8 @@ import Testing
     @Test("Queries share one TLS connection")
     func queriesShareTLSConnection() throws {
         let (answers, connections) = try withSecureUpstream { server, ask in
-            let place = SocketAddress(ip: .v4(0x7F00_0002), port: 853)
-            let made = try server([place: "dns.example"])
+            let socketAddress = SocketAddress(ip: .v4(0x7F00_0002), port: 853)
+            let made = try server([socketAddress: "dns.example"])
             defer { made.stop() }
             var answers: [String] = []
             for number in 1...20 { answers.append(try ask("n\(number).test")) }
@@ -82,11 +82,13 @@ private func withSecureUpstream<Value: Sendable>(
             lines.joined(separator: "\n") + "\n", to: "\(directory)/unbound.conf")
         let unbound = try startProgram(["unbound", "-d", "-c", "\(directory)/unbound.conf"])
         defer { unbound.terminate() }
-        let place = SocketAddress(ip: .v4(0x7F00_0002), port: 853)
+        let socketAddress = SocketAddress(ip: .v4(0x7F00_0002), port: 853)
         for attempt in 0... {
             let listening = try runProgram(["ss", "-Htln", "sport", "= :853"])
             if listening.output.contains("127.0.0.2") { break }
-            guard attempt < 200 else { throw SystemCallError("ask \(place)", code: ETIMEDOUT) }
+            guard attempt < 200 else {
+                throw SystemCallError("ask \(socketAddress)", code: ETIMEDOUT)
+            }
             usleep(50_000)
         }
         let own = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)

@@ -17,21 +17,21 @@ struct UpstreamLossTests {
     func queriesSurviveUpstreamLoss() throws {
         let story = try inNewNamespace { () throws -> ScenarioResult in
             var upstreams: [RunningProgram] = []
-            let places = (2...4).map { SocketAddress(ip: .v4(0x7F00_0000 + $0), port: 5300) }
-            for place in places {
+            let locations = (2...4).map { SocketAddress(ip: .v4(0x7F00_0000 + $0), port: 5300) }
+            for socketAddress in locations {
                 upstreams.append(
                     try startProgram([
                         "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file",
                         "--no-resolv", "--no-hosts", "--port=5300", "--bind-interfaces",
-                        "--listen-address=\(place.ip)", "--address=/#/192.0.2.7",
+                        "--listen-address=\(socketAddress.ip)", "--address=/#/192.0.2.7",
                         "--local-ttl=1",
                     ]))
             }
             defer { for upstream in upstreams { upstream.terminate() } }
-            for place in places { try awaitAnswer(place) }
+            for socketAddress in locations { try awaitAnswer(socketAddress) }
             let own = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
             let server = try DNSServer(
-                DNSServerConfiguration(fixedAddresses: [own], upstreams: places),
+                DNSServerConfiguration(fixedAddresses: [own], upstreams: locations),
                 table: NameTable(zone: DNSName("mesh.internal") ?? .root)
             ) { print($0) }
             defer { server.stop() }
@@ -136,20 +136,22 @@ private struct ScenarioResult: Sendable {
     var unknown: DNSMessage?
 }
 
-private func ask(_ name: String, at place: SocketAddress, timeout: Int32) throws -> DNSMessage? {
+private func ask(_ name: String, at socketAddress: SocketAddress, timeout: Int32) throws
+    -> DNSMessage?
+{
     var query = DNSMessage(id: 9, flags: .recursionDesired)
     query.questions = [DNSQuestion(DNSName(name) ?? .root, .a)]
     query.edns = EDNS()
-    let reply = try DNSExchange.udp(query.encoded(), to: place, timeout: timeout)
+    let reply = try DNSExchange.udp(query.encoded(), to: socketAddress, timeout: timeout)
     return try reply.map { try DNSMessage(decoding: $0) }
 }
 
-private func awaitAnswer(_ place: SocketAddress) throws {
+private func awaitAnswer(_ socketAddress: SocketAddress) throws {
     for _ in 0..<100 {
-        if try ask("ready.example", at: place, timeout: 100)?.answers.count == 1 { return }
+        if try ask("ready.example", at: socketAddress, timeout: 100)?.answers.count == 1 { return }
         usleep(50_000)
     }
-    throw SystemCallError("ask \(place)", code: ETIMEDOUT)
+    throw SystemCallError("ask \(socketAddress)", code: ETIMEDOUT)
 }
 
 private func residentKiB() -> Int {

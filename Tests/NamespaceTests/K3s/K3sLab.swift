@@ -8,9 +8,9 @@ let standInK3s =
 
 /// Returns whether the command line is a K3s server or agent, optionally run by an interpreter.
 func isK3s(_ words: [Substring]) -> Bool {
-    guard let place = words.prefix(2).firstIndex(where: { $0 == "k3s" || $0.hasSuffix("/k3s") })
+    guard let position = words.prefix(2).firstIndex(where: { $0 == "k3s" || $0.hasSuffix("/k3s") })
     else { return false }
-    return words.count > place + 1 && ["server", "agent"].contains(words[place + 1])
+    return words.count > position + 1 && ["server", "agent"].contains(words[position + 1])
 }
 
 extension ClusterNode {

@@ -18,10 +18,10 @@ extension ClusterNode {
             mkdir -p \(directory)/etc/k3s \(k3sData)
             mount --make-rprivate /
             mount -t tmpfs tmpfs /mnt
-            for place in etc var/lib usr/local/bin; do
-                mkdir -p /mnt/$place /mnt/scratch/$place
+            for location in etc var/lib usr/local/bin; do
+                mkdir -p /mnt/$location /mnt/scratch/$location
                 mount -t overlay overlay \
-            -o lowerdir=/$place,upperdir=/mnt/$place,workdir=/mnt/scratch/$place /$place
+            -o lowerdir=/$location,upperdir=/mnt/$location,workdir=/mnt/scratch/$location /$location
             done
             mkdir -p /etc/rancher /var/lib/rancher/k3s
             mount --bind \(directory)/etc /etc/rancher
@@ -56,9 +56,9 @@ extension ClusterNode {
             mount --bind /sys/fs/cgroup/$group/\(host.namespace) /sys/fs/cgroup/$group
         done
         mount -t tmpfs run /run
-        for place in kubelet cni; do
-            mkdir -p \(directory)/$place /var/lib/$place
-            mount --bind \(directory)/$place /var/lib/$place
+        for location in kubelet cni; do
+            mkdir -p \(directory)/$location /var/lib/$location
+            mount --bind \(directory)/$location /var/lib/$location
         done
         mount --make-rshared /
         """

@@ -33,13 +33,13 @@ struct ProcessMemory {
     /// Pages that cannot be read are left out.
     private static func read(_ descriptor: Int32, from start: UInt64, to end: UInt64) -> Data {
         var bytes = Data()
-        var place = start
+        var position = start
         var block = [UInt8](repeating: 0, count: 1 << 20)
-        while place < end {
-            let wanted = min(block.count, Int(end - place))
-            let count = pread(descriptor, &block, wanted, off_t(place))
+        while position < end {
+            let wanted = min(block.count, Int(end - position))
+            let count = pread(descriptor, &block, wanted, off_t(position))
             if count > 0 { bytes.append(contentsOf: block[..<count]) }
-            place += UInt64(count > 0 ? count : 4096)
+            position += UInt64(count > 0 ? count : 4096)
         }
         return bytes
     }
@@ -55,15 +55,15 @@ struct ProcessMemory {
     /// Scans for one byte of the needle, choosing a nonzero one because memory is full of zeros.
     private static func find(_ needle: Data, in region: Data) -> Bool {
         let bytes = Array(needle)
-        guard let place = bytes.firstIndex(where: { $0 != 0 }) else { return false }
+        guard let position = bytes.firstIndex(where: { $0 != 0 }) else { return false }
         return region.withUnsafeBytes { hay in
             guard let start = hay.baseAddress, hay.count >= bytes.count else { return false }
-            var offset = place
-            while offset + bytes.count - place <= hay.count,
-                let hit = memchr(start + offset, Int32(bytes[place]), hay.count - offset)
+            var offset = position
+            while offset + bytes.count - position <= hay.count,
+                let hit = memchr(start + offset, Int32(bytes[position]), hay.count - offset)
             {
                 offset = start.distance(to: UnsafeRawPointer(hit))
-                let first = offset - place
+                let first = offset - position
                 if first + bytes.count <= hay.count, memcmp(start + first, bytes, bytes.count) == 0
                 {
                     return true

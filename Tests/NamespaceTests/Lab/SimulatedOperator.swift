@@ -127,12 +127,12 @@ extension SimulatedOperator {
 
     /// Returns a copy that runs in a private mount namespace, which `script` sets up.
     func withMounts(_ script: String) async throws -> SimulatedOperator {
-        let keeper = try host.start(["unshare", "-m", "sh", "-c", "\(script) && exec sleep 600"])
-        try await eventually("the mounts of \(host.name) are there: \(keeper.output)") {
-            Lab.contents(of: "/proc/\(keeper.identifier)/comm") == "sleep\n"
+        let holder = try host.start(["unshare", "-m", "sh", "-c", "\(script) && exec sleep 600"])
+        try await eventually("the mounts of \(host.name) are there: \(holder.output)") {
+            Lab.contents(of: "/proc/\(holder.identifier)/comm") == "sleep\n"
         }
         var copy = self
-        copy.commandPrefix = ["nsenter", "--mount", "--target", "\(keeper.identifier)"]
+        copy.commandPrefix = ["nsenter", "--mount", "--target", "\(holder.identifier)"]
         return copy
     }
 }
@@ -140,9 +140,9 @@ extension SimulatedOperator {
 extension Lab {
     /// Installs a script at the front of the operators' PATH.
     func program(_ name: String, _ script: String) throws {
-        let place = "\(directory)/bin"
-        if access(place, F_OK) != 0, mkdir(place, 0o755) != 0 {
-            throw LabFailure("cannot make \(place)")
+        let location = "\(directory)/bin"
+        if access(location, F_OK) != 0, mkdir(location, 0o755) != 0 {
+            throw LabFailure("cannot make \(location)")
         }
         let path = try file("bin/\(name)", "#!/bin/sh\n\(script)\n")
         guard chmod(path, 0o755) == 0 else { throw LabFailure("cannot make \(path) a program") }

@@ -54,13 +54,13 @@ extension MeshTests {
                     contentsOf: URL(filePath: "\(machines[3].state)/api-token-read-only")
                 ).prefix(64)
 
-                var places: [String: Data] = [:]
+                var locations: [String: Data] = [:]
                 for (machine, process) in zip(machines, processes) {
                     for file in ["cmdline", "environ"] {
                         let path = "/proc/\(process.identifier)/\(file)"
                         let text = try Data(contentsOf: URL(fileURLWithPath: path))
                         #expect(file == "environ" || !text.isEmpty)
-                        places["\(machine.name): \(path)"] = text
+                        locations["\(machine.name): \(path)"] = text
                     }
                     for words in [
                         ["status"], ["peers"], ["ledger", "get"], ["dns", "list"],
@@ -71,7 +71,7 @@ extension MeshTests {
                                 machine.name == "dora"
                                 ? try await dora.ask(words) : try await machine.ask(words).output
                             #expect(!answer.isEmpty)
-                            places["\(machine.name): \(words)"] = Data(answer.utf8)
+                            locations["\(machine.name): \(words)"] = Data(answer.utf8)
                         }
                     }
                 }
@@ -90,11 +90,11 @@ extension MeshTests {
                     process.send(SIGTERM)
                     try await process.end(within: waitLimit)
                     #expect(process.output.contains("learned of member"))
-                    places["\(machine.name): log"] = Data(process.output.utf8)
+                    locations["\(machine.name): log"] = Data(process.output.utf8)
                 }
-                for (place, text) in places.sorted(by: { $0.key < $1.key }) {
+                for (location, text) in locations.sorted(by: { $0.key < $1.key }) {
                     for found in secretNames(in: text, secrets, mesh.token) {
-                        Issue.record("\(found) is in \(place)")
+                        Issue.record("\(found) is in \(location)")
                     }
                 }
 
@@ -145,23 +145,23 @@ private func tokenSecrets(_ token: String) throws -> [String: Data] {
     var text = token.dropFirst("evpn1".count).replacing("-", with: "+").replacing("_", with: "/")
     text += String(repeating: "=", count: (4 - text.count % 4) % 4)
     let layout = [UInt8](try #require(Data(base64Encoded: String(text))))
-    var place = 1 + 16 + 32
+    var position = 1 + 16 + 32
     var result: [String: Data] = [:]
     for name in ["discovery secret", "admission secret"] {
-        result[name] = Data(layout[place..<place + 32])
-        place += 32
+        result[name] = Data(layout[position..<position + 32])
+        position += 32
     }
-    place += 4
-    place += 1 + Int(layout[place])
-    place += 4 + 1 + 2 + 1
-    #expect(layout[place] == 0, "this mesh has no peer hints")
-    place += 1
-    #expect(layout[place] == 2, "a founding token carries two issuers")
-    place += 1
+    position += 4
+    position += 1 + Int(layout[position])
+    position += 4 + 1 + 2 + 1
+    #expect(layout[position] == 0, "this mesh has no peer hints")
+    position += 1
+    #expect(layout[position] == 2, "a founding token carries two issuers")
+    position += 1
     for name in ["first issuer's key", "second issuer's key"] {
-        place += 101
-        result[name] = Data(layout[place..<place + 32])
-        place += 32
+        position += 101
+        result[name] = Data(layout[position..<position + 32])
+        position += 32
     }
     return result
 }

@@ -89,8 +89,8 @@ extension MeshTests {
             func count(_ name: String) async throws -> Int {
                 let text = try await router.run(["nft", "list", "counter", "inet", "capture", name])
                 let words = text.split(whereSeparator: \.isWhitespace)
-                let place = try #require(words.firstIndex(of: "packets"))
-                return try #require(Int(words[place + 1]))
+                let position = try #require(words.firstIndex(of: "packets"))
+                return try #require(Int(words[position + 1]))
             }
 
             /// Tries to reach the Internet and expects that nothing leaves the LAN.

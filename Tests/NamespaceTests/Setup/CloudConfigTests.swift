@@ -66,7 +66,7 @@ import Testing
             let calls = "\(node.directory)/calls"
             let script = """
                 set -e
-                for place in /run /var/log /usr/local/sbin; do mount -t tmpfs tmpfs $place; done
+                for location in /run /var/log /usr/local/sbin; do mount -t tmpfs tmpfs $location; done
                 printf '#!/bin/sh\\necho $2 >>\(calls); exit 1\\n' >/usr/local/sbin/kairos-agent
                 chmod 755 /usr/local/sbin/kairos-agent
                 exec "$@"
@@ -177,10 +177,10 @@ import Testing
                 set -e
                 mount --make-rprivate /
                 mount -t tmpfs tmpfs /mnt
-                for place in etc usr/local; do
-                    mkdir -p /mnt/$place /mnt/scratch/$place
+                for location in etc usr/local; do
+                    mkdir -p /mnt/$location /mnt/scratch/$location
                     mount -t overlay overlay \
-                -o lowerdir=/$place,upperdir=/mnt/$place,workdir=/mnt/scratch/$place /$place
+                -o lowerdir=/$location,upperdir=/mnt/$location,workdir=/mnt/scratch/$location /$location
                 done
                 mount -t tmpfs tmpfs /run
                 mkdir -p /run/systemd/system

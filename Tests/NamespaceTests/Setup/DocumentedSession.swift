@@ -3,7 +3,7 @@ import Foundation
 /// One command of a page's `console` blocks, with the output that the page shows for it.
 struct DocumentedCommand {
     /// The name before the prompt: a machine, `every` or `build`.
-    let place: String
+    let location: String
     let text: String
     var shown: [String] = []
 
@@ -62,7 +62,7 @@ struct DocumentedSession {
 
     private mutating func add(_ line: Substring) throws {
         if let prompt = line.wholeMatch(of: /([a-z]+)[$#] (.+)/) {
-            commands.append(DocumentedCommand(place: String(prompt.1), text: String(prompt.2)))
+            commands.append(DocumentedCommand(location: String(prompt.1), text: String(prompt.2)))
         } else if commands.isEmpty {
             throw LabFailure("output before the first command: \(line)")
         } else {

@@ -22,9 +22,9 @@ extension MeshTests {
                     "starting anna in the mesh lab", "anna has 10.", "waiting for peers",
                     "--peer HOST:PORT", "connected to bert at ", "ready",
                 ] {
-                    let place = rest.firstIndex { $0.contains(word) }
-                    #expect(place != nil, "\(word) is not in its place: \(process.output)")
-                    if let place { rest = rest[(place + 1)...] }
+                    let position = rest.firstIndex { $0.contains(word) }
+                    #expect(position != nil, "\(word) is not in its place: \(process.output)")
+                    if let position { rest = rest[(position + 1)...] }
                 }
                 #expect(told.allSatisfy { $0.count <= 80 }, "\(process.output)")
             }

@@ -40,11 +40,11 @@ struct GettingStartedTests {
         try await withLab(.cluster(machines: 3)) { lab in
             let site = try await TutorialSite(lab: lab)
             for command in session.commands {
-                guard command.place != "build" else {
+                guard command.location != "build" else {
                     #expect(command.text == ".scripts/dist" && command.shown == ["..."])
                     continue
                 }
-                for machine in try site.machines(at: command.place) {
+                for machine in try site.machines(at: command.location) {
                     try await machine.check(command)
                 }
             }
@@ -74,7 +74,7 @@ struct GettingStartedTests {
             ([], false),
         ] as [([String], Bool)])
     func comparison(_ shown: [String], _ isMatch: Bool) {
-        let command = DocumentedCommand(place: "alpha", text: "status", shown: shown)
+        let command = DocumentedCommand(location: "alpha", text: "status", shown: shown)
         #expect(
             command.matches("beta (80800f8b) at 10.9.8.7:50000,  17 ms\n3 servers\n") == isMatch)
     }
@@ -103,9 +103,9 @@ private struct TutorialSite {
         }
     }
 
-    func machines(at place: String) throws -> [TutorialMachine] {
-        let selected = all.filter { place == "every" || $0.host.name == place }
-        guard !selected.isEmpty else { throw LabFailure("no machine is called \(place)") }
+    func machines(at location: String) throws -> [TutorialMachine] {
+        let selected = all.filter { location == "every" || $0.host.name == location }
+        guard !selected.isEmpty else { throw LabFailure("no machine is called \(location)") }
         return selected
     }
 }
@@ -120,20 +120,20 @@ private struct TutorialMachine {
 
     let host: LabHost
     /// The process that holds the machine's mount and UTS namespaces.
-    private let keeper: LabProcess
+    private let holder: LabProcess
 
     private var directory: String { "\(host.lab.directory)/\(host.name)" }
 
     init(host: LabHost, boot: String) async throws {
-        let keeper = try host.start([
+        let holder = try host.start([
             "unshare", "--mount", "--uts", boot, host.lab.directory, host.name,
         ])
         try await eventually("\(host.name) has booted") {
-            guard keeper.exitCode == nil else { throw LabFailure(keeper.output) }
-            return Lab.contents(of: "/proc/\(keeper.identifier)/comm") == "sleep\n"
+            guard holder.exitCode == nil else { throw LabFailure(holder.output) }
+            return Lab.contents(of: "/proc/\(holder.identifier)/comm") == "sleep\n"
         }
         self.host = host
-        self.keeper = keeper
+        self.holder = holder
     }
 
     /// Runs `command` in a new root shell, and compares its output with the page.
@@ -158,7 +158,7 @@ private struct TutorialMachine {
     private func run(_ text: String) async throws -> (status: Int32, output: String) {
         try await host.attempt(
             [
-                "nsenter", "--mount", "--uts", "--target", "\(keeper.identifier)", "env",
+                "nsenter", "--mount", "--uts", "--target", "\(holder.identifier)", "env",
                 "--unset=XDG_CONFIG_HOME",
                 "HOME=\(directory)/home", "TEST_K3S=\(standInK3s)", "sh", "-c", "cd; \(text)",
             ], within: .seconds(240))

@@ -21,8 +21,8 @@ struct KairosImageTests {
         try await withLab { lab in
             let host = try await lab.host("kairos")
             let copies = try steps("COPY").map { step in
-                let place = try #require(step.split(separator: " ").last)
-                return "cp '\(try Lab.binary())' root\(place)"
+                let location = try #require(step.split(separator: " ").last)
+                return "cp '\(try Lab.binary())' root\(location)"
             }
             // The first step runs Kairos' own builder, which the script below stands in for.
             let runs = try steps("RUN").filter { !$0.contains("/kairos-init") }

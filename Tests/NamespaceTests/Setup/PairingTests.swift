@@ -359,8 +359,8 @@ private struct PairingLab {
         let process = try new.start(named(new, try waitCommand))
         try await process.waitForOutput("The code is valid for 10 minutes")
         let words = process.output.split(whereSeparator: \.isWhitespace)
-        let place = try #require(words.firstIndex(of: "accept"))
-        return Waiting(process: process, code: String(words[place + 1]))
+        let position = try #require(words.firstIndex(of: "accept"))
+        return Waiting(process: process, code: String(words[position + 1]))
     }
 
     func acceptCommand(_ code: String) throws -> [String] {

@@ -186,9 +186,9 @@ extension MeshMachine {
         var command = try upCommand
         // A later token file takes the place of the earlier one.
         if let chosen = options.firstIndex(of: "--token-file"),
-            let place = command.firstIndex(of: "--token-file")
+            let position = command.firstIndex(of: "--token-file")
         {
-            command[place + 1] = options[chosen + 1]
+            command[position + 1] = options[chosen + 1]
         }
         var rest = options
         if let chosen = rest.firstIndex(of: "--token-file") {

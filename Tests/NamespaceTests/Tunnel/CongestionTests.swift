@@ -93,7 +93,7 @@ extension LowMTUPath {
     fileprivate func marksSeen() async throws -> Int {
         let rules = try await right.host.run(["nft", "list", "table", "inet", "seen"])
         let words = rules.split(whereSeparator: \.isWhitespace)
-        let place = try #require(words.firstIndex(of: "packets"))
-        return try #require(Int(words[place + 1]))
+        let position = try #require(words.firstIndex(of: "packets"))
+        return try #require(Int(words[position + 1]))
     }
 }

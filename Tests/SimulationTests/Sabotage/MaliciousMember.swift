@@ -138,9 +138,9 @@ package struct MaliciousMember {
         var bytes = entry.encode()
         // The version follows the layout byte, flags, two names and owner
         // (docs/development/protocols/ledger.md).
-        let place = 4 + entry.bucket.utf8.count + entry.key.utf8.count + 32
+        let position = 4 + entry.bucket.utf8.count + entry.key.utf8.count + 32
         for (index, shift) in stride(from: UInt64(56), through: 0, by: -8).enumerated() {
-            bytes[place + index] = UInt8(truncatingIfNeeded: Self.forgedVersion >> shift)
+            bytes[position + index] = UInt8(truncatingIfNeeded: Self.forgedVersion >> shift)
         }
         bytes.replaceSubrange((bytes.count - 64)..., with: sign(bytes.dropLast(64)))
         forged += 1
