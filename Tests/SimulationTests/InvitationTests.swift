@@ -121,13 +121,13 @@ struct InvitationTests {
         #expect(mesh.world.story.count { $0.contains("n3: this machine's invitation has") } == 1)
     }
 
-    @Test("A node on the LAN keeps trying until its sponsor returns")
-    func sponsorReturns() throws {
+    @Test("A node on the LAN keeps trying until its sponsor returns", arguments: [200, 203, 207])
+    func sponsorReturns(afterSeconds absence: Int) throws {
         let mesh = try InvitedMesh(members: 2, invited: 1) { $0.usesLocalDiscovery = true }
         let invitation = try mesh.invite(sponsors: [1])
         mesh.world.shutDown(1)
         mesh.start([2], with: invitation)
-        mesh.run(200)
+        mesh.run(absence)
         #expect(mesh.warning(2).contains("no sponsor"))
         mesh.world.separate([1, 2])
         mesh.world.crash(1, downTime: .zero)

@@ -17,6 +17,7 @@ struct HelloScheduler {
         /// The ID that the welcome echoes. It is the same in all hellos, and empty before the
         /// first.
         var transaction: [UInt8] = []
+        var lastNotice: JoinNotice?
     }
 
     private var targets: [SocketAddress: Target] = [:]
@@ -100,8 +101,15 @@ struct HelloScheduler {
     }
 
     /// Treats an address that responded with a ``JoinNotice`` like one on the LAN.
-    mutating func promote(_ address: SocketAddress) {
-        if let source = targets[address]?.source { targets[address]?.source = max(source, .lan) }
+    mutating func record(_ notice: JoinNotice, from address: SocketAddress, at now: BootInstant) {
+        guard var target = targets[address] else { return }
+        target.source = max(target.source, .lan)
+        // A sponsor has become available, so the next hello is likely to be welcomed.
+        if notice == .forwarded, target.lastNotice != notice {
+            target.nextHello = min(target.nextHello, now + .seconds(1))
+        }
+        target.lastNotice = notice
+        targets[address] = target
     }
 
     /// Makes the next hello to every target due immediately.

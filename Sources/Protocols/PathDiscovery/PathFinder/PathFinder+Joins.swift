@@ -17,7 +17,7 @@ package struct RejectedContact: Sendable {
 
 /// A member's response to the hello of an invited node that has not joined yet.
 ///
-/// It is only for display: any token holder that sees the hello can forge it.
+/// It is only a hint: any token holder that sees the hello can forge it.
 ///
 ///     size  field
 ///     16    the hello's transaction ID
@@ -65,7 +65,7 @@ extension PathFinder {
     }
 
     mutating func receiveJoinNotice(
-        _ datagram: [UInt8], into actions: inout [PathAction]
+        _ datagram: [UInt8], at now: BootInstant, into actions: inout [PathAction]
     ) throws(PathDropReason) {
         guard let body = configuration.keys.openContact(datagram) else { throw .unauthenticated }
         var reader = ByteReader(body)
@@ -75,7 +75,7 @@ extension PathFinder {
         guard firstContact.isJoining, let target = firstContact.target(of: transaction) else {
             throw .unexpected
         }
-        firstContact.promote(target)
+        firstContact.record(notice, from: target, at: now)
         actions.append(.joinNotice(notice))
     }
 

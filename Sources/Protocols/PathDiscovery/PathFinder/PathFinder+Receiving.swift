@@ -29,7 +29,7 @@ extension PathFinder {
             case .welcome:
                 try receiveWelcome(datagram, from: source, at: now, random: &random, into: &actions)
             case .joinNotice:
-                try receiveJoinNotice(datagram, into: &actions)
+                try receiveJoinNotice(datagram, at: now, into: &actions)
             case .member:
                 try receiveMessage(
                     datagram, from: source, at: now, random: &random, into: &actions)
