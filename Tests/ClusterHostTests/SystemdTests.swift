@@ -16,13 +16,13 @@ struct SystemdTests {
         let service: SystemdService
 
         init(daemonUnit: String? = "edgevpn.service") {
-            var places = SystemdService.SystemPaths(daemonUnit: daemonUnit)
-            places.systemctl = scratch.path + "/systemctl"
-            places.journalctl = scratch.path + "/journalctl"
-            places.persistent = scratch.path + "/etc"
-            places.transient = scratch.path + "/run"
+            var systemPaths = SystemdService.SystemPaths(daemonUnit: daemonUnit)
+            systemPaths.systemctl = scratch.path + "/systemctl"
+            systemPaths.journalctl = scratch.path + "/journalctl"
+            systemPaths.persistent = scratch.path + "/etc"
+            systemPaths.transient = scratch.path + "/run"
             service = SystemdService(
-                places: places,
+                systemPaths: systemPaths,
                 gate: ["/bin/true", "cluster", "may-start", "--state-dir", "/a b/100%"])
             run(["/bin/mkdir", etc, transient])
             write(

@@ -82,14 +82,14 @@ struct SegmentationOffloadTests {
     func relayHonorsDestinationGSO(isUsable: Bool) throws {
         let relay = try Endpoint(hasDevice: false)
         let ends = [try UDPSocket(port: 0), try UDPSocket(port: 0)]
-        let places = ends.map { SocketAddress(ip: .v4(0x7F00_0001), port: $0.port) }
+        let endpoints = ends.map { SocketAddress(ip: .v4(0x7F00_0001), port: $0.port) }
         let peer = ForwardingPeer(
-            key: Tunnel.keyB, endpoint: places[1], usesSegmentation: isUsable)
+            key: Tunnel.keyB, endpoint: endpoints[1], usesSegmentation: isUsable)
         relay.plane.publish(
             ForwardingSnapshot(
                 peers: [peer],
                 channels: ForwardingChannels(carried: [
-                    .init(channel: 7, first: places[0], second: places[1])
+                    .init(channel: 7, first: endpoints[0], second: endpoints[1])
                 ])))
         var worker = relay.plane.makeWorker()
         refusing_socket_set(relay.socket, 0, 0)

@@ -9,7 +9,7 @@ private struct Pair {
     var nodes: [Node]
     var now: Now
     private(set) var lists: [[NodeAction]] = []
-    private let places = [1, 2].map { SocketAddress(ip: .v4(0xC0A8_0100 + $0), port: 51_820) }
+    private let endpoints = [1, 2].map { SocketAddress(ip: .v4(0xC0A8_0100 + $0), port: 51_820) }
 
     init() throws {
         let world = Simulation(options: SimulationOptions(seed: 21, machines: 2))
@@ -25,17 +25,18 @@ private struct Pair {
             var actions: [NodeAction] = []
             nodes[index].receive(input, at: now, into: &actions)
             lists.append(actions)
-            for case .send(let datagram, let target) in actions where target == places[1 - index] {
+            for case .send(let datagram, let target) in actions where target == endpoints[1 - index]
+            {
                 // Packet threads would decrypt these.
                 guard datagram.first != 4 else { continue }
-                waiting.insert((1 - index, .datagram(datagram, from: places[index])), at: 0)
+                waiting.insert((1 - index, .datagram(datagram, from: endpoints[index])), at: 0)
             }
         }
     }
 
     /// Gives one node the other's address and runs both for a second.
     mutating func meet() {
-        feed(.candidates([places[1]]), to: 0)
+        feed(.candidates([endpoints[1]]), to: 0)
         for _ in 0..<20 {
             now.boot = now.boot + .milliseconds(50)
             for index in 0...1 { feed(.timeout, to: index) }

@@ -67,8 +67,8 @@ import Testing
             return second.found
         }
         #expect(found.first?.texts == [Array("n=1".utf8)])
-        let places = found.last?.addresses.map(\.description) ?? []
-        #expect(places.contains("192.168.77.1:4000"), "\(found)")
+        let endpoints = found.last?.addresses.map(\.description) ?? []
+        #expect(endpoints.contains("192.168.77.1:4000"), "\(found)")
     }
 }
 

@@ -33,7 +33,7 @@ package final class SystemdService: InitSystem {
         }
     }
 
-    private let places: SystemPaths
+    private let systemPaths: SystemPaths
     /// What ExecCondition= runs, without the role.
     private let gate: [String]
     /// The installed unit that runs K3s.
@@ -41,8 +41,8 @@ package final class SystemdService: InitSystem {
     /// How often systemd had restarted the unit when this node started or adopted it.
     private var knownRestarts = 0
 
-    package init(places: SystemPaths, gate: [String]) {
-        self.places = places
+    package init(systemPaths: SystemPaths, gate: [String]) {
+        self.systemPaths = systemPaths
         self.gate = gate
     }
 
@@ -70,7 +70,7 @@ package final class SystemdService: InitSystem {
     }
 
     private func gateFile(_ unit: String) -> String {
-        "\(places.persistent)/\(unit).service.d/90-edgevpn.conf"
+        "\(systemPaths.persistent)/\(unit).service.d/90-edgevpn.conf"
     }
 
     /// - Parameter otherRolesCommand: the `ExecStart=` line, if the unit runs the other role.
@@ -118,7 +118,7 @@ package final class SystemdService: InitSystem {
 
     /// Binds the unit to the daemon's unit until the release.
     private func bind(until deadline: BootInstant?) throws(HostFailure) {
-        guard let daemon = places.daemonUnit else {
+        guard let daemon = systemPaths.daemonUnit else {
             throw HostFailure(
                 "the node is not running as a systemd unit, so k3s could outlive it during the "
                     + "bootstrap; run the node as a service, or pass --init supervise")
@@ -132,7 +132,7 @@ package final class SystemdService: InitSystem {
             text += "RuntimeMaxSec=\(left + passed.active)\n"
         }
         guard let unit else { return }
-        let dropIns = "\(places.transient)/\(unit).service.d"
+        let dropIns = "\(systemPaths.transient)/\(unit).service.d"
         try makeDirectories(dropIns)
         try writeFile(dropIns + "/91-edgevpn-bound.conf", Array(text.utf8))
     }
@@ -219,7 +219,7 @@ package final class SystemdService: InitSystem {
     private func journal(lines: Int) -> [Substring] {
         // Newest first, because long output is cut at its end.
         let journal = runProgram(
-            places.journalctl,
+            systemPaths.journalctl,
             [
                 "--unit", serviceName, "--boot", "--lines=\(lines)", "--reverse", "--output=cat",
                 "--quiet", "--no-pager",
@@ -245,12 +245,12 @@ package final class SystemdService: InitSystem {
     }
 
     private func run(_ words: [String], limit: Int) -> CommandOutput {
-        runProgram(places.systemctl, words, limit: limit)
+        runProgram(systemPaths.systemctl, words, limit: limit)
     }
 
     private func removeBindingDropIn() {
         for unit in ["k3s", "k3s-agent"] {
-            removeFile("\(places.transient)/\(unit).service.d/91-edgevpn-bound.conf")
+            removeFile("\(systemPaths.transient)/\(unit).service.d/91-edgevpn-bound.conf")
         }
     }
 

@@ -170,7 +170,7 @@ extension K3sSettings {
             if child.adopt(unit: "") { return child }
             let groups = (try? readText("/proc/self/cgroup")) ?? ""
             return SystemdService(
-                places: SystemdService.SystemPaths(daemonUnit: ownUnit(controlGroups: groups)),
+                systemPaths: SystemdService.SystemPaths(daemonUnit: ownUnit(controlGroups: groups)),
                 gate: gate)
         }
     }
