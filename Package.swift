@@ -14,7 +14,7 @@ let optimizedForSpeed: Set<String> = [
     "DNSService",
 ]
 
-/// The modules that handle every control message, or pass packets to system calls.
+/// The modules that handle every control message or log line, or pass packets to system calls.
 let optimizedForSize: Set<String> = [
     "Kademlia", "PathDiscovery", "Membership", "AdminLog", "Ledger", "Consensus", "ClusterPlan",
     "Proxy", "MeshNode", "Simulator", "Storage", "Runtime", "LinuxIO", "Transport",

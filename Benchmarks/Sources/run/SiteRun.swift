@@ -3,7 +3,7 @@ import Foundation
 /// Starts many nodes on one LAN at once, and compares the start and the idle cost with Nebula's.
 ///
 ///     sudo swift run -c release --package-path Benchmarks run site
-///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--nodes 100] [--rest 60]
+///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--nodes 100] [--rest 90]
 ///         [--baseline FILE] [--limit 300]
 ///
 /// Our mesh is ready when ten sampled nodes list all others as alive. Nebula does not track its
