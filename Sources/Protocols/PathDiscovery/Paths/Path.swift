@@ -103,7 +103,7 @@ struct Path {
 
     mutating func recordPacket() { hasReceived = true }
 
-    /// Lets a message from the peer stand in for the next probe of a live path.
+    /// Lets a message from the peer replace the next probe of a live path.
     mutating func postponeProbe(at now: BootInstant) {
         guard state(at: now) == .live, outstanding.isEmpty, let lastProbe,
             now - lastProbe < Self.postponementLimit
