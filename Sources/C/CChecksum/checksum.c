@@ -2,19 +2,24 @@
 
 #include <string.h>
 
-// Compilers vectorize this loop with the widest registers that the target allows.
+// The vectors are explicit, because the compiler may fail to vectorize a plain loop.
+typedef uint64_t pairs __attribute__((vector_size(64)));
+
 static inline __attribute__((always_inline)) uint64_t add_words(
     const uint8_t *bytes, size_t count, uint64_t sum) {
-    size_t offset = 0;
-    // Masks and shifts are cheaper than widening each word.
-    for (; offset + 8 <= count; offset += 8) {
-        uint64_t pair;
-        memcpy(&pair, bytes + offset, sizeof pair);
-        sum += (pair & UINT32_MAX) + (pair >> 32);
+    // `whole` may wrap. Subtracting the high words from it still gives the sum of the low words.
+    pairs whole = {0}, high = {0};
+    for (; count >= sizeof(pairs); bytes += sizeof(pairs), count -= sizeof(pairs)) {
+        pairs next;
+        memcpy(&next, bytes, sizeof next);
+        whole += next;
+        high += next >> 32;
     }
-    if (offset < count) {
+    sum += __builtin_reduce_add(whole - (high << 32) + high);
+#pragma clang loop vectorize(disable)
+    for (; count >= 4; bytes += 4, count -= 4) {
         uint32_t word;
-        memcpy(&word, bytes + offset, sizeof word);
+        memcpy(&word, bytes, sizeof word);
         sum += word;
     }
     return sum;
