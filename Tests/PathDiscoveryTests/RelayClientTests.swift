@@ -117,6 +117,27 @@ func overloadWaitsForLANPath() {
     #expect(needed >= .seconds(80) && needed < .seconds(100))
 }
 
+@Test(
+    "An overloaded node waits for a member's addresses before it requests a relay, unless it has data",
+    arguments: [false, true])
+func overloadWaitsForAddresses(hasData: Bool) throws {
+    var network = TestNetwork()
+    let member = testConfiguration(2)
+    var actions: [PathAction] = []
+    network.blockedPairs = [[0, 1]]
+    for near in [0, 1] { network.keepAlive(2, by: near, for: .seconds(9_000)) }
+    network.run(.seconds(3_600))
+    network.finders[0].remove(network.node(1), into: &actions)
+    network.finders[0].admit(try #require(member.verifyCredential(member.credential)))
+    network.finders[0].setGrace(.seconds(80))
+    network.resetCounters()
+    network.keepAlive(1, for: .seconds(9_000))
+    if hasData { network.finders[0].recordTraffic(with: network.node(1), sent: network.now) }
+    let needed = network.run(.seconds(200)) { $0.hasSelectedRelay }
+    let expected: Duration = hasData ? .zero : .seconds(80)
+    #expect(needed >= expected && needed < expected + .seconds(20))
+}
+
 @Test("A standby relay that measures faster later does not take over", arguments: [2, 3])
 func lateSampleKeepsRelay(faster: Int) throws {
     var network = TestNetwork(4, onOneLink: false)

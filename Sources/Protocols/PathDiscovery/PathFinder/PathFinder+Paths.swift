@@ -65,10 +65,14 @@ extension PathFinder {
     private func onLinkWaitEnd(of node: NodeID) -> BootInstant {
         guard let peer = peers[node] else { return .zero }
         if peer.paths.values.allSatisfy({ $0.lastResponse == nil }),
-            peer.candidates.contains(where: isOnLink)
+            peer.candidates.contains(where: isOnLink) || peer.paths.keys.contains(where: isOnLink)
         {
             return peer.neededSince + .milliseconds(300) + firstContact.helloTimeout * 3
                 + firstContact.grace
+        }
+        // An overloaded node reads a member's addresses long after its certificate.
+        if peer.candidates.isEmpty, peer.paths.isEmpty, peer.lastSent == nil {
+            return peer.neededSince + firstContact.grace
         }
         // An overloaded node drops responses itself, and would drop relayed ones too.
         guard firstContact.grace > .zero,
