@@ -34,7 +34,10 @@ struct ExitCodeTests {
 
     @Test(
         "--help and --version print to standard output and exit with status 0",
-        arguments: [["--help"], ["--version"], ["help", "up"], ["up", "--help"]])
+        arguments: [
+            ["--help"], ["--version"], ["help", "up"], ["up", "--help"], ["status", "--version"],
+            ["help", "ledger", "get"], ["ledger", "get", "-h"],
+        ])
     func helpPrintsToStdoutAndSucceeds(_ arguments: [String]) throws {
         let outcome = try Program.run(arguments)
         #expect(outcome.code == 0 && !outcome.output.isEmpty && outcome.errors.isEmpty)

@@ -22,7 +22,11 @@ struct descriptor {
 
 struct type {
     uintptr_t kind;
-    const struct descriptor *value_descriptor;
+    union {
+        const struct descriptor *value_descriptor;
+        // NULL until the runtime has initialized the class.
+        const struct type *superclass;
+    };
     uint32_t class_layout[6];
     const struct descriptor *class_descriptor;
 };
@@ -36,13 +40,20 @@ enum {
     TYPE_IS_INDIRECT = 1 << 3,
     IS_RETROACTIVE = 1 << 6,
     HAS_GENERIC_WITNESSES = 3 << 16,
-    // Any other flag, such as those for conditions and for actor isolation, needs the runtime.
-    PLAIN_FLAGS = TYPE_IS_INDIRECT | IS_RETROACTIVE | HAS_GENERIC_WITNESSES,
+    HAS_CONDITIONS = 0xFF << 8,
+    // Any other flag, such as the one for actor isolation, needs the runtime's scan.
+    KNOWN_FLAGS = TYPE_IS_INDIRECT | IS_RETROACTIVE | HAS_GENERIC_WITNESSES | HAS_CONDITIONS,
 };
 
 extern const int32_t __start_swift5_protocol_conformances[], __stop_swift5_protocol_conformances[];
 __attribute__((swiftcall)) const void *swift_getWitnessTable(
     const struct conformance *, const struct type *, const void *arguments);
+// Checks the conditions of a conformance. This function is internal to the runtime, so it is NULL
+// if a toolchain lacks it. It writes to `isolation` if a condition is isolated to an actor.
+__attribute__((weak)) const void *conditional_witnesses(
+    const struct conformance *, const struct type *, const void **isolation)
+    __asm__("_ZNK5swift35TargetProtocolConformanceDescriptorINS_9InProcessEE15getWitnessTable"
+            "EPKNS_14TargetMetadataIS1_EERNS_27ConformanceExecutionContextE");
 
 // Open addressing. A slot holds a record's position in the section plus one, or 0 if it is free.
 static uint32_t *slots;
@@ -86,6 +97,19 @@ static void build(void) {
     }
 }
 
+static bool instantiate(
+    const struct conformance *entry, const struct type *type, const void **witnesses) {
+    if (entry->flags & ~KNOWN_FLAGS) return false;
+    if (!(entry->flags & HAS_CONDITIONS)) {
+        *witnesses = swift_getWitnessTable(entry, type, NULL);
+        return true;
+    }
+    if (conditional_witnesses == NULL) return false;
+    const void *isolation[8] = {0};
+    *witnesses = conditional_witnesses(entry, type, isolation);
+    return isolation[0] == NULL;
+}
+
 // Returns whether the index can decide. `witnesses` is then NULL if the type does not conform.
 static bool look_up(const struct type *type, const void *protocol, const void **witnesses) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -94,11 +118,12 @@ static bool look_up(const struct type *type, const void *protocol, const void **
     if (!is_class && (type->kind < KIND_STRUCT || type->kind > KIND_OPTIONAL)) return false;
     const struct descriptor *descriptor = is_class ? type->class_descriptor : type->value_descriptor;
     if (slots == NULL || !(descriptor->flags & DESCRIPTOR_IS_UNIQUE)) return false;
-    if (is_class && descriptor->superclass != 0) return false;
     uint32_t slot = *find(descriptor, protocol);
-    if (slot != 0 && (record(slot - 1)->flags & ~PLAIN_FLAGS)) return false;
-    *witnesses = slot == 0 ? NULL : swift_getWitnessTable(record(slot - 1), type, NULL);
-    return true;
+    if (slot == 0 && is_class && descriptor->superclass != 0) {
+        return type->superclass != NULL && look_up(type->superclass, protocol, witnesses);
+    }
+    *witnesses = NULL;
+    return slot == 0 || instantiate(record(slot - 1), type, witnesses);
 }
 
 __attribute__((weak))

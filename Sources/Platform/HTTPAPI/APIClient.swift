@@ -32,6 +32,8 @@ package struct APIClient: Sendable {
 
     /// The largest response is the full ledger: at most 20,000 entries of 4 KiB each.
     private static let responseLimit = 128 << 20
+    /// NIO's shared group would start a thread for each core.
+    private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
     package init(
         _ address: APIAddress, timeout: Duration = .seconds(10), bearer: String? = nil
@@ -107,7 +109,7 @@ package struct APIClient: Sendable {
     }
 
     private func exchange(_ request: APIRequest) async throws -> APIResponse {
-        let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+        let bootstrap = ClientBootstrap(group: Self.group)
             .connectTimeout(.nanoseconds(timeout.clampedNanoseconds))
         let configure: @Sendable (any Channel) -> EventLoopFuture<Connection> = { channel in
             channel.eventLoop.makeCompletedFuture {

@@ -102,7 +102,6 @@ enum Program {
 
         do {
             let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
-            try checkSubcommands(in: arguments)
             var command = try parse(arguments)
             if let asynchronous = command as? any AsyncParsableCommand {
                 run(PendingCommand(command: asynchronous))
@@ -113,11 +112,14 @@ enum Program {
         }
     }
 
-    /// The parser builds a subcommand's options again at each level, and `up` has many. Only help
-    /// and errors need the root command, for its name.
+    /// The parser builds the whole tree of commands, and the options of each level. Only help,
+    /// errors and default subcommands need that.
     private static func parse(_ arguments: [String]) throws -> any ParsableCommand {
-        if arguments.first == "up", let up = try? UpCommand.parse(Array(arguments.dropFirst())) {
-            return up
+        let (type, depth) = try findSubcommand(in: arguments)
+        if arguments.first != "help", type.configuration.subcommands.isEmpty,
+            let command = try? type.parse(Array(arguments.dropFirst(depth)))
+        {
+            return command
         }
         return try EdgeVPNCommand.parseAsRoot(arguments)
     }

@@ -2,11 +2,14 @@ import ArgumentParser
 import Configuration
 import ProcessSupport
 
-/// Rejects a mistyped subcommand at any level, and suggests the closest one.
+/// Returns the command that the arguments select, and its depth below the root command. Rejects a
+/// mistyped subcommand at any level, and suggests the closest one.
 ///
 /// Runs before the parser, which would pass the word to a default subcommand, or ignore it and exit
 /// with status 0 if help is requested.
-func checkSubcommands(in arguments: [String]) throws(CommandFailure) {
+func findSubcommand(
+    in arguments: [String]
+) throws(CommandFailure) -> (type: any ParsableCommand.Type, depth: Int) {
     var command: any ParsableCommand.Type = EdgeVPNCommand.self
     var path: [String] = command.names
     for word in arguments.dropFirst(arguments.first == "help" ? 1 : 0) {
@@ -16,9 +19,9 @@ func checkSubcommands(in arguments: [String]) throws(CommandFailure) {
             path.append(word)
             continue
         }
-        guard !subcommands.isEmpty, looksLikeSubcommand(word) else { return }
+        guard !subcommands.isEmpty, looksLikeSubcommand(word) else { break }
         let isRoot = path.count == 1
-        guard !isRoot || word != "help" else { return }
+        guard !isRoot || word != "help" else { break }
         let names = subcommands.flatMap { $0.names } + (isRoot ? ["help"] : [])
         let parent = path.joined(separator: " ")
         throw .usageError(
@@ -27,6 +30,7 @@ func checkSubcommands(in arguments: [String]) throws(CommandFailure) {
                 for: word.lowercased(), among: names,
                 else: "run `\(parent) --help` to list the subcommands"))
     }
+    return (command, path.count - 1)
 }
 
 /// Options and values such as `tcp/80` are left to the parser.
