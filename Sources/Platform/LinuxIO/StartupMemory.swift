@@ -13,7 +13,8 @@ package enum StartupMemory {
         }
     }
 
-    /// Returns the read-only executable file mappings (proc_pid_maps(5)).
+    /// Returns the file mappings of code and constants (proc_pid_maps(5)). A read-only mapping that
+    /// starts later in its file may hold relocations, which dropping it would undo.
     private static func codeMappings() -> [(UInt, UInt)] {
         guard let file = fopen("/proc/self/maps", "re") else { return [] }
         defer { fclose(file) }
@@ -24,7 +25,9 @@ package enum StartupMemory {
                 decoding: line.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
             let words = text.split(whereSeparator: { $0 == " " || $0 == "\n" })
             // Address range, permissions, offset, device, inode, path.
-            guard words.count >= 6, words[1] == "r-xp", words[5].hasPrefix("/") else { continue }
+            guard words.count >= 6, words[5].hasPrefix("/"),
+                words[1] == "r-xp" || words[1] == "r--p" && UInt(words[2], radix: 16) == 0
+            else { continue }
             let ends = words[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
             if ends.count == 2 { mappings.append((ends[0], ends[1])) }
         }
