@@ -1,4 +1,5 @@
 import Glibc
+import LinuxIO
 
 /// Compares an installed file with what `install` would write. A file that cannot be read differs.
 enum FileComparison {
@@ -37,7 +38,7 @@ enum FileComparison {
     }
 
     private static func read(_ range: Range<Int>, of file: Int32) -> [UInt8]? {
-        var bytes = [UInt8](repeating: 0, count: range.count)
+        var bytes = makeReadBuffer(count: range.count)
         return pread(file, &bytes, range.count, range.lowerBound) == range.count ? bytes : nil
     }
 }

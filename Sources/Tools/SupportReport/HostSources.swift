@@ -133,7 +133,7 @@ struct HostSources {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { return "cannot read it: \(String(cString: strerror(errno)))" }
         defer { close(descriptor) }
-        var bytes = [UInt8](repeating: 0, count: sectionLimit)
+        var bytes = makeReadBuffer(count: sectionLimit)
         let start = max(0, lseek(descriptor, 0, SEEK_END) - off_t(sectionLimit))
         let count = max(0, pread(descriptor, &bytes, sectionLimit, start))
         // A partial line could hold a secret without the context that marks it.

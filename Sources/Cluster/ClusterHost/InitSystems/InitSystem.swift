@@ -1,5 +1,6 @@
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// A human-readable error from a step on this machine. It never contains a secret.
@@ -102,8 +103,9 @@ func readLogEnd(_ path: String, from start: off_t = 0, limit: Int = 1 << 20) -> 
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return "" }
     defer { close(descriptor) }
-    var bytes = [UInt8](repeating: 0, count: limit)
-    let first = max(start, lseek(descriptor, 0, SEEK_END) - off_t(limit))
-    let filled = pread(descriptor, &bytes, limit, first)
+    let end = lseek(descriptor, 0, SEEK_END)
+    let first = max(start, end - off_t(limit))
+    var bytes = makeReadBuffer(count: max(end - first, 0))
+    let filled = pread(descriptor, &bytes, bytes.count, first)
     return String(decoding: bytes.prefix(max(filled, 0)), as: UTF8.self)
 }

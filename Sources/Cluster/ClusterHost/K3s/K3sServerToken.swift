@@ -101,7 +101,7 @@ final class K3sServerToken {
         let keys = secrets.map { ($0, K3sBootstrapKey(secret: $0).prefix) }
         // Chunks overlap, so that one of them holds the whole start of a record.
         let overlap = (keys.first?.1.count ?? 0) + K3sBootstrapKey.revisionSize
-        var buffer = [UInt8](repeating: 0, count: K3sServerToken.chunkSize + overlap)
+        var buffer = makeReadBuffer(count: K3sServerToken.chunkSize + overlap)
         var revisions: [String: UInt64] = [:]
         for start in stride(from: 0, to: Int.max, by: K3sServerToken.chunkSize) {
             let count = buffer.withUnsafeMutableBytes {

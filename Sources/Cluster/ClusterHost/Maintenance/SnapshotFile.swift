@@ -1,5 +1,6 @@
 import Cryptography
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// An etcd snapshot: a bbolt database followed by its SHA-256, as `snapshot save` writes it.
@@ -87,7 +88,7 @@ struct SnapshotFile {
     }
 
     private func next(_ descriptor: Int32, _ count: Int) throws(HostFailure) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
+        var bytes = makeReadBuffer(count: count)
         var filled = 0
         while filled < count {
             let result = bytes.withUnsafeMutableBytes { buffer in

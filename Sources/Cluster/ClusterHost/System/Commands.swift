@@ -82,7 +82,7 @@ let environmentLimit = 1 << 16
 
 /// Reads the variables that ``SupervisedService`` queued on the control socket before the start.
 private func receiveEnvironment() -> [String] {
-    var message = [UInt8](repeating: 0, count: environmentLimit)
+    var message = makeReadBuffer(count: environmentLimit)
     guard recv(0, &message, 1, Int32(MSG_PEEK | MSG_DONTWAIT)) == 1,
         message[0] == UInt8(CPROCESS_ENVIRONMENT)
     else { return [] }

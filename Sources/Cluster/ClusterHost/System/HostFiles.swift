@@ -57,9 +57,10 @@ func readFile(_ path: String, limit: Int = 1 << 16) throws(HostFailure) -> [UInt
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw HostFailure("open \(path): \(errnoText(errno))") }
     defer { close(descriptor) }
-    var bytes = [UInt8](repeating: 0, count: limit + 1)
+    var bytes = makeReadBuffer(count: min(4_096, limit + 1))
     var filled = 0
     while filled <= limit {
+        if filled == bytes.count { bytes += makeReadBuffer(count: min(filled, limit + 1 - filled)) }
         let count = bytes.withUnsafeMutableBytes { buffer in
             read(descriptor, buffer.baseAddress.map { $0 + filled }, buffer.count - filled)
         }

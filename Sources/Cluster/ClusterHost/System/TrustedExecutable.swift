@@ -1,5 +1,6 @@
 import Cryptography
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// An open executable that only root could have written.
@@ -72,7 +73,7 @@ struct TrustedExecutable: ~Copyable {
         _ source: Int32, size: Int, name: String, copyingTo output: Int32?
     ) throws(HostFailure) -> Bytes32 {
         var hash = IncrementalSHA256()
-        var buffer = [UInt8](repeating: 0, count: chunkSize)
+        var buffer = makeReadBuffer(count: chunkSize)
         var remaining = size
         while remaining > 0 {
             let count = read(source, &buffer, min(chunkSize, remaining))
