@@ -23,7 +23,8 @@ enum ProcessRun {
         }
         let labels = [
             "Start until the interface has a route, ms", "CPU time of the start, ms",
-            "Memory (PSS) after 2 s, MB", "Memory (PSS) after 20 s and a `status`, MB",
+            "Memory (PSS) after 2 s, MB", "Memory (PSS) after 20 s, MB",
+            "Memory (PSS) after a `status`, MB",
             "Of that, anonymous, MB", "`status`, ms", "Executable, MB",
         ]
         let rows = labels.indices.map { row in
@@ -53,9 +54,10 @@ enum ProcessRun {
         let early: [Double?] = [start * 1e3, family.cpuSeconds * 1e3, family.megabytes("Pss")]
         // Our processes unmap their start-up code after 10 s.
         Thread.sleep(forTimeInterval: 18)
+        let idle = family.megabytes("Pss")
         let status = subject.isOurs ? try statusMilliseconds(subject.binary, site.lab) : nil
         return early + [
-            family.megabytes("Pss"), family.megabytes("Pss_Anon"), status,
+            idle, family.megabytes("Pss"), family.megabytes("Pss_Anon"), status,
             Double(try execute(["stat", "-Lc%s", "/proc/\(process)/exe"]).output.firstLine).map {
                 $0 / 1e6
             },

@@ -4,7 +4,7 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run site
 ///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--nodes 100] [--rest 90]
-///         [--baseline FILE] [--limit 300]
+///         [--baseline FILE] [--limit 300] [--start-only]
 ///
 /// Our mesh is ready when ten sampled nodes list all others as alive. Nebula does not track its
 /// members, so it is ready when those nodes reach their successors. The idle cost is measured for
@@ -20,8 +20,9 @@ enum SiteRun {
             defaults: [
                 "--nebula": "nebula", "--nodes": "100", "--rest": "90", "--baseline": "",
                 "--limit": "300",
-            ])
-        let (count, rest) = (try options.count("--nodes"), try options.count("--rest"))
+            ], flags: ["--start-only"])
+        let count = try options.count("--nodes")
+        let rest = options.has("--start-only") ? nil : try options.count("--rest")
         guard (3...2_000).contains(count) else { throw Failure("--nodes takes 3 to 2000") }
         try prepareRun(needing: ["ip", "ping", options["--nebula"]])
         let programs = try BenchmarkBinaries(binary: options["--binary"])
@@ -36,6 +37,7 @@ enum SiteRun {
         }
         let labels = [
             "Ready after, s", "CPU time per node until then, s", "Members falsely logged as dead",
+            "Relays selected",
             "Sent per node until idle, kB", "Idle per node, B/s",
             "Idle per node, % of a core", "First ping without a session, median, ms",
         ]
@@ -45,7 +47,7 @@ enum SiteRun {
         print(markdown(["\(count) nodes"] + subjects.map(\.name), rows))
     }
 
-    private static func measure(_ vpn: SiteVPN, in site: Site, limit: Int, rest: Int) throws
+    private static func measure(_ vpn: SiteVPN, in site: Site, limit: Int, rest: Int?) throws
         -> [String]
     {
         let begin = Date()
@@ -57,8 +59,13 @@ enum SiteRun {
             String(format: isReady ? "%.1f" : "not within %.0f", -begin.timeIntervalSinceNow),
             String(format: "%.2f", ProcessFamily(of: processes).cpuSeconds / Double(site.count)),
         ]
-        var deaths: String { "\(site.lab.logs().components(separatedBy: " is dead").count - 1)" }
-        guard isReady else { return start + [deaths] }
+        var faults: [String] {
+            let logs = site.lab.logs()
+            return [" is dead", " through a relay"].map {
+                "\(logs.components(separatedBy: $0).count - 1)"
+            }
+        }
+        guard isReady, let rest else { return start + faults }
         Thread.sleep(forTimeInterval: Double(rest))
         let before = Usage(of: processes)
         Thread.sleep(forTimeInterval: idleWindow)
@@ -71,8 +78,8 @@ enum SiteRun {
                 return time
             }
         }
-        return start + [
-            deaths, String(format: "%.0f", before.bytes / 1e3),
+        return start + faults + [
+            String(format: "%.0f", before.bytes / 1e3),
             String(format: "%.0f", (after.bytes - before.bytes) / idleWindow),
             String(format: "%.3f", (after.seconds - before.seconds) / idleWindow * 100),
             median(pings).map { String(format: "%.1f", $0) } ?? "-",
