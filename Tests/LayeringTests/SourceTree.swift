@@ -1,4 +1,5 @@
 import Foundation
+import Synchronization
 
 /// Reads the project's files.
 enum SourceTree {
@@ -50,9 +51,7 @@ enum SourceTree {
     static func imports(in folder: String) throws -> [(module: String, location: String)] {
         var result: [(String, String)] = []
         for path in files(in: folder, suffixes: [".swift"]) {
-            for (number, line) in try text(path).split(
-                separator: "\n", omittingEmptySubsequences: false
-            ).enumerated() {
+            for (number, line) in try code(path).enumerated() where strstr(line, "import") != nil {
                 let words = line.split(separator: " ")
                 guard let keyword = words.firstIndex(of: "import"), keyword < 3,
                     words[..<keyword].allSatisfy({
@@ -71,9 +70,12 @@ enum SourceTree {
         return result
     }
 
+    private static let codeCache: Mutex<[String: [String]]> = Mutex([:])
+
     /// The code of a file, line by line, with comments and the contents of literals blanked.
     static func code(_ path: String) throws -> [String] {
-        try text(path).split(separator: "\n", omittingEmptySubsequences: false).map { line in
+        if let cached = codeCache.withLock({ $0[path] }) { return cached }
+        let lines = try text(path).components(separatedBy: "\n").map { line in
             var result = ""
             var isLiteral = false
             var previous: Character = " "
@@ -85,6 +87,8 @@ enum SourceTree {
             }
             return result
         }
+        codeCache.withLock { $0[path] = lines }
+        return lines
     }
 
     /// Runs a program in the root directory, and returns its exit code and output.

@@ -78,10 +78,8 @@ struct ReleasedStateTests {
             #expect(node.configuration.identity.node.description == Self.machine)
             #expect(node.configuration.listenPort == 52_231)
             #expect(node.ipv4?.description == "10.1.132.194")
-            #expect(
-                node.members.values.map { $0.record?.hostname }.sorted { $0 ?? "" < $1 ?? "" } == [
-                    "n2", "n3",
-                ])
+            let hostnames: [String] = node.members.values.map { $0.record?.hostname ?? "" }
+            #expect(hostnames.sorted() == ["n2", "n3"])
             #expect(
                 node.members.keys.allSatisfy { node.machines.facts(of: $0).release == .unnumbered })
             #expect(!node.members.allSupport(.skipsUnknown, at: Self.now.boot))

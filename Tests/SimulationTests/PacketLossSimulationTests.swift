@@ -190,7 +190,8 @@ func prefersLossyDirectPathToRelay() {
 extension Simulation {
     /// Whether `near` sends to `far` without any relay.
     func isDirect(from near: Int, to far: Int) -> Bool {
-        guard let peers = status(of: near)?.peers, let other = status(of: far)?.id,
+        guard let peers = status(of: near)?.peers,
+            let other = node(of: far)?.configuration.identity.node,
             let path = peers.first(where: { $0.id == other })?.path
         else { return false }
         return path.relay == nil && path.address != nil && path.paths.contains { $0.isUsable }

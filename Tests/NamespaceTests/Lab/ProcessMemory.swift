@@ -30,15 +30,19 @@ struct ProcessMemory {
         }
     }
 
-    /// Pages that cannot be read are left out.
+    /// Pages that cannot be read are left out. Long runs of zeros, such as unused stacks, are
+    /// shortened.
     private static func read(_ descriptor: Int32, from start: UInt64, to end: UInt64) -> Data {
         var bytes = Data()
         var position = start
-        var block = [UInt8](repeating: 0, count: 1 << 20)
+        var block = [UInt8](repeating: 0, count: 1 << 16)
+        let zeros = [UInt8](repeating: 0, count: block.count)
         while position < end {
             let wanted = min(block.count, Int(end - position))
             let count = pread(descriptor, &block, wanted, off_t(position))
-            if count > 0 { bytes.append(contentsOf: block[..<count]) }
+            if count > 0 {
+                bytes.append(block, count: memcmp(block, zeros, count) == 0 ? 256 : count)
+            }
             position += UInt64(count > 0 ? count : 4096)
         }
         return bytes

@@ -332,9 +332,9 @@ import Testing
             "before.master/clusterinit", "before.master/ha", "before.worker",
             "after.master/clusterinit",
         ]
-        #expect(
-            rest.split(separator: "\n").map(String.init) == ["run-stage kairos-agent.bootstrap"]
-                + stages.map { "run-stage provider-kairos.bootstrap.\($0)" })
+        let lines: [String] = rest.split(separator: "\n").map(String.init)
+        let commands: [String] = stages.map { "run-stage provider-kairos.bootstrap.\($0)" }
+        #expect(lines == ["run-stage kairos-agent.bootstrap"] + commands)
     }
 
     @Test(

@@ -20,7 +20,7 @@ row() {
     model=$2
     shift 2
     if ! { cp "$models/$model" . && spin -a "$@" "$model" >spin.log 2>&1 &&
-        cc -O2 -DSAFETY -DCOLLAPSE -DVECTORSZ=2048 pan.c -o pan 2>>spin.log; }; then
+        cc -O1 -DSAFETY -DCOLLAPSE -DVECTORSZ=2048 pan.c -o pan 2>>spin.log; }; then
         cat spin.log
         exit 1
     fi

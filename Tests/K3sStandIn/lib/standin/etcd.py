@@ -8,6 +8,7 @@ import ctypes
 import http.client
 import json
 import os
+import select
 import signal
 import socket
 import sqlite3
@@ -33,6 +34,7 @@ class Etcd:
         self.data, self.address = data + "/server/db/etcd", address
         self.tls = data + "/server/tls"
         self.others = []
+        self.idle = []
         self.process = None
 
     @property
@@ -108,17 +110,34 @@ class Etcd:
             self.tls + "/etcd/client.crt", self.tls + "/etcd/client.key")
         return context
 
+    def connection(self, host, limit):
+        """Reuses a connection to the local member, because a handshake costs more than a request."""
+        while host == "127.0.0.1":
+            try:
+                link = self.idle.pop()
+            except IndexError:
+                break
+            # An idle socket is readable only if etcd has closed it.
+            if link.sock and not select.select([link.sock], [], [], 0)[0]:
+                link.sock.settimeout(limit)
+                return link
+            link.close()
+        return http.client.HTTPSConnection(host, 2379, context=self.context(), timeout=limit)
+
     def call(self, path, body, limit=5):
         problem = "no endpoint"
         for host in ["127.0.0.1"] + self.others:
-            link = http.client.HTTPSConnection(host, 2379, context=self.context(), timeout=limit)
+            link = self.connection(host, limit)
             try:
                 link.request("POST", "/v3" + path, json.dumps(body))
                 answer = json.loads(link.getresponse().read())
             except (OSError, http.client.HTTPException, ValueError) as error:
                 problem = str(error)
+                link.close()
                 continue
-            finally:
+            if host == "127.0.0.1":
+                self.idle.append(link)
+            else:
                 link.close()
             if "error" not in answer:
                 return answer

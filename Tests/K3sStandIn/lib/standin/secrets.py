@@ -1,5 +1,5 @@
 """Certificate authorities, certificates and tokens."""
-import base64, hashlib, hmac, json, os, re, subprocess, tempfile
+import base64, hashlib, hmac, json, os, re, subprocess
 
 from .config import Failure
 
@@ -23,33 +23,31 @@ def openssl(*words, data=None):
     return done.stdout
 
 
-def new_key(path):
-    write(path, openssl("ecparam", "-name", "prime256v1", "-genkey", "-noout"))
+def new_certificate(subject, extensions, *options):
+    """A new key and its certificate, both as PEM."""
+    pem = openssl(
+        "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc",
+        "-keyout", "-", "-config", "/dev/null", "-days", "3650", "-subj", subject, *options,
+        *(word for extension in extensions for word in ("-addext", extension)))
+    start = pem.index(b"-----BEGIN CERTIFICATE")
+    # K3s writes its keys in the format of SEC 1.
+    return openssl("ec", data=pem[:start]), pem[start:]
 
 
 def new_authority(path, name):
-    new_key(path + ".key")
-    write(path + ".crt", openssl(
-        "req", "-x509", "-new", "-key", path + ".key", "-days", "3650", "-subj", "/CN=" + name,
-        "-addext", "keyUsage=critical,keyCertSign,digitalSignature,keyEncipherment"), 0o644)
+    key, certificate = new_certificate("/CN=" + name, [
+        "basicConstraints=critical,CA:TRUE",
+        "keyUsage=critical,keyCertSign,digitalSignature,keyEncipherment"])
+    write(path + ".key", key)
+    write(path + ".crt", certificate, 0o644)
 
 
 def issue(authority, subject, names=()):
     """A key and a certificate of `authority`, both as PEM."""
-    key = openssl("ecparam", "-name", "prime256v1", "-genkey", "-noout")
-    with tempfile.TemporaryDirectory() as scratch:
-        write(scratch + "/key", key)
-        write(scratch + "/csr", openssl("req", "-new", "-key", scratch + "/key", "-subj", subject))
-        lines = ["extendedKeyUsage=serverAuth,clientAuth", "keyUsage=critical,digitalSignature"]
-        if names:
-            lines.append("subjectAltName=" + ",".join(names))
-        write(scratch + "/ext", "\n".join(lines))
-        # Valid before now, since the machines of a cluster rarely agree on the time.
-        certificate = openssl(
-            "x509", "-req", "-in", scratch + "/csr", "-CA", authority + ".crt", "-CAkey",
-            authority + ".key", "-set_serial", str(int.from_bytes(os.urandom(8), "big") >> 1),
-            "-days", "3650", "-extfile", scratch + "/ext")
-    return key, certificate
+    lines = ["extendedKeyUsage=serverAuth,clientAuth", "keyUsage=critical,digitalSignature"]
+    if names:
+        lines.append("subjectAltName=" + ",".join(names))
+    return new_certificate(subject, lines, "-CA", authority + ".crt", "-CAkey", authority + ".key")
 
 
 # What a joining server gets from server-bootstrap. K3s v1.34 pkg/bootstrap/bootstrap.go
