@@ -71,7 +71,10 @@ struct LargeSiteTests {
         options.startDelays = [1: .seconds(30)]
         let world = Simulation(options: options)
         func sent() -> Int? { world.status(of: 1)?.sentBytes["handshake"].map { Int($0) } }
-        world.run(until: world.now + .seconds(40)) { _ in sent() != nil }
+        // The partition must begin before the response to the first initiation arrives.
+        world.run(until: world.now + .seconds(30))
+        let end = world.now + .seconds(10)
+        while sent() == nil, world.now < end { world.run(until: world.now + .microseconds(100)) }
         world.split([1])
         world.run(until: world.now + .milliseconds(500))
         let before = try #require(sent())

@@ -109,15 +109,18 @@ extension MeshTests {
                     query.questions = [DNSQuestion(DNSName("kernel.org") ?? .root, .a)]
                     let bytes = query.encoded()
                     let before = try node.openFiles()
-                    var client: StreamSocket? = try StreamSocket(connectingTo: server)
+                    let client = try StreamSocket(connectingTo: server)
+                    defer { withExtendedLifetime(client) {} }
                     let accepted = try node.openFiles().subtracting(before)
-                    _ = client?.send(([0, UInt8(bytes.count)] + bytes)[...])
-                    client?.shutdownWrite()
-                    var reset = linger(l_onoff: 1, l_linger: 0)
-                    setsockopt(client?.descriptor ?? -1, SOL_SOCKET, SO_LINGER, &reset, 8)
+                    guard !accepted.isEmpty else { throw LabFailure("no connection was accepted") }
+                    _ = client.send(([0, UInt8(bytes.count)] + bytes)[...])
+                    client.shutdownWrite()
                     // Let the server read the EOF before the reset arrives.
                     _ = try node.openFiles()
-                    client = nil
+                    // Connecting to AF_UNSPEC resets at once. Closing would not, while a child that
+                    // another test is starting holds a copy of the descriptor.
+                    var unspecified = sockaddr()
+                    _ = connect(client.descriptor, &unspecified, 16)
                     return try !node.openFiles().isSuperset(of: accepted)
                 }
                 #expect(isClosed)
