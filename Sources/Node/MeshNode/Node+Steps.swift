@@ -102,7 +102,7 @@ extension Node {
         reconcile(.guests)
         records.publish(configuration.certificate, &context)
         records.restoreAddressRange(mesh)
-        records.chooseAddress(firstStart: trust.firstContacts[id], mesh, &context)
+        records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)
         records.facts.isVoterCandidate = cluster.founding.isCandidate
         records.declareEphemeral(settings.isEphemeral, &context)
         reconcile(.ownFacts)
@@ -161,6 +161,7 @@ extension Node {
         guard membership.beginSearch(at: context.now.boot) else { return }
         membership.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)
+        if records.address.isSettled { trust.firstContacts.completeProbation() }
         saveFirstContacts()
     }
 }

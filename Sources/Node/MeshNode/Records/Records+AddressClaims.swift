@@ -120,9 +120,7 @@ extension Records {
     // MARK: - This machine's address
 
     /// Keeps the address from the previous run, or claims a new one.
-    mutating func chooseAddress(
-        firstStart: WallTime?, _ mesh: MeshView, _ context: inout StepContext
-    ) {
+    mutating func chooseAddress(isNew: Bool, _ mesh: MeshView, _ context: inout StepContext) {
         address.isChosen = true
         let former = storedRecord
         address.priority = hasClusterData ? .used : min(former?.priority ?? .requested, .promised)
@@ -131,9 +129,6 @@ extension Records {
         }
         address.ipv4 = kept
         // A node that is new or knew no members has not checked its claim for conflicts.
-        let now = context.now.wall.seconds
-        let recent = now - Records.addressProbation.components.seconds...now
-        let isNew = firstStart.map { recent.contains($0.seconds) } == true
         if !mesh.members.isEmpty, !isNew || hasClusterData {
             address.provenAt = context.now.boot
             address.isSettled = true
