@@ -89,6 +89,8 @@ class API(http.server.ThreadingHTTPServer):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    # Sends the head and the body together.
+    wbufsize = -1
 
     def log_message(self, *_):
         pass
@@ -99,17 +101,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(code)
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(data)))
-        self.send_header("Connection", "close")
         self.end_headers()
         self.wfile.write(data)
-        self.close_connection = True
 
     def status(self, code, message):
         self.answer(code, {"kind": "Status", "apiVersion": "v1", "status": "Failure",
                            "message": message, "code": code})
 
     def body(self):
-        return json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
+        return json.loads(self.content or "{}")
 
     def user(self):
         """The client certificate's name and groups, else the basic user."""
@@ -158,6 +158,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def route(self, method):
         path = self.path.split("?")[0]
+        self.content = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         try:
             self.dispatch(method, path)
         except Failure as failure:

@@ -1,9 +1,12 @@
 """Requests to servers, and the load balancer of every node."""
-import http.client, json, os, socket, ssl, threading
+import contextlib, http.client, json, os, socket, ssl, threading
 from urllib.parse import urlparse
 
 from .config import Failure
 from .secrets import ca_hash
+
+# Seconds until a node tries the next server.
+CONNECT_TIMEOUT = 2
 
 
 def context_for(ca=None):
@@ -16,25 +19,35 @@ def context_for(ca=None):
 
 class Remote:
     def __init__(self, url, ca=None, header=None, certificate=None, limit=10):
-        self.url, self.header, self.limit = urlparse(url), header, limit
+        self.url, self.header = urlparse(url), header
         self.context = context_for(ca)
         if certificate:
             self.context.load_cert_chain(*certificate)
+        self.link = http.client.HTTPSConnection(
+            self.url.hostname, self.url.port or 443, context=self.context, timeout=limit)
 
     def ask(self, method, path, body=None, headers=()):
-        link = http.client.HTTPSConnection(
-            self.url.hostname, self.url.port or 443, context=self.context, timeout=self.limit)
         headers = dict(headers)
         if self.header:
             headers["Authorization"] = self.header
+        request = (method, path, json.dumps(body) if body is not None else None, headers)
+        # A handshake costs more than a request. The server of an open connection may be gone, so
+        # only requests that are safe to repeat use it.
+        if self.link.sock and method in ("GET", "PUT"):
+            self.link.sock.settimeout(CONNECT_TIMEOUT)
+            with contextlib.suppress(Failure):
+                return self.send(request)
+        self.link.close()
+        return self.send(request)
+
+    def send(self, request):
         try:
-            link.request(method, path, json.dumps(body) if body is not None else None, headers)
-            answer = link.getresponse()
-            return answer.status, answer.read()
+            self.link.request(*request)
+            response = self.link.getresponse()
+            return response.status, response.read()
         except (OSError, http.client.HTTPException) as error:
+            self.link.close()
             raise Failure("%s: %s" % (self.url.geturl(), error))
-        finally:
-            link.close()
 
     def need(self, method, path, body=None, headers=()):
         status, data = self.ask(method, path, body, headers)
@@ -94,7 +107,7 @@ class LoadBalancer:
     def serve(self, client):
         for server in list(self.servers):
             try:
-                link = socket.create_connection((server, 6443), timeout=2)
+                link = socket.create_connection((server, 6443), timeout=CONNECT_TIMEOUT)
             except OSError:
                 continue
             if server != self.servers[0] and server in self.servers:
