@@ -1,11 +1,14 @@
 #!/bin/sh
 # Runs every row of the verdict table; exits 1 if a verdict differs. Needs spin and a C compiler.
 # Usage: docs/development/models/check.sh [quick | seconds for each row, 600 unless told]
-# quick leaves out the rows of more than about four million states: two minutes in all.
+# quick leaves out the rows of more than about four million states: a minute or two in all.
 models=$(cd "$(dirname "$0")" && pwd)
 quick=
+level=-O1 compression=-DCOLLAPSE table=-w25
 if [ "${1:-}" = quick ]; then
     quick=yes
+    # For small searches, optimization and state compression cost more time than they save.
+    level=-O0 compression=-UCOLLAPSE table=-w23
     shift
 fi
 limit=${1:-600}
@@ -20,12 +23,12 @@ row() {
     model=$2
     shift 2
     if ! { cp "$models/$model" . && spin -a "$@" "$model" >spin.log 2>&1 &&
-        cc -O1 -DSAFETY -DCOLLAPSE -DVECTORSZ=2048 pan.c -o pan 2>>spin.log; }; then
+        cc "$level" -DSAFETY "$compression" -DVECTORSZ=2048 pan.c -o pan 2>>spin.log; }; then
         cat spin.log
         exit 1
     fi
     # -E: a process that waits for ever is a crashed one, not a mistake.
-    timeout "$limit" ./pan -E -m400000 -w25 >pan.log 2>&1 &
+    timeout "$limit" ./pan -E -m400000 "$table" >pan.log 2>&1 &
     wait $!
     if [ $? -eq 124 ]; then
         verdict=unfinished
