@@ -377,9 +377,7 @@ let package = Package(
         tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
         tests("LedgerTests", values + ["Ledger", "StateComparison"]),
         tests("ScaleTests", values + ["Ledger", "Membership"], isOptimized: true),
-        tests(
-            "ConsensusTests", ["Consensus", "MeshBase", "Cryptography", "Simulator"],
-            isOptimized: true),
+        tests("ConsensusTests", ["Consensus", "MeshBase", "Cryptography", "Simulator"]),
         tests("ClusterPlanTests", values + ["ClusterPlan"]),
         tests("LinuxIOTests", values + ["LinuxIO", "CLinux", "CNetlink"]),
         tests(
@@ -485,12 +483,14 @@ let package = Package(
                 "Membership", "MeshNode", "WireGuard", "LinuxIO", "Sabotage",
             ], path: "Tests/NamespaceTests/HostileMember",
             swiftSettings: optimization(for: "HostileMember")),
+        // It runs HostileMember, DaemonReplay and mesh-client. As dependencies, they would make this
+        // target, which takes longest to compile, start last.
         tests(
             "NamespaceTests",
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
-                "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
-                "mesh-client", "AccessFixtures", "AccessPolicy", "HTTPAPI", logging,
+                "Configuration", "DNSService", "BridgedSockets", "AccessFixtures", "AccessPolicy",
+                "HTTPAPI", logging,
             ],
             exclude: [
                 "HostileMember", "Discovery/libtorrent_node.py", "Lab/remove-labs.sh",
