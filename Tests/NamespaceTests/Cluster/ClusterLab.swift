@@ -320,17 +320,7 @@ final class ClusterNode {
 
     /// Returns the PIDs of this machine's processes, in ascending order.
     func processes() -> [Int32] {
-        guard let wanted = Self.namespace("\(Lab.namespaceDirectory)/\(host.namespace)") else {
-            return []
-        }
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-        return names.compactMap { Int32($0) }
-            .filter { Self.namespace("/proc/\($0)/ns/net") == wanted && Self.isAlive($0) }.sorted()
-    }
-
-    private static func namespace(_ path: String) -> [UInt64]? {
-        var found = stat()
-        return stat(path, &found) == 0 ? [UInt64(found.st_dev), UInt64(found.st_ino)] : nil
+        Lab.processes(in: [host.namespacePath]).filter(Self.isAlive).sorted()
     }
 
     private static func isAlive(_ process: Int32) -> Bool {
@@ -350,7 +340,7 @@ final class ClusterNode {
 
     /// Simulates a power cut, except that the disk cache survives.
     func killAllProcesses() {
-        Lab.killProcesses(in: "\(Lab.namespaceDirectory)/\(host.namespace)")
+        Lab.killProcesses(in: [host.namespacePath])
     }
 
     // MARK: - The datastore

@@ -91,9 +91,11 @@ extension Lab {
     }
 
     private static func removeNamespaces(where isOurs: (String) -> Bool) {
-        for name in names(in: namespaceDirectory) where isOurs(name) {
-            let path = "\(namespaceDirectory)/\(name)"
-            killProcesses(in: path)
+        let paths = names(in: namespaceDirectory).filter(isOurs).map {
+            "\(namespaceDirectory)/\($0)"
+        }
+        killProcesses(in: paths)
+        for path in paths {
             // This removes the name. The namespace and its interfaces last until its last process
             // exits.
             umount2(path, 2)
@@ -101,25 +103,26 @@ extension Lab {
         }
     }
 
-    /// Kills the processes of a namespace, including children that they start in the meantime.
-    static func killProcesses(in path: String) {
+    /// Kills the processes of namespaces, including children that they start in the meantime.
+    static func killProcesses(in paths: [String]) {
         var killed: Set<Int32> = []
         while true {
-            let remaining = processes(in: path).filter { !killed.contains($0) }
+            let remaining = processes(in: paths).filter { !killed.contains($0) }
             if remaining.isEmpty { return }
             for process in remaining.sorted() { kill(process, SIGKILL) }
             killed.formUnion(remaining)
         }
     }
 
-    /// The processes whose network namespace is the one mounted at `path`.
-    private static func processes(in path: String) -> [Int32] {
-        var wanted = stat()
-        guard stat(path, &wanted) == 0 else { return [] }
-        return names(in: "/proc").compactMap { Int32($0) }.filter { process in
-            var found = stat()
-            return stat("/proc/\(process)/ns/net", &found) == 0 && found.st_ino == wanted.st_ino
-                && found.st_dev == wanted.st_dev
+    /// The processes whose network namespace is mounted at one of `paths`.
+    static func processes(in paths: [String]) -> [Int32] {
+        func identity(_ path: String) -> [UInt]? {
+            var status = stat()
+            return stat(path, &status) == 0 ? [status.st_dev, status.st_ino] : nil
+        }
+        let wanted = Set(paths.compactMap(identity))
+        return names(in: "/proc").compactMap { Int32($0) }.filter {
+            identity("/proc/\($0)/ns/net").map(wanted.contains) == true
         }
     }
 

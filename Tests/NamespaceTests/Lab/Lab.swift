@@ -49,24 +49,24 @@ final class Lab: Sendable {
     /// Connects two machines with a veth pair. Both ends have the same name.
     func cable(_ name: String, _ first: LabHost, _ second: LabHost) async throws {
         try await command([
-            "ip", "-n", first.namespace, "link", "add", name, "type", "veth", "peer", "name", name,
+            "ip", "-n", first.namespace, "link", "add", name, "up", "type", "veth", "peer", "name",
+            name,
             "netns", second.namespace,
         ])
-        for host in [first, second] { try await host.ip("link set \(name) up") }
+        try await second.ip("link set \(name) up")
     }
 
     /// Connects machines to a new switch, each through an interface called `name`.
     func lan(_ name: String, _ hosts: [LabHost]) async throws -> LabHost {
         let hub = try await host("switch-\(name)")
-        try await hub.ip("link add hub type bridge")
-        try await hub.ip("link set hub up")
+        try await hub.ip("link add hub up type bridge")
         for (index, host) in hosts.enumerated() {
             try await command([
-                "ip", "-n", host.namespace, "link", "add", name, "type", "veth", "peer", "name",
+                "ip", "-n", host.namespace, "link", "add", name, "up", "type", "veth", "peer",
+                "name",
                 "port\(index)", "netns", hub.namespace,
             ])
             try await hub.ip("link set port\(index) master hub up")
-            try await host.ip("link set \(name) up")
         }
         return hub
     }
@@ -129,6 +129,8 @@ struct LabHost: Sendable {
     let lab: Lab
     let name: String
     let namespace: String
+
+    var namespacePath: String { "\(Lab.namespaceDirectory)/\(namespace)" }
 
     /// Runs a command and returns its output. Fails the test if the command fails.
     @discardableResult

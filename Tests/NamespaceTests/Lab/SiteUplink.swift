@@ -19,7 +19,7 @@ extension NATLab {
             let path = try mesh.lab.file("delay.py", delayingProgram)
             let program = try core.start([
                 "/usr/bin/python3", path, name, "\(delay / .seconds(1))",
-                "\(Lab.namespaceDirectory)/\(end.namespace)",
+                end.namespacePath,
             ])
             try await program.waitForOutput("ready")
             for host in [core, end] { try await host.ip("link set \(name) up") }
