@@ -43,6 +43,21 @@ func shortPartitionHealsQuickly() {
     expectConvergedQuickly(world)
 }
 
+@Test("A restart with a wrong clock does not end the probation of a new node's address")
+func addressProbationSurvivesRestart() {
+    var options = SimulationOptions(seed: 1, machines: 2)
+    options.faults.wallClockError = 10_000_000
+    let world = Simulation(options: options)
+    // Two entries of 40 bytes, and one more byte during the probation.
+    var storedBytes: Int? { world.storedState(of: 1).firstContacts?.count }
+    expectConvergedQuickly(world)
+    world.crash(1, downTime: .seconds(1))
+    world.run(until: world.now + .seconds(100))
+    #expect(storedBytes == 81)
+    world.run(until: world.now + .seconds(200))
+    #expect(storedBytes == 80)
+}
+
 /// In a full address range, a new node with a lower hash must not take a running server's address,
 /// either while the server restarts or while the new node is partitioned.
 @Test("A server keeps its address when a new node claims it", arguments: [UInt64(57), 251, 412])
