@@ -91,9 +91,9 @@ struct CloneSimulationTests {
         #expect(!story.contains { $0.contains("n3 datastore runs") })
         #expect(sessions() == before)
         try expectCluster(world, servers: 3, agents: 1)
-        #expect(world.status(of: 2)?.id == original.id)
+        #expect(world.nodeID(of: 2) == original.id)
         #expect(world.status(of: 2)?.ipv4 == original.ipv4)
-        #expect(world.status(of: 3)?.id != original.id)
+        #expect(world.nodeID(of: 3) != original.id)
     }
 
     @Test(
@@ -102,7 +102,7 @@ struct CloneSimulationTests {
     func isolatedClone(reachesOriginal: Bool, seed: UInt64) throws {
         let world = world(seed: seed, machines: 4, spare: [3])
         try expectCluster(world, servers: 3, agents: 0)
-        let original = try #require(world.status(of: 2)?.id)
+        let original = try #require(world.nodeID(of: 2))
         world.split([3])
         world.writeImage(world.takeImage(of: 2), to: 3)
         world.crash(3, downTime: .zero)
@@ -112,10 +112,10 @@ struct CloneSimulationTests {
         world.rejoin()
         if !reachesOriginal { world.separate([2, 3]) }
         let hasConceded = world.run(until: world.now + .seconds(60)) {
-            $0.status(of: 3)?.id != original
+            $0.nodeID(of: 3) != original
         }
         try #require(hasConceded, "\(world.traceTail())")
-        #expect(world.status(of: 2)?.id == original)
+        #expect(world.nodeID(of: 2) == original)
         try expectCluster(world, servers: 3, agents: 1)
     }
 
@@ -164,7 +164,7 @@ struct CloneSimulationTests {
     func detectsClonesByAlternatingSessions() throws {
         let world = world(seed: 20, machines: 4, spare: [3])
         try expectCluster(world, servers: 3, agents: 0)
-        let original = try #require(world.status(of: 2)?.id)
+        let original = try #require(world.nodeID(of: 2))
         world.run(until: world.now + .seconds(10))
         // The clone connects to the members while the original is unreachable.
         world.split([2])
@@ -172,13 +172,13 @@ struct CloneSimulationTests {
         world.writeImage(world.takeImage(of: 2), to: 3)
         world.crash(3, downTime: .zero)
         world.run(until: world.now + .seconds(10))
-        try #require(world.status(of: 3)?.id == original)
+        try #require(world.nodeID(of: 3) == original)
         world.split([])
         let hasConceded = world.run(until: world.now + .seconds(60)) {
-            $0.status(of: 3)?.id != original
+            $0.nodeID(of: 3) != original
         }
         try #require(hasConceded, "\(world.traceTail())")
-        #expect(world.status(of: 2)?.id == original)
+        #expect(world.nodeID(of: 2) == original)
         world.run(until: world.now + .seconds(6))
         for index in 0...1 {
             let before = world.pongs(of: index)
@@ -200,20 +200,20 @@ struct CloneSimulationTests {
             $0.faults.delay = .milliseconds(10)...(.milliseconds(60))
         }
         try expectCluster(world, servers: 2, agents: 0)
-        let original = world.status(of: 1)?.id
+        let original = world.nodeID(of: 1)
         world.writeImage(world.takeImage(of: 1), to: 2)
         world.crash(2, downTime: .zero)
         world.run(until: world.now + .seconds(1))
         #expect(count("n2 stops", in: world) == 1, "\(world.traceTail())")
         try expectCluster(world, servers: 3, agents: 0)
-        #expect(world.status(of: 1)?.id == original)
+        #expect(world.nodeID(of: 1) == original)
     }
 
     @Test("A machine restored from a backup keeps its identity and catches up without a warning")
     func restoredBackup() throws {
         let world = world(seed: 15, machines: 3, spare: [])
         try expectCluster(world, servers: 3, agents: 0)
-        let original = world.status(of: 2)?.id
+        let original = world.nodeID(of: 2)
         let backup = world.takeImage(of: 2)
         let keys = ["a", "b", "c", "d"]
         for value in UInt8(1)...3 {
@@ -232,7 +232,7 @@ struct CloneSimulationTests {
             $0.outstandingProblems.isEmpty
         }
         #expect(hasConverged, "\(world.outstandingProblems)")
-        #expect(world.status(of: 2)?.id == original)
+        #expect(world.nodeID(of: 2) == original)
         #expect(world.status(of: 2)?.warnings == [])
         #expect(count("copy", in: world) == 0)
     }

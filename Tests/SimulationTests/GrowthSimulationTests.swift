@@ -28,7 +28,7 @@ struct GrowthSimulationTests {
         }
         #expect(hasConverged, "\(world.traceTail())")
         let founder = world.status(of: 6)?.founding.owner
-        #expect((0..<3).contains { world.status(of: $0)?.id == founder })
+        #expect((0..<3).contains { world.nodeID(of: $0) == founder })
         #expect(world.safetyViolations == [])
     }
 

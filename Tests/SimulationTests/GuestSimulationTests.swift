@@ -103,7 +103,7 @@ struct GuestSimulationTests {
         for number in 1...40 { try add(UInt64(number)) }
         #expect(throws: GuestProblem.hostFull) { try add(41) }
         let own = world.node(of: 0)?.ledgerEntries(bucket: nil).filter {
-            $0.owner == world.status(of: 0)?.id
+            $0.owner == world.nodeID(of: 0)
         }
         #expect(own.map { $0.count < 56 } == true)
     }

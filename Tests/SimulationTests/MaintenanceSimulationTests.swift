@@ -150,7 +150,7 @@ struct MaintenanceSimulationTests {
             decoding: try #require(entries(ClusterFactKey.role, in: world).first))
         let restore = ClusterRestoreRequest(
             cluster: role.cluster, number: 1, phase: .restored,
-            members: (0..<3).compactMap { world.status(of: $0)?.id }, proof: .zero)
+            members: (0..<3).compactMap { world.nodeID(of: $0) }, proof: .zero)
         let upgrade = ClusterUpgradeRequest(number: 1, phase: .check, hash: .zero, path: "/k3s")
         var verifiers: Set<Int> = []
         world.maintenanceObserver = { machine, task in

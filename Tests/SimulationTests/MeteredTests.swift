@@ -25,11 +25,11 @@ struct MeteredTests {
     }
 
     private func homeRelay(of index: Int, in world: Simulation) -> Int? {
-        guard let node = world.node(of: index), let id = world.status(of: index)?.id else {
+        guard let node = world.node(of: index), let id = world.nodeID(of: index) else {
             return nil
         }
         return (0..<index).first {
-            world.status(of: $0)?.id == node.machines.facts(of: id).homeRelay
+            world.nodeID(of: $0) == node.machines.facts(of: id).homeRelay
         }
     }
 

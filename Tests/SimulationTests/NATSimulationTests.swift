@@ -87,7 +87,7 @@ func portPredictionCrossesSequentialNAT(filter: SimulatedNAT) {
 }
 
 private func isDirect(_ world: Simulation, from near: Int, to far: Int) -> Bool {
-    guard let status = world.status(of: near), let other = world.status(of: far)?.id,
+    guard let status = world.status(of: near), let other = world.nodeID(of: far),
         let endpoint = status.peers.first(where: { $0.id == other })?.endpoint
     else { return false }
     return !endpoint.isRelayed
@@ -135,7 +135,7 @@ func holePunchingCrossesPermissiveRouters() {
     world.run(until: world.now + .seconds(1_800))
     for near in 1..<7 {
         let far = near + 7
-        guard let other = world.status(of: far)?.id else { continue }
+        guard let other = world.nodeID(of: far) else { continue }
         let pongs = world.pongs(of: near)
         let begin = world.now
         for second in 0..<5 as Range<UInt32> where world.pongs(of: near) == pongs {

@@ -51,7 +51,7 @@ func prefersLossyDirectPathToRelay() {
         let world = worldOfThree(seed)
         world.run(until: world.now + .seconds(60)) { $0.isFullyConnected }
         for second in 0..<120 {
-            if second % 2 == 0, let other = world.status(of: 2)?.id {
+            if second % 2 == 0, let other = world.nodeID(of: 2) {
                 world.inject(.command(.ping(id: UInt32(second), other)), into: 1)
             }
             world.run(until: world.now + .seconds(1))
@@ -107,7 +107,7 @@ func prefersLossyDirectPathToRelay() {
             for _ in 0..<(seconds * 2) {
                 beat += 1
                 for (near, far) in [(1, 2), (2, 1)] {
-                    guard let other = world.status(of: far)?.id else { continue }
+                    guard let other = world.nodeID(of: far) else { continue }
                     world.inject(.command(.ping(id: beat * 2 + UInt32(near), other)), into: near)
                 }
                 if world.run(until: world.now + .milliseconds(500), isDone: bothDirect) {
@@ -120,8 +120,9 @@ func prefersLossyDirectPathToRelay() {
         #expect(becameDirect)
         world.rebootRouter(of: 1, renumbering: renumbering)
         // Wait until the nodes detect the broken path.
-        while bothDirect(world), world.now < BootInstant(nanoseconds: 200_000_000_000) {
-            world.run(until: world.now + .milliseconds(100)) { !bothDirect($0) }
+        var isBroken = !bothDirect(world)
+        while !isBroken, world.now < BootInstant(nanoseconds: 200_000_000_000) {
+            isBroken = world.run(until: world.now + .milliseconds(100)) { !bothDirect($0) }
         }
         let begin = world.now
         _ = run(for: 60)
@@ -158,7 +159,7 @@ func prefersLossyDirectPathToRelay() {
             while world.now < end, !isDone(world) {
                 beat += 1
                 for (near, far) in [(pair[0], pair[1]), (pair[1], pair[0])] {
-                    guard let other = world.status(of: far)?.id else { continue }
+                    guard let other = world.nodeID(of: far) else { continue }
                     world.inject(
                         .command(.ping(id: beat * 2 + UInt32(near == pair[0] ? 0 : 1), other)),
                         into: near)
@@ -191,7 +192,7 @@ extension Simulation {
     /// Whether `near` sends to `far` without any relay.
     func isDirect(from near: Int, to far: Int) -> Bool {
         guard let peers = status(of: near)?.peers,
-            let other = node(of: far)?.configuration.identity.node,
+            let other = nodeID(of: far),
             let path = peers.first(where: { $0.id == other })?.path
         else { return false }
         return path.relay == nil && path.address != nil && path.paths.contains { $0.isUsable }

@@ -79,7 +79,7 @@ struct PodSimulationTests {
         #expect(try pods(world, of: 1) == [theirs])
         #expect(try pods(world, of: 2) == [])
         let status = try #require(world.status(of: 0))
-        let claims = status.pods.filter { $0.machine == world.status(of: 2)?.id }
+        let claims = status.pods.filter { $0.machine == world.nodeID(of: 2) }
         #expect(claims.count == 4)
         #expect(
             claims.first { $0.network == theirs }?.state == .elsewhere(addresses[1]), "\(claims)")

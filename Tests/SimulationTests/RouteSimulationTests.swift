@@ -40,7 +40,7 @@ struct RouteSimulationTests {
         let first = try #require(carrier(world))
         #expect(world.node(of: 3)?.routedSubnets == [])
         let accepting = world.status(of: first)?.routes.first?.acceptedBy
-        #expect(accepting == [world.status(of: 0)?.id].compactMap { $0 })
+        #expect(accepting == [world.nodeID(of: 0)].compactMap { $0 })
 
         world.crash(first, downTime: .seconds(60))
         let other = 3 - first

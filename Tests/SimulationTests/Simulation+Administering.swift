@@ -6,7 +6,7 @@ import Testing
 
 extension Simulation {
     func id(of index: Int) throws -> NodeID {
-        try #require(node(of: index)).configuration.identity.node
+        try #require(nodeID(of: index))
     }
 
     /// Runs until `isDone` holds, and fails the test if that takes longer than `seconds`.

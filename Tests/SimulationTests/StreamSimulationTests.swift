@@ -18,7 +18,7 @@ private func world(_ seed: UInt64) -> Simulation {
 }
 
 private func endpoint(_ world: Simulation, from near: Int, to far: Int) -> SocketAddress? {
-    let other = world.status(of: far)?.id
+    let other = world.nodeID(of: far)
     return world.status(of: near)?.peers.first { $0.id == other }?.endpoint
 }
 
@@ -26,7 +26,7 @@ private func endpoint(_ world: Simulation, from near: Int, to far: Int) -> Socke
 private func timeToAnswer(
     _ world: Simulation, from near: Int, to far: Int, within seconds: UInt32
 ) -> Duration? {
-    guard let other = world.status(of: far)?.id else { return nil }
+    guard let other = world.nodeID(of: far) else { return nil }
     let (begin, pongs) = (world.now, world.pongs(of: near))
     for second in 0..<seconds {
         let id = UInt32(truncatingIfNeeded: begin.nanoseconds / 1_000_000) &+ second

@@ -94,7 +94,7 @@ extension Simulation {
 
     /// I2: a host command must be valid at the moment the node issues it.
     func checkHostCommand(_ command: HostCommand, of machine: SimulatedMachine) {
-        guard let view = machine.node?.cluster.founding.view else { return }
+        guard let view = machine.withNode({ $0.cluster.founding.view }) else { return }
         switch command {
         case .found(_, let generation, let deadline):
             if view.claimCertificate == nil || !view.isOwner || view.generation != generation {
@@ -166,7 +166,7 @@ extension Simulation {
 
     /// Whether every running node holds the same ledger.
     package var ledgersAgree: Bool {
-        let digests = included.compactMap { $0.node?.records.ledger.digest }
+        let digests = included.compactMap { $0.withNode { $0.records.ledger.digest } }
         return digests.count == included.count && Set(digests).count == 1
     }
 
@@ -231,7 +231,7 @@ extension Simulation {
         var servers = 0
         var agents = 0
         for machine in included where machine.host.isRunning {
-            guard let view = machine.node?.status(at: machine.clock.local(now)).cluster,
+            guard let view = status(of: machine.index)?.cluster,
                 view.phase == .ready || view.phase == .joined
             else { continue }
             if view.role == .server { servers += 1 } else { agents += 1 }
@@ -248,11 +248,15 @@ extension Simulation {
 
     /// One node's status, `nil` while it is down.
     package func status(of index: Int) -> NodeStatus? {
-        machines[index].node?.status(at: machines[index].clock.local(now))
+        let time = machines[index].clock.local(now)
+        return machines[index].withNode { $0.status(at: time) }
     }
 
     /// Returns the machine's bootstrap logs, one for each run of its node.
     package func foundingLogs(of index: Int) -> [String] { machines[index].foundingLogs }
+
+    /// `nil` while the machine is down.
+    package func nodeID(of index: Int) -> NodeID? { machines[index].id }
 
     /// The node of a machine, `nil` while it is down.
     package func node(of index: Int) -> Node? { machines[index].node }

@@ -343,10 +343,11 @@ package struct LeaseSimulation {
         _ body: (inout LeaseManager, BootInstant, inout SeededGenerator, inout [LeaseAction]) ->
             Void
     ) {
-        guard var board = machines[machine].board else { return }
+        guard var board = machines[machine].board.take() else { return }
         var actions: [LeaseAction] = []
         body(&board, bootTime(machine), &machines[machine].random, &actions)
-        machines[machine].board = board
+        let deadline = board.deadline
+        machines[machine].board = consume board
         for action in actions {
             switch action {
             case .persist(let record): machines[machine].record = record
@@ -367,7 +368,7 @@ package struct LeaseSimulation {
             case .dropped: break
             }
         }
-        guard let deadline = machines[machine].board?.deadline else { return }
+        guard let deadline else { return }
         let time = max(trueTime(deadline, on: machine) + 1, now + 1)
         if let planned = machines[machine].timerAt, planned <= time { return }
         machines[machine].timerAt = time
