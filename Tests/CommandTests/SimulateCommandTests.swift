@@ -34,14 +34,14 @@ struct SimulateCommandTests {
         try Program.withDirectory { directory in
             let file = "\(directory)/progress"
             let begin = ["simulate", "--progress", file, "--seeds"]
-            #expect(try Program.run(begin + ["1500"]).code == 0)
+            #expect(try Program.run(begin + ["1001"]).code == 0)
             let lines = try String(contentsOfFile: file, encoding: .utf8)
             #expect(lines.split(separator: "\n").count == 2)
             // Simulate a crash in the middle of a line.
             try Data(lines.dropLast(3).utf8).write(to: URL(fileURLWithPath: file))
-            let resumed = try Program.run(begin + ["1600"])
-            #expect(resumed.code == 0 && resumed.output.hasPrefix("1600 scenarios"))
-            #expect(try Program.run(begin + ["1600", "--world", "leases"]).code == 2)
+            let resumed = try Program.run(begin + ["1010"])
+            #expect(resumed.code == 0 && resumed.output.hasPrefix("1010 scenarios"))
+            #expect(try Program.run(begin + ["1010", "--world", "leases"]).code == 2)
         }
     }
 

@@ -8,6 +8,8 @@ import Testing
 /// (binutils) and symbols.
 @Suite("Machine code of the packet path")
 struct MachineCodeTests {
+    static let worker: String = "9DataPlane12PacketWorkerV"
+
     /// The functions that run for every packet or batch on direct, low-MTU and relayed paths.
     static let loops = [
         "drainDevice", "transmitSegments", "flushOutgoing", "receive", "beginRun", "join",
@@ -21,7 +23,7 @@ struct MachineCodeTests {
     /// counting, allocation, locks and exclusivity checks are forbidden. Indirect calls go to the
     /// cipher.
     static let allowed = [
-        "9DataPlane12PacketWorkerV", "9DataPlane12SegmentationV", "9DataPlane16StagedPacketPoolV",
+        worker, "9DataPlane12SegmentationV", "9DataPlane16StagedPacketPoolV",
         "9DataPlane9FlowTableV6remove", "9DataPlane15ReassemblyTableV4take",
         "9DataPlane15ReassemblyTableV4find",
         "9DataPlane9ICMPErrorO", "9DataPlane16RelayTokenBucketV5spend",
@@ -43,7 +45,7 @@ struct MachineCodeTests {
         let functions = try callsByFunction(path)
         for loop in MachineCodeTests.loops {
             // A mangled name is prefixed with its length.
-            let prefix = "$s9DataPlane12PacketWorkerV\(loop.utf8.count)\(loop)"
+            let prefix = "$s\(Self.worker)\(loop.utf8.count)\(loop)"
             let found = functions.filter { name, _ in
                 name.hasPrefix(prefix) && !(name.dropFirst(prefix.count).first?.isLetter ?? true)
                     || name.hasPrefix(prefix + "y") || name.hasPrefix(prefix + "S")
@@ -58,23 +60,48 @@ struct MachineCodeTests {
         }
     }
 
-    /// Returns the direct calls of every packet worker function.
-    func callsByFunction(_ path: String) throws -> [String: Set<String>] {
+    private func objdump(_ arguments: [String]) throws -> [ArraySlice<UInt8>] {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = ["objdump", "-d", "--no-show-raw-insn", path]
+        process.arguments = ["objdump"] + arguments
         let pipe = Pipe()
         process.standardOutput = pipe
         try process.run()
         let data = pipe.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()
         try #require(process.terminationStatus == 0, "objdump (binutils) is needed")
+        return Array(data).split(separator: UInt8(ascii: "\n"))
+    }
+
+    /// Returns the smallest range of addresses that contains every packet worker function.
+    private func workerAddresses(_ path: String) throws -> Range<UInt64> {
+        let functions: [Range<UInt64>] = try objdump(["-t", "-j", ".text", path]).compactMap {
+            let line = String(decoding: $0, as: UTF8.self)
+            guard strstr(line, Self.worker) != nil else { return nil }
+            // The address starts the line, and the size follows the tab.
+            let numbers = line.split(separator: "\t").compactMap {
+                UInt64($0.prefix(16), radix: 16)
+            }
+            try #require(numbers.count == 2, "\(line)")
+            return numbers[0]..<numbers[0] + numbers[1]
+        }
+        let start = try #require(functions.map(\.lowerBound).min(), "is \(path) stripped?")
+        return start..<functions.map(\.upperBound).reduce(start, max)
+    }
+
+    /// Returns the direct calls of every packet worker function.
+    func callsByFunction(_ path: String) throws -> [String: Set<String>] {
+        let range = try workerAddresses(path)
+        let lines = try objdump([
+            "-d", "--no-show-raw-insn", "--start-address=\(range.lowerBound)",
+            "--stop-address=\(range.upperBound)", path,
+        ])
         var functions: [String: Set<String>] = [:]
         var current: String?
-        for line in data.split(separator: UInt8(ascii: "\n")) {
+        for line in lines {
             if line.last == UInt8(ascii: ":"), line.first != UInt8(ascii: " ") {
                 let name = symbol(line)
-                current = name.contains("9DataPlane12PacketWorkerV") ? name : nil
+                current = name.contains(Self.worker) ? name : nil
                 if let current { functions[current] = [] }
             } else if let current {
                 let text = String(decoding: line, as: UTF8.self)

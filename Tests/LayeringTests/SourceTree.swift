@@ -26,6 +26,15 @@ enum SourceTree {
         try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8)
     }
 
+    /// Uses the C library, because generic collection code is slow in an unoptimized module.
+    static func lines(_ path: String) throws -> [String] {
+        let copy = strdup(try text(path))
+        defer { free(copy) }
+        var (rest, lines) = (copy, [String]())
+        while let line = strsep(&rest, "\n") { lines.append(String(cString: line)) }
+        return lines
+    }
+
     /// The group of each target: `Base` for Sources/Base/MeshBase.
     static let groups: [String: String] = {
         let pairs = children(of: "Sources").flatMap { group in
@@ -75,7 +84,8 @@ enum SourceTree {
     /// The code of a file, line by line, with comments and the contents of literals blanked.
     static func code(_ path: String) throws -> [String] {
         if let cached = codeCache.withLock({ $0[path] }) { return cached }
-        let lines = try text(path).components(separatedBy: "\n").map { line in
+        let lines = try lines(path).map { line in
+            guard strpbrk(line, "/\"") != nil else { return line }
             var result = ""
             var isLiteral = false
             var previous: Character = " "

@@ -66,7 +66,7 @@ struct TidyTests {
     @Test("No file exceeds the line limit")
     func filesStayShort() throws {
         for path in TidyTests.sources {
-            let count = try SourceTree.text(path).utf8.count { $0 == UInt8(ascii: "\n") }
+            let count = try SourceTree.lines(path).count - 1
             let usual = path.hasPrefix("Sources/") ? 450 : 800
             let limit = TidyTests.longFiles[path] ?? usual
             #expect(

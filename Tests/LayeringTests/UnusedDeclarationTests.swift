@@ -52,13 +52,13 @@ import Testing
     }
 
     /// Removes comments. Literals are kept, because their interpolations use names.
-    private static func lines(_ path: String) throws -> [Substring] {
-        try SourceTree.text(path).split(separator: "\n", omittingEmptySubsequences: false).map {
-            line in line.firstRange(of: "//").map { line[..<$0.lowerBound] } ?? line
+    private static func lines(_ path: String) throws -> [String] {
+        try SourceTree.lines(path).map { line in
+            strstr(line, "//") == nil ? line : line.components(separatedBy: "//")[0]
         }
     }
 
-    private static func words(_ line: Substring) -> [String] {
+    private static func words(_ line: String) -> [String] {
         line.utf8.split { byte in
             !(48...57).contains(byte) && !(65...90).contains(byte) && !(97...122).contains(byte)
                 && byte != UInt8(ascii: "_")

@@ -20,8 +20,10 @@ struct SwimNetwork {
     }
 
     let ids: [NodeID]
-    var nodes: [SwimInstance]
-    var running: Set<Int>
+    private(set) var nodes: [SwimInstance]
+    var running: Set<Int> { didSet { sortedRunning = running.sorted() } }
+    private var sortedRunning: [Int]
+    private var deadlines: [BootInstant?]
     var now = BootInstant(nanoseconds: 1_000_000_000)
     var random: SeededGenerator
     var loss = 0.0
@@ -47,6 +49,8 @@ struct SwimNetwork {
         let start = now
         nodes = ids.map { SwimInstance(local: $0, at: start) }
         running = Set(0..<count)
+        sortedRunning = Array(0..<count)
+        deadlines = nodes.map(\.deadline)
         group = Array(repeating: 0, count: count)
         index = Dictionary(uniqueKeysWithValues: ids.enumerated().map { ($1, $0) })
         random = generator
@@ -77,6 +81,7 @@ struct SwimNetwork {
         nodes[node].follow(
             ProbePlan(targets: targets, critical: targets.intersection(critical.map { ids[$0] })),
             at: now)
+        deadlines[node] = nodes[node].deadline
     }
 
     /// Lets two nodes exchange a packet, and makes them neighbors.
@@ -96,6 +101,7 @@ struct SwimNetwork {
     ) {
         var actions: [SwimAction] = []
         body(&nodes[node], now, &actions)
+        deadlines[node] = nodes[node].deadline
         perform(actions, of: node)
     }
 
@@ -128,8 +134,8 @@ struct SwimNetwork {
                 (inFlight[$0].due, inFlight[$0].order) < (inFlight[$1].due, inFlight[$1].order)
             }
             var timer: (due: BootInstant, node: Int)?
-            for node in running.sorted() {
-                guard let due = nodes[node].deadline else { continue }
+            for node in sortedRunning {
+                guard let due = deadlines[node] else { continue }
                 if due < (timer?.due ?? .distantFuture) { timer = (due, node) }
             }
             if let packet, inFlight[packet].due <= timer?.due ?? .distantFuture,

@@ -38,9 +38,8 @@ private struct SimulatedBulkPath {
             }
             check.timeout(at: now, into: &actions)
             carryOut(actions)
-            now =
-                [answers.first?.0, check.deadline, isBulk ? nextBulk : nil, end]
-                .compactMap { $0 }.min() ?? end
+            let next = earlier(answers.first?.0, earlier(check.deadline, isBulk ? nextBulk : nil))
+            now = min(next ?? end, end)
         }
     }
 

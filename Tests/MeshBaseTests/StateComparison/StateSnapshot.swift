@@ -27,14 +27,13 @@ private let ignoredProperties: Set<String> = [
 private func differences(_ old: Any, _ new: Any, at path: String) -> [String] {
     let isEqual = (old as? any Equatable)?.equals(new)
     guard isEqual != true else { return [] }
-    let (before, after) = (parts(of: old), parts(of: new))
-    guard before.keys == after.keys else { return [path] }
-    guard !before.isEmpty else { return isEqual == nil && "\(old)" == "\(new)" ? [] : [path] }
-    return before.flatMap { name, part -> [String] in
-        guard let other = after[name], !haveSameBits(part, other),
-            !ignoredProperties.contains("\(type(of: old)).\(name)")
+    guard let parts = pairParts(old, new) else { return [path] }
+    guard !parts.isEmpty else { return isEqual == nil && "\(old)" == "\(new)" ? [] : [path] }
+    return parts.flatMap { part -> [String] in
+        guard !haveSameBits(part.old, part.new),
+            !ignoredProperties.contains("\(type(of: old)).\(part.name)")
         else { return [] }
-        return differences(part, other, at: "\(path).\(name)")
+        return differences(part.old, part.new, at: "\(path).\(part.name)")
     }.sorted()
 }
 
@@ -44,14 +43,26 @@ private func haveSameBits<Value>(_ old: Value, _ new: Any) -> Bool {
     return withUnsafeBytes(of: old) { old in withUnsafeBytes(of: new) { old.elementsEqual($0) } }
 }
 
-/// Returns properties by name, a dictionary's values by key, and other elements by position.
-private func parts(of value: Any) -> [AnyHashable: Any] {
-    let mirror = Mirror(reflecting: value)
-    if mirror.displayStyle == .dictionary, let entries = value as? [AnyHashable: Any] {
-        return entries
+private typealias Part = (name: String, old: Any, new: Any)
+
+/// Pairs a dictionary's values by key, and other parts by position. Returns `nil` if the keys, the
+/// labels or the counts differ.
+private func pairParts(_ old: Any, _ new: Any) -> [Part]? {
+    let (before, after) = (Mirror(reflecting: old), Mirror(reflecting: new))
+    guard before.children.count == after.children.count else { return nil }
+    let parts: [Part]
+    if before.displayStyle == .dictionary, let old = old as? [AnyHashable: Any],
+        let new = new as? [AnyHashable: Any]
+    {
+        parts = old.compactMap { key, value in new[key].map { ("\(key)", value, $0) } }
+    } else {
+        parts = zip(Array(before.children).enumerated(), Array(after.children)).compactMap {
+            old, new in
+            old.element.label == new.label
+                ? (new.label ?? "\(old.offset)", old.element.value, new.value) : nil
+        }
     }
-    return Dictionary(
-        uniqueKeysWithValues: mirror.children.enumerated().map { ($1.label ?? "\($0)", $1.value) })
+    return parts.count == before.children.count ? parts : nil
 }
 
 extension Equatable {
