@@ -483,8 +483,8 @@ let package = Package(
                 "Membership", "MeshNode", "WireGuard", "LinuxIO", "Sabotage",
             ], path: "Tests/NamespaceTests/HostileMember",
             swiftSettings: optimization(for: "HostileMember")),
-        // It runs HostileMember, DaemonReplay and mesh-client. As dependencies, they would make this
-        // target, which takes longest to compile, start last.
+        // These tests run HostileMember, DaemonReplay and mesh-client. Listing them as dependencies
+        // would delay this target, which takes longest to compile.
         tests(
             "NamespaceTests",
             values + [

@@ -48,11 +48,7 @@ final class Lab: Sendable {
 
     /// Connects two machines with a veth pair. Both ends have the same name.
     func cable(_ name: String, _ first: LabHost, _ second: LabHost) async throws {
-        try await command([
-            "ip", "-n", first.namespace, "link", "add", name, "up", "type", "veth", "peer", "name",
-            name,
-            "netns", second.namespace,
-        ])
+        try await first.addVeth(name, peer: name, in: second)
         try await second.ip("link set \(name) up")
     }
 
@@ -61,11 +57,7 @@ final class Lab: Sendable {
         let hub = try await host("switch-\(name)")
         try await hub.ip("link add hub up type bridge")
         for (index, host) in hosts.enumerated() {
-            try await command([
-                "ip", "-n", host.namespace, "link", "add", name, "up", "type", "veth", "peer",
-                "name",
-                "port\(index)", "netns", hub.namespace,
-            ])
+            try await host.addVeth(name, peer: "port\(index)", in: hub)
             try await hub.ip("link set port\(index) master hub up")
         }
         return hub
@@ -158,6 +150,11 @@ struct LabHost: Sendable {
     func ip(_ words: String) async throws -> String {
         let words = words.split(separator: " ").map(String.init)
         return try await lab.command(["ip", "-n", namespace] + words)
+    }
+
+    /// Creates a veth pair, and sets only this machine's end up.
+    fileprivate func addVeth(_ name: String, peer: String, in other: LabHost) async throws {
+        try await ip("link add \(name) up type veth peer name \(peer) netns \(other.namespace)")
     }
 
     /// Whether one echo request to `address` is answered within a second.
