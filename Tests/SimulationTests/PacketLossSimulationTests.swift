@@ -88,7 +88,7 @@ func prefersLossyDirectPathToRelay() {
     }
 }
 
-/// The router restarts, with its old address or a new one, while traffic flows.
+/// The router restarts, with its old address or a new one, and traffic resumes after a pause.
 @Test(
     "A direct path is restored within 15 s after a NAT router restarts", arguments: [false, true],
     [false, true]) func directPathRecoversAfterRouterRestart(
@@ -103,20 +103,20 @@ func prefersLossyDirectPathToRelay() {
             $0.isDirect(from: 1, to: 2) && $0.isDirect(from: 2, to: 1)
         }
         // Both ends ping continuously.
-        func run(for seconds: Int) -> Bool {
+        func run(for seconds: Int, until isDone: (Simulation) -> Bool) -> Bool {
             for _ in 0..<(seconds * 2) {
                 beat += 1
                 for (near, far) in [(1, 2), (2, 1)] {
                     guard let other = world.nodeID(of: far) else { continue }
                     world.inject(.command(.ping(id: beat * 2 + UInt32(near), other)), into: near)
                 }
-                if world.run(until: world.now + .milliseconds(500), isDone: bothDirect) {
+                if world.run(until: world.now + .milliseconds(500), isDone: isDone) {
                     return true
                 }
             }
             return false
         }
-        let becameDirect = run(for: 60)
+        let becameDirect = run(for: 60, until: bothDirect)
         #expect(becameDirect)
         world.rebootRouter(of: 1, renumbering: renumbering)
         // Wait until the nodes detect the broken path.
@@ -125,8 +125,14 @@ func prefersLossyDirectPathToRelay() {
             isBroken = world.run(until: world.now + .milliseconds(100)) { !bothDirect($0) }
         }
         let begin = world.now
-        _ = run(for: 60)
+        _ = run(for: 60, until: bothDirect)
         times.append(world.now - begin)
+        // The nodes may never report the break, so only replies prove that the path works.
+        let before = (world.pongs(of: 1), world.pongs(of: 2))
+        let hasReplies = run(for: 15) {
+            bothDirect($0) && $0.pongs(of: 1) > before.0 && $0.pongs(of: 2) > before.1
+        }
+        #expect(hasReplies && world.now - begin < .seconds(15), "seed \(seed)")
     }
     times.sort()
     print(
