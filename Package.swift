@@ -161,7 +161,7 @@ let package = Package(
         module("Node/MeshNode", values + cores),
         module("Node/Simulator", values + cores + ["MeshNode"]),
         module("Node/Configuration", values + ["ClusterPlan", "MeshNode", logging]),
-        module("Node/YAML", ["CYaml", "Configuration"]),
+        module("Node/YAML", ["CYaml", "Configuration", "MeshBase"]),
         module(
             "Node/PolicyFile",
             values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),

@@ -133,6 +133,15 @@ import Testing
         }
     }
 
+    @Test("An invalid drop-in blocks the bootstrap before K3s is configured")
+    func invalidFileBlocksBootstrap() {
+        let machine = Machine()
+        machine.put("etc/config.yaml.d/a.yaml/ignored")
+        machine.put("etc/config.yaml.d/b.YML", "disable: [traefik\n")
+        #expect("\(String(describing: machine.found()))".contains("b.YML:1: "))
+        #expect(!machine.has("etc/config.yaml.d/90-edgevpn.yaml") && !machine.has("started"))
+    }
+
     @Test("A damaged token file postpones an agent's join without crashing the node")
     func damagedTokenFilePostponesJoin() {
         let machine = Machine()

@@ -228,6 +228,9 @@ struct RestoreHostTests {
         #expect(source.prefixLength == 16)
         let text = try serverKubeconfig(directory: machine.cluster, path: source.path) { $0 }
         #expect(text == "- cluster:\n    server: https://10.1.0.1:6443\n  name: local\n")
+        write(path, #"{"clusters": [{"cluster": {"server": "https://localhost:6443"}}]}"#)
+        let fromJSON = try serverKubeconfig(directory: machine.cluster, path: path) { $0 }
+        #expect(fromJSON == "clusters:\n- cluster:\n    server: 'https://10.1.0.1:6443'\n")
     }
 
     /// The datastore is held, then outdated.

@@ -147,6 +147,21 @@ struct UnitGateTests {
         #expect(older.mayStart())
     }
 
+    @Test("A server keeps a setting that an earlier release did not certify, but cannot add one")
+    func uncertifiedSettingSurvivesUpgrade() {
+        let machine = Machine(
+            phase: "server", caHash: rightHash, settings: "flannel-backend: host-gw\n")
+        machine.addData()
+        let main = machine.scratch.path + "/etc/config.yaml"
+        for (text, mayStart) in [
+            ("cluster-domain: a\n", false), ("  cluster-domain: a\n", true), ("a: [", false),
+            ("", true), ("  cluster-domain: a\n", false),
+        ] {
+            write(main, text)
+            #expect(machine.mayStart() == mayStart, "\(text)")
+        }
+    }
+
     @Test("A founder may start only with a valid permit")
     func founderNeedsValidPermit() {
         let machine = Machine(phase: "founding")

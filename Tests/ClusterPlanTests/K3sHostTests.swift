@@ -50,27 +50,6 @@ struct DatastoreLogTests {
 
 @Suite("K3s host configuration")
 struct K3sHostConfigurationTests {
-    @Test("Server-only keys are detected in every YAML spelling")
-    func detectsServerOnlyKeys() {
-        let files = [
-            "disable:\n  - traefik\n\"etcd-s3\": true\nnode-label: [a=b]\n# cluster-dns: x\n",
-            "tls-san+: x\nkubelet-arg: [a]\ndisable-apiserver-lb: true\nwrite-kubeconfig-mode:\n",
-        ]
-        #expect(
-            K3sPlan.serverOnlyKeys(inFiles: files)
-                == ["disable", "etcd-s3", "tls-san", "write-kubeconfig-mode"])
-    }
-
-    @Test("A cluster configuration round-trips through its file")
-    func clusterConfigRoundTrips() {
-        let config = K3sClusterConfig(inFiles: [
-            "cluster-cidr: 10.42.0.0/16,fd00:42::/56\nsupervisor-metrics: true\n"
-        ])
-        #expect(config.usesIPv6 && config.supervisorMetrics == true)
-        #expect(config.serviceNetworks.map(\.description) == ["10.43.0.0/16"])
-        #expect(K3sClusterConfig(inFiles: [config.text]) == config)
-    }
-
     @Test("No variable is set without a proxy")
     func withoutAProxyNoVariableIsSet() {
         let proxy = ProxyVariables(environment: ["NO_PROXY": "a", "HTTP_PROXY": "", "HOME": "/"])

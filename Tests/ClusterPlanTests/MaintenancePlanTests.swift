@@ -108,29 +108,4 @@ import Testing
         #expect(SnapshotRetention.isDue(newest: now - 43_200, at: now))
         #expect(SnapshotRetention.isDue(newest: now + day, at: now), "the clock was set back")
     }
-
-    @Test("Only top-level keys of K3s configuration files are read")
-    func readsOnlyTopLevelK3sKeys() {
-        let text = """
-            "server": "https://10.1.0.1:6443"
-            token-file: /t
-            # server: x
-            kubelet-arg:
-              - "server: y"
-            'cluster-init': true
-            etcd-snapshot-dir: "/mnt/s"  # big
-            """
-        #expect(
-            K3sPlan.withoutServer(text) == """
-                token-file: /t
-                # server: x
-                kubelet-arg:
-                  - "server: y"
-                etcd-snapshot-dir: "/mnt/s"  # big
-                """)
-        let files = [text, "etcd-snapshot-dir: '/my disk/#1'\n", "other: 1"]
-        #expect(K3sPlan.items(of: "etcd-snapshot-dir", inFiles: files) == ["/my disk/#1"])
-        #expect(K3sPlan.items(of: "etcd-snapshot-dir", inFiles: [text]) == ["/mnt/s"])
-        #expect(K3sPlan.items(of: "absent", inFiles: files) == nil)
-    }
 }

@@ -25,8 +25,10 @@ struct YAMLEvents: ~Copyable {
 
     init(_ text: String, file: String) {
         self.file = file
-        self.text = .allocate(capacity: text.utf8.count)
-        _ = self.text.initialize(from: text.utf8)
+        // With an explicit encoding, libyaml counts a byte order mark as indentation.
+        let bytes = text.utf8.dropFirst(text.unicodeScalars.first == "\u{FEFF}" ? 3 : 0)
+        self.text = .allocate(capacity: bytes.count)
+        _ = self.text.initialize(from: bytes)
         parser.initialize(to: yaml_parser_t())
         yaml_parser_initialize(parser)
         yaml_parser_set_encoding(parser, YAML_UTF8_ENCODING)

@@ -21,6 +21,15 @@ package func readYAMLDocuments(_ text: String, file: String) throws(ConfigError)
     return try reader.documents()
 }
 
+/// Returns the top-level entries of the first document as they are written. A key may occur more
+/// than once, and `<<` is an ordinary key.
+///
+/// - Parameter file: the name that error messages use for the text.
+package func readYAMLEntries(_ text: String, file: String) throws(ConfigError) -> [YAMLEntry] {
+    var reader = YAMLReader(text, file: file)
+    return try reader.writtenEntries()
+}
+
 /// Builds values, with their line numbers, from parser events.
 private struct YAMLReader: ~Copyable {
     private var names: Set<String> = []
@@ -65,6 +74,25 @@ private struct YAMLReader: ~Copyable {
         return try entries(depth: 0).filter { names.contains($0.key) }
     }
 
+    mutating func writtenEntries() throws(ConfigError) -> [YAMLEntry] {
+        isRequestedSection = false
+        guard let start = try events.next() else { return [] }
+        guard case .mapping = start.kind else {
+            let document = try value(start, depth: 0)
+            if document.content == .null { return [] }
+            throw start.location.problem("the file is \(document.kind)", fix: "use KEY: VALUE")
+        }
+        var entries: [YAMLEntry] = []
+        while let event = try events.next() {
+            let key = try value(event, depth: 1)
+            guard let event = try events.next() else { break }
+            let value = try value(event, depth: 1)
+            guard case .text(let name) = key.content else { continue }
+            entries.append(YAMLEntry(key: name, location: key.location, value: value))
+        }
+        return entries
+    }
+
     private mutating func value(_ event: YAMLEvents.Event, depth: Int) throws(ConfigError)
         -> YAMLValue
     {
@@ -87,9 +115,10 @@ private struct YAMLReader: ~Copyable {
         case .mapping: value.content = .mapping(try entries(depth: depth + 1))
         case .alias(let name):
             guard let known = anchors[name] else {
+                // The name may be an unquoted password.
                 throw event.location.problem(
-                    "undefined alias *\(name)",
-                    fix: "define the anchor &\(name) earlier in the file, or quote this value")
+                    "undefined alias",
+                    fix: "define the anchor earlier in the file, or quote this value")
             }
             value.content = known.value.content
             value.isPlain = known.value.isPlain

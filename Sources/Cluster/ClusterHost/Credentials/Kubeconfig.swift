@@ -1,5 +1,6 @@
 import ClusterPlan
 import NetAddress
+import YAML
 
 /// What `cluster kubeconfig` needs to know about the node. The node stores it at each start in
 /// `STATE/cluster.kubeconfig-source`, so the command also works while the node is down.
@@ -45,11 +46,27 @@ package func serverKubeconfig(
         throw HostFailure("this machine is not a server of the cluster")
     }
     let url = K3sPlan.serverURL(apiAddress(record.address))
-    let lines = try readText(path).split(separator: "\n", omittingEmptySubsequences: false)
-    return lines.map { line in
-        let key = line.prefix { $0 == " " } + "server: "
-        return line.hasPrefix(key) ? key + url : String(line)
-    }.joined(separator: "\n")
+    return try readYAMLFile(path).replacingServers(with: url).blockText
+}
+
+extension YAMLValue {
+    /// - Parameter path: the keys that lead to this value.
+    fileprivate func replacingServers(with url: String, path: [String] = []) -> YAMLValue {
+        var result = self
+        switch content {
+        case .null, .text:
+            if path.suffix(2) == ["cluster", "server"] { result.content = .text(url) }
+        case .list(let items):
+            result.content = .list(items.map { $0.replacingServers(with: url, path: path) })
+        case .mapping(let entries):
+            result.content = .mapping(
+                entries.map { entry in
+                    let value = entry.value.replacingServers(with: url, path: path + [entry.key])
+                    return YAMLEntry(key: entry.key, location: entry.location, value: value)
+                })
+        }
+        return result
+    }
 }
 
 /// - Parameter directory: `state-dir/cluster`.

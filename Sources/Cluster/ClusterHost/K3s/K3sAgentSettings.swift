@@ -12,8 +12,8 @@ struct K3sAgentSettings {
 
     /// Writes or removes the late drop-in, and returns the keys that the node's drop-in must cancel.
     func cancelServerKeys() throws(HostFailure) -> [String] {
-        let files = try k3s.operatorFiles()
-        let late = K3sPlan.serverOnlyKeys(inFiles: files.filter(\.overridesDropIn).map(\.text))
+        let (earlier, later) = try k3s.operatorFiles()
+        let late = K3sPlan.serverOnlyKeys(in: K3sConfig(files: later))
         if late.isEmpty {
             removeLateDropIn()
         } else {
@@ -21,7 +21,7 @@ struct K3sAgentSettings {
                 ["# Written by edgevpn-swift; changes here are lost."] + late.map { "\($0): []" }
             try updateFile(lateDropIn, Array(lines.map { $0 + "\n" }.joined().utf8))
         }
-        return K3sPlan.serverOnlyKeys(inFiles: files.map(\.text))
+        return K3sPlan.serverOnlyKeys(in: K3sConfig(files: earlier + later))
     }
 
     func removeLateDropIn() {
@@ -30,8 +30,8 @@ struct K3sAgentSettings {
 
     /// - Throws: if a server-only key is in a file that sorts even after the late drop-in.
     func check() throws(HostFailure) {
-        for file in try k3s.operatorFiles() where file.overridesDropIn && file.path > lateDropIn {
-            guard let key = K3sPlan.serverOnlyKeys(inFiles: [file.text]).first else { continue }
+        for file in try k3s.operatorFiles().later where file.path > lateDropIn {
+            guard let key = K3sPlan.serverOnlyKeys(in: file.config).first else { continue }
             throw HostFailure(
                 "this machine is an agent, and only servers accept `\(key)`; remove that key from "
                     + "\(file.path), or rename the file so that it sorts before \(Self.lateDropInName)"

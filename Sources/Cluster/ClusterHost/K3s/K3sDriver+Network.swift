@@ -12,8 +12,7 @@ extension K3sDriver {
     var coreDNS: CoreDNSZone? { k3s.podZone.map(CoreDNSZone.k3s) }
 
     var clusterConfig: K3sClusterConfig {
-        K3sClusterConfig(
-            inFiles: [reportedConfigFile, sharedSettings.file].compactMap { try? readText($0) })
+        K3sClusterConfig(K3sConfig(readableAmong: [reportedConfigFile, sharedSettings.file]))
     }
 
     /// Requests the cluster's settings, unless they are known. If no server responds, K3s starts with

@@ -241,6 +241,8 @@ final class K3sDriver: DatastoreDriver {
     /// fails instead. With its data, K3s does not contact that server (`shouldBootstrapLoad`).
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
         try roleSettings.choose(record.role)
+        // An invalid file may hide the `data-dir` of a K3s that the node must not take over.
+        if !k3s.isManaged { _ = try k3s.operatorFiles() }
         let isServer = record.role == .server
         var dropIn = K3sPlan.DropIn(
             role: record.role, identity: record.identity, interface: k3s.interface,

@@ -31,6 +31,7 @@ package struct K3sRestore: DatastoreRestore {
     /// A snapshot of another cluster is never accepted: it has another CA and needs another token.
     package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
         let record = try HostRecord(serverIn: directory)
+        _ = try k3s.operatorFiles()
         let kept = resetDirectory + "/authority"
         let authority = try readFile(fileExists(kept) ? kept : k3s.authority)
         guard K3sServerCA(authority).hash(record) == record.cluster.caHash else {
@@ -145,12 +146,14 @@ package struct K3sRestore: DatastoreRestore {
     /// reset.
     private func writeConfiguration() throws(HostFailure) -> String {
         let main = resetDirectory + "/config.yaml"
-        let text = fileExists(k3s.mainConfiguration) ? try readText(k3s.mainConfiguration) : ""
-        try writeFile(main, Array(K3sPlan.withoutServer(text).utf8))
+        let text =
+            fileExists(k3s.mainConfiguration)
+            ? try K3sConfigFile(path: k3s.mainConfiguration).textWithoutServer : ""
+        try writeFile(main, Array(text.utf8))
         try makeDirectory(main + ".d")
         for name in k3s.dropInNames {
-            let text = try readText(k3s.dropInDirectory + "/" + name)
-            try writeFile(main + ".d/" + name, Array(K3sPlan.withoutServer(text).utf8))
+            let text = try K3sConfigFile(path: k3s.dropInDirectory + "/" + name).textWithoutServer
+            try writeFile(main + ".d/" + name, Array(text.utf8))
         }
         return main
     }

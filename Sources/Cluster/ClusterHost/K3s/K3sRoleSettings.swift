@@ -1,5 +1,6 @@
 import ClusterPlan
 import Glibc
+import YAML
 
 /// Role-specific K3s settings, for a machine whose role is assigned at run time:
 ///
@@ -40,11 +41,31 @@ package struct K3sRoleSettings: Sendable {
     package func store(
         _ role: DatastoreRole, settings: [String], variables: [String]
     ) throws(HostFailure) {
-        try MarkedLines.write(settings, into: directory + "/" + file(role))
+        try store(role, settings: settings)
         let unit = role == .server ? "k3s" : "k3s-agent"
         // The file that the K3s installer's service reads.
         let isOpenRC = fileExists("/run/openrc/softlevel")
         let environment = isOpenRC ? "\(directory)/\(unit).env" : "/etc/sysconfig/\(unit)"
         try MarkedLines.write(variables, into: environment) { $0.hasSuffix(OpenRCFiles.gateMark) }
+    }
+
+    /// Replaces the marked lines of a role's configuration file.
+    package func store(_ role: DatastoreRole, settings: [String]) throws(HostFailure) {
+        let path = directory + "/" + file(role)
+        if !settings.isEmpty { try makeAppendable(path) }
+        try MarkedLines.write(settings, into: path)
+    }
+
+    /// Converts a file to block style if K3s would not read lines that are appended to it, as with
+    /// JSON, an indented file or a second document. The original is kept as `FILE.orig`.
+    private func makeAppendable(_ path: String) throws(HostFailure) {
+        guard fileExists(path) else { return }
+        let own = MarkedLines.text(try readYAMLText(path), with: [])
+        let probe = MarkedLines.text(try readText(path), with: ["appended: true"])
+        guard let file = try? K3sConfigFile(parsing: own, path: path),
+            (try? K3sConfigFile(parsing: probe, path: path))?.entries.last?.key != "appended"
+        else { return }
+        try writeFile(path + ".orig", try readFile(path))
+        try writeFile(path, Array(file.entries.blockText.utf8))
     }
 }

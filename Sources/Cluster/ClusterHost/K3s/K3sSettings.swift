@@ -82,7 +82,10 @@ package struct K3sSettings: Sendable {
 
     /// The drop-ins in the order in which K3s reads them.
     var dropInNames: [String] {
-        directoryEntries(dropInDirectory).filter { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") }
+        directoryEntries(dropInDirectory).filter { name in
+            let isDirectory = fileExists("\(dropInDirectory)/\(name)/")
+            return !isDirectory && [".yaml", ".yml"].contains { name.lowercased().hasSuffix($0) }
+        }
     }
 
     func api(_ role: DatastoreRole, interrupt: Int32) -> KubernetesClient {
@@ -113,33 +116,21 @@ package struct K3sSettings: Sendable {
 
     /// Returns the values of `key` in the operator's files; `nil` if they lack it or cannot be read.
     func operatorItems(of key: String) -> [String]? {
-        K3sPlan.items(of: key, inFiles: (try? operatorFiles().map(\.text)) ?? [])
+        K3sConfig(readableAmong: operatorPaths)[key]
     }
 
-    /// A configuration file that the node does not write.
-    struct OperatorFile {
-        let path: String
-        let text: String
-        /// Whether K3s reads it after the node's drop-in.
-        let overridesDropIn: Bool
-    }
-
-    /// In the order in which K3s reads them.
-    func operatorFiles() throws(HostFailure) -> [OperatorFile] {
-        var files: [OperatorFile] = []
-        if fileExists(mainConfiguration) {
-            let text = try readText(mainConfiguration)
-            files.append(OperatorFile(path: mainConfiguration, text: text, overridesDropIn: false))
-        }
+    /// The configuration files that the node does not write, in the order in which K3s reads them.
+    private var operatorPaths: [String] {
         let own = [K3sPlan.dropInName, K3sAgentSettings.lateDropInName]
-        for name in dropInNames where !own.contains(name) {
-            let path = dropInDirectory + "/" + name
-            files.append(
-                OperatorFile(
-                    path: path, text: try readText(path), overridesDropIn: name > K3sPlan.dropInName
-                ))
-        }
-        return files
+        return [mainConfiguration].filter(fileExists)
+            + dropInNames.filter { !own.contains($0) }.map { "\(dropInDirectory)/\($0)" }
+    }
+
+    /// Returns the operator's files that K3s reads before and after the node's drop-in.
+    func operatorFiles() throws(HostFailure) -> (earlier: [K3sConfigFile], later: [K3sConfigFile]) {
+        var files: [K3sConfigFile] = []
+        for path in operatorPaths { files.append(try K3sConfigFile(path: path)) }
+        return (files.filter { $0.path < dropIn }, files.filter { $0.path > dropIn })
     }
 }
 

@@ -14,7 +14,12 @@ struct K3sSharedSettings {
         file = directory + "/settings"
     }
 
+    /// Exists once this server's files have matched the certified settings. Until then, the cluster
+    /// may depend on ``K3sConfigFile/irregularKeys`` that an earlier release did not certify.
+    private var verifiedMarker: String { file + "-verified" }
+
     func store(_ lines: [String]) throws(HostFailure) {
+        removeFile(verifiedMarker)
         try writeFile(file, Array(Self.text(of: lines).utf8))
     }
 
@@ -36,14 +41,15 @@ struct K3sSharedSettings {
     ///
     /// - Parameter routesPods: whether every machine has routes to the pod networks.
     func configured(routesPods: Bool) throws(HostFailure) -> [String] {
-        let (earlier, later) = try operatorFileTexts()
-        let lines = K3sPlan.foundingSettings(inFiles: earlier + later, routesPods: routesPods)
+        let (earlier, later) = try k3s.operatorFiles()
+        let config = K3sConfig(files: earlier + later)
+        let lines = K3sPlan.foundingSettings(in: config, routesPods: routesPods)
         guard K3sPlan.settings(granted: Self.text(of: lines)) != nil else {
             throw HostFailure(
                 "the settings in \(k3s.configDirectory) that all servers share must be printable "
                     + "ASCII and at most \(K3sPlan.settingsLimit) bytes; correct them there")
         }
-        guard K3sClusterConfig(inFiles: lines).startsWithIPv4 else {
+        guard K3sClusterConfig(config).startsWithIPv4 else {
             throw HostFailure(
                 "cluster-cidr and service-cidr in \(k3s.configDirectory) must start with an IPv4 "
                     + "network; for dual stack, list the IPv6 network second")
@@ -53,7 +59,9 @@ struct K3sSharedSettings {
 
     /// Returns this server's effective settings.
     func effectiveSettings() throws(HostFailure) -> [String] {
-        K3sPlan.activeSettings(certified: try lines(), later: try operatorFileTexts().later)
+        let later = K3sConfig(files: (try? k3s.operatorFiles().later) ?? [])
+        return K3sPlan.criticalSettings(
+            in: K3sPlan.activeSettings(certified: try certifiedFile().config, later: later))
     }
 
     /// - Throws: if this server would start with settings other than the certified ones. Records
@@ -65,22 +73,24 @@ struct K3sSharedSettings {
                 "\(file) does not match the cluster's certified settings; copy the file from "
                     + "another server")
         }
-        let (earlier, later) = try operatorFileTexts()
-        let texts = try earlier + lines() + later
-        if let key = K3sPlan.mismatchedKey(inFiles: texts, certified: try effectiveSettings()) {
+        let (earlier, later) = try k3s.operatorFiles()
+        let shared = try certifiedFile()
+        let mismatched = K3sPlan.mismatchedKeys(
+            in: K3sConfig(files: earlier + [shared] + later),
+            certified: K3sPlan.activeSettings(
+                certified: shared.config, later: K3sConfig(files: later)))
+        if mismatched.isEmpty, record.phase == .server || record.phase == .founding {
+            _ = try? updateFile(verifiedMarker, [])
+        }
+        let exempt = fileExists(verifiedMarker) ? [] : (earlier + later).flatMap(\.irregularKeys)
+        if let key = mismatched.first(where: { !exempt.contains($0) }) {
             throw HostFailure(
                 "`\(key)` in \(k3s.configDirectory) differs from the cluster's certified "
                     + "settings; remove the key, because all servers use the founder's value")
         }
     }
 
-    /// Returns the contents of the files that K3s reads before and after the drop-in, in K3s'
-    /// order.
-    private func operatorFileTexts() throws(HostFailure) -> (earlier: [String], later: [String]) {
-        let files = try k3s.operatorFiles()
-        return (
-            files.filter { !$0.overridesDropIn }.map(\.text),
-            files.filter(\.overridesDropIn).map(\.text)
-        )
+    private func certifiedFile() throws(HostFailure) -> K3sConfigFile {
+        try K3sConfigFile(parsing: Self.text(of: try lines()), path: file)
     }
 }

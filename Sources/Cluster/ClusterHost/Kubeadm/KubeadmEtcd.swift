@@ -29,11 +29,16 @@ struct KubeadmEtcd: EtcdInstallation {
         throws(HostFailure)
     {
         let manifest = KubeadmFiles.manifests + "/etcd.yaml"
-        let words = try readText(manifest).split { $0.isWhitespace || "\"'".contains($0) }
-        guard let image = words.drop(while: { $0 != "image:" }).dropFirst().first else {
+        guard
+            case .array(let containers)? = JSONValue(try readYAMLFile(manifest))["spec"]?[
+                "containers"],
+            let etcd = containers.first(where: { $0["name"]?.string == "etcd" })
+                ?? containers.first,
+            let image = etcd["image"]?.string
+        else {
             throw HostFailure("\(manifest) specifies no image")
         }
-        try Containerd.withFiles(ofImage: String(image)) { root throws(HostFailure) in
+        try Containerd.withFiles(ofImage: image) { root throws(HostFailure) in
             var workspace = try EtcdWorkspace(directory: directory) { name in
                 ChildCommand.find(name, in: ChildProcess.searchPath.map { root + $0 })
                     ?? locateProgram(name)

@@ -62,8 +62,7 @@ package struct DatastoreMaintenance: Sendable {
 
     private func setting(_ key: String, of k3s: K3sSettings) -> String? {
         let dropIns = k3s.dropInNames.map { k3s.dropInDirectory + "/" + $0 }
-        let texts = ([k3s.mainConfiguration] + dropIns).compactMap { try? readText($0) }
-        return K3sPlan.items(of: key, inFiles: texts)?.first
+        return K3sConfig(readableAmong: [k3s.mainConfiguration] + dropIns)[key]?.first
     }
 
     /// Returns the expiry of the first certificate in a file. The others are CAs.

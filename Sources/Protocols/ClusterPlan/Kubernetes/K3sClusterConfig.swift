@@ -19,19 +19,18 @@ package struct K3sClusterConfig: Hashable, Sendable {
         self.supervisorMetrics = supervisorMetrics
     }
 
-    /// Reads K3s configuration files. A missing key has K3s' default.
-    package init(inFiles texts: [String]) {
+    /// A missing key has K3s' default.
+    package init(_ config: K3sConfig) {
         func networks(_ key: String, default standard: String) -> [IPPrefix] {
-            (K3sPlan.items(of: key, inFiles: texts) ?? [standard]).compactMap { IPPrefix($0) }
+            (config[key] ?? [standard]).compactMap { IPPrefix($0) }
         }
         podNetworks = networks("cluster-cidr", default: "10.42.0.0/16")
         serviceNetworks = networks("service-cidr", default: "10.43.0.0/16")
-        domain = K3sPlan.items(of: "cluster-domain", inFiles: texts)?.first ?? "cluster.local"
-        supervisorMetrics = K3sPlan.items(of: "supervisor-metrics", inFiles: texts)
-            .map { $0 == ["true"] }
+        domain = config["cluster-domain"]?.first ?? "cluster.local"
+        supervisorMetrics = config["supervisor-metrics"].map { $0 == ["true"] }
     }
 
-    /// The text that ``init(inFiles:)`` reads.
+    /// The settings as a K3s configuration file.
     package var text: String {
         """
         cluster-cidr: \(podNetworks.map(\.description).joined(separator: ","))

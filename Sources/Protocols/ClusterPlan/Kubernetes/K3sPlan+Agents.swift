@@ -17,10 +17,9 @@ extension K3sPlan {
     ])
     private static let serverOnlyPrefixes = ["datastore-", "etcd-", "tls-san", "write-kubeconfig"]
 
-    /// Returns the keys in these files that only a server accepts, sorted.
-    package static func serverOnlyKeys(inFiles texts: [String]) -> [String] {
-        let keys = texts.flatMap { topLevel(of: $0) }.map { String($0.key.prefix { $0 != "+" }) }
-        return Set(keys).sorted().filter { key in
+    /// Returns the keys that only a server accepts, sorted.
+    package static func serverOnlyKeys(in config: K3sConfig) -> [String] {
+        config.keys.sorted().filter { key in
             serverOnlyFlags.contains(key) || serverOnlyPrefixes.contains { key.hasPrefix($0) }
         }
     }

@@ -1,21 +1,3 @@
-/// Minimal parsing of K3s configuration files: only top-level keys with a value on the same line.
-extension K3sPlan {
-    /// Removes the keys that conflict with `--cluster-reset`: `server` and `cluster-init`.
-    package static func withoutServer(_ text: String) -> String {
-        text.split(separator: "\n", omittingEmptySubsequences: false)
-            .filter { !["server", "cluster-init"].contains(key(of: $0)) }
-            .joined(separator: "\n")
-    }
-
-    /// Keys may be quoted; an indented line belongs to the key above it.
-    private static func key(of line: Substring) -> String? {
-        guard line.first != " ", line.first != "#", let colon = line.firstIndex(of: ":") else {
-            return nil
-        }
-        return line[..<colon].filter { !"\"' ".contains($0) }
-    }
-}
-
 /// The version that `k3s --version` prints.
 package struct K3sVersion: Codable, Hashable, Sendable {
     package var major: Int
