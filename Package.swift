@@ -276,7 +276,7 @@ let package = Package(
             [
                 "Administration",
                 "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
-                "HostNetwork", "Installer", "Ledger", "LinuxIO", "Membership", "MeshBase",
+                "HostNetwork", "Installer", "Kairos", "Ledger", "LinuxIO", "Membership", "MeshBase",
                 "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
                 "Storage", "YAML",
             ]),
@@ -284,7 +284,7 @@ let package = Package(
             "Tools/SupportReport",
             [
                 "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
-                "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage",
+                "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage", "YAML",
             ]),
         module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
         module(

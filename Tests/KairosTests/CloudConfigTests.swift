@@ -117,6 +117,18 @@ struct CloudConfigTests {
         #expect(try settings(text).token?.meshID == usual.meshID)
     }
 
+    @Test("An edgevpn token in flow style derives the same mesh")
+    func flowStyleToken() throws {
+        let keys = "ABCDE".map { String(repeating: $0, count: 43) }
+        let rest = "length: 43, interval: 9223372036854775807"
+        let file = """
+            {"otp": {dht: {key: "\(keys[0])", \(rest)}, crypto: {key: \(keys[1]), \(rest)}},
+             room: \(keys[2]), rendezvous: \(keys[3]), mdns: \(keys[4]), max_message_size: 20971520}
+            """
+        let token = try settings("p2p:\n  network_token: \(Array(file.utf8).base64)").token
+        #expect(try EdgevpnToken.token(from: networkToken)?.meshID == token?.meshID)
+    }
+
     @Test("A native token keeps its policy, and conflicting keys get warnings")
     func nativeTokenKeepsPolicy() throws {
         var request = TokenRequest()

@@ -44,7 +44,8 @@ struct KairosMesh {
         let network = mesh.networkID?.value ?? ""
         do throws(TokenProblem) {
             let derived = try EdgevpnToken.token(
-                from: source.value.text, network: network == Self.defaultNetworkID ? "" : network,
+                inAnyStyle: source.value.text,
+                network: network == Self.defaultNetworkID ? "" : network,
                 request: request)
             if let derived { return derived }
             let token = try NetworkToken(parsing: source.value.text)

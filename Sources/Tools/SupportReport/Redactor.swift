@@ -1,5 +1,6 @@
 import MeshBase
 import Pairing
+import YAML
 
 /// Removes secrets from text of any origin. When in doubt, it removes too much.
 ///
@@ -61,7 +62,9 @@ package struct Redactor {
 
     /// Remembers the secret values in a configuration or environment file.
     package mutating func learn(fromSettings text: String) {
-        for line in text.lines {
+        // In YAML, a value need not be on the line of its key.
+        let block = (try? readYAMLEntries(text, file: ""))?.blockText ?? ""
+        for line in text.lines + block.lines {
             _ = Self.replacingMarkedValues(in: line) { value in
                 if !value.hasPrefix("/") { learn(secret: value) }
                 return value

@@ -3,6 +3,7 @@ import Kairos
 import MeshBase
 import MeshNode
 import ProcessSupport
+import YAML
 
 /// Supports edgevpn's command line and configuration files.
 package enum EdgeVPNCompatibility {
@@ -43,10 +44,12 @@ package enum EdgeVPNCompatibility {
     package static func token(inFile text: String, at path: String) throws(CommandFailure)
         -> String?
     {
-        let isNetwork = text.split(separator: "\n").contains { $0.hasPrefix("otp:") }
+        // A truncated file may not be valid YAML.
+        let entries = try? readYAMLEntries(text, file: path)
+        let isNetwork = entries?.contains { $0.key == "otp" } ?? ("\n" + text).contains("\notp:")
         guard isNetwork else { return nil }
         let token = Array(text.utf8).base64
-        guard (try? EdgevpnToken.token(from: token)) != nil else {
+        guard (try? EdgevpnToken.token(inAnyStyle: token)) != nil else {
             throw .usageError(
                 path, "this edgevpn configuration file has missing or truncated keys",
                 fix: "copy the whole file that `edgevpn -g` printed")

@@ -1,4 +1,5 @@
 import Configuration
+import Kairos
 import MeshBase
 import MeshNode
 import ProcessSupport
@@ -6,7 +7,7 @@ import ProcessSupport
 extension NetworkToken {
     /// Parses a token of edgevpn-swift or of edgevpn.
     package init(anyFormat text: String) throws(TokenProblem) {
-        if let seeded = try EdgevpnToken.token(from: text) {
+        if let seeded = try EdgevpnToken.token(inAnyStyle: text) {
             self = seeded
         } else {
             self = try NetworkToken(parsing: text)

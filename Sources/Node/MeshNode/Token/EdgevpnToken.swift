@@ -50,14 +50,19 @@ package enum EdgevpnToken {
     /// The minimum key length. Real tokens use 43 characters, and short keys are guessable.
     private static let keyLength = 32
 
-    /// Returns the hash of the YAML file, or `nil` unless it is valid and has both keys.
-    private static func seed(of text: String) -> [UInt8]? {
+    /// Returns the secret file that a token encodes, or `nil` if it encodes no text.
+    package static func file(in text: String) -> String? {
         let digits = String(decoding: normalizedText(text.utf8), as: UTF8.self)
             .filter { !$0.isWhitespace && $0 != "\"" && $0 != "'" }
         guard digits.utf8.count <= NetworkToken.textLimit, !digits.hasPrefix(NetworkToken.prefix),
-            let bytes = [UInt8](base64: digits),
-            let yaml = String(validating: normalizedText(bytes), as: UTF8.self)
+            let bytes = [UInt8](base64: digits)
         else { return nil }
+        return String(validating: normalizedText(bytes), as: UTF8.self)
+    }
+
+    /// Returns the hash of the YAML file, or `nil` unless it is valid and has both keys.
+    private static func seed(of text: String) -> [UInt8]? {
+        guard let yaml = file(in: text) else { return nil }
         let lines = yaml.split(separator: "\n").map { line in
             line.split(separator: ":", maxSplits: 1).map {
                 $0.filter { $0 != " " && $0 != "\"" && $0 != "'" }

@@ -3,6 +3,7 @@ import Configuration
 import Cryptography
 import Daemon
 import Glibc
+import Kairos
 import MeshNode
 import ProcessSupport
 import Storage
@@ -70,7 +71,7 @@ package struct NewToken {
         var bytes = try readFile(file, limit: 65_536, option: "--edgevpn-token")
         defer { zeroize(&bytes) }
         let text = String(decoding: bytes, as: UTF8.self)
-        guard let token = try EdgevpnToken.token(from: text, request: request) else {
+        guard let token = try EdgevpnToken.token(inAnyStyle: text, request: request) else {
             throw CommandFailure.usageError(
                 "--edgevpn-token", "\(file) does not contain an edgevpn or Kairos token",
                 fix: "specify a file with the output of `edgevpn -g -b` or `kairosctl "
