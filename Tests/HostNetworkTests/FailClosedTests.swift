@@ -49,6 +49,24 @@ import Testing
         #expect(host.forwarding == [] && !host.forwardsIPv6)
     }
 
+    @Test("Tables that change and change back are not blamed on another program, but a flush is")
+    func ownReloadsAreNotForeign() throws {
+        var (host, watch) = (try HostState.home(), TableWatch())
+        let usual = try HostIntent.node(routes: ["192.168.7.0/24"])
+        let passing = try HostIntent.node { $0.offersExit = true }
+        var verdicts: [Bool] = []
+        for intent in [usual, passing, usual] {
+            verdicts.append(watch.observe(host, desired: DesiredState(intent, on: host)))
+            try host.converge(to: intent)
+            watch.recordOwnChange()
+            verdicts.append(watch.observe(host, desired: DesiredState(intent, on: host)))
+        }
+        #expect(!verdicts.contains(true))
+        host.tables = [:]
+        let isForeign = watch.observe(host, desired: DesiredState(passing, on: host))
+        #expect(isForeign)
+    }
+
     @Test("A family whose sysctl is read-only is not advertised, and the other one is")
     func readOnlySysctl() throws {
         var host = try HostState.home()

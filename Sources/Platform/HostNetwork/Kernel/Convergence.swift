@@ -19,6 +19,9 @@ struct Convergence {
     private(set) var desired: DesiredState?
     /// What the last pass changed.
     private(set) var applied: [HostChange] = []
+    /// Whether the last pass restored tables that another program had changed.
+    private(set) var hasRepairedTables: Bool = false
+    private var watch: TableWatch = TableWatch()
 
     var hasTables: Bool { desired?.tables.isEmpty == false }
 
@@ -37,6 +40,7 @@ struct Convergence {
         var skipped: Set<HostChange> = []
         var round = 0
         applied = []
+        hasRepairedTables = false
         while true {
             round += 1
             var host = try HostState(readingFor: intent, netlink)
@@ -44,6 +48,7 @@ struct Convergence {
             tables = host.tables
             let desired = DesiredState(intent, on: host)
             self.desired = desired
+            let isDisturbed = watch.observe(host, desired: desired)
             usesFirewall = usesFirewall || !desired.flows.isEmpty
             host.firewall = usesFirewall ? firewall : HostFirewall()
             var changes = desired.changes(from: host, skipping: skipped)
@@ -69,7 +74,10 @@ struct Convergence {
                 failures[change] = change.apply(for: intent, netlink)
                 if failures[change] == nil { applied.append(change) }
                 switch change {
-                case .loadTables, .deleteTable: tables = nil
+                case .loadTables, .deleteTable:
+                    tables = nil
+                    watch.recordOwnChange()
+                    if isDisturbed, failures[change] == nil { hasRepairedTables = true }
                 case .open, .close: firewall = nil
                 default: if failures[change] == nil { continue }
                 }

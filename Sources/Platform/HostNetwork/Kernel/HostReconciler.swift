@@ -207,7 +207,6 @@ package final class HostReconciler: Sendable {
         _ convergence: inout Convergence, _ intent: HostIntent, readsFirewall: Bool = true
     ) {
         let before = status
-        let loaded = convergence.desired?.tables
         var after = before
         do throws(NetlinkError) {
             after = try convergence.run(intent, readsFirewall: readsFirewall)
@@ -219,14 +218,11 @@ package final class HostReconciler: Sendable {
             ]
         }
         shared.withLock { $0.status = after }
-        for change in convergence.applied {
-            switch change {
-            case .open(let command):
-                log("opened the firewall: \(command.joined(separator: " "))", false)
-            case .loadTables(let tables) where tables == loaded:
-                log("another program changed the node's firewall rules; restored them", true)
-            default: continue
-            }
+        for case .open(let command) in convergence.applied {
+            log("opened the firewall: \(command.joined(separator: " "))", false)
+        }
+        if convergence.hasRepairedTables {
+            log("another program changed the node's firewall rules; restored them", true)
         }
         for finding in after.findings where !before.findings.contains(finding) {
             log("\(finding.text); \(finding.fix)", true)
