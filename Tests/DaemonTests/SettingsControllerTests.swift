@@ -105,6 +105,19 @@ struct SettingsControllerTests {
         try await expectRejected(["hostname": ["web"]], .unavailable)
     }
 
+    @Test(
+        "A drop-in with the wrong suffix is not applied, and is reported until it is gone",
+        arguments: ["a.yml", "a.YAML", "a.conf"])
+    func misnamedDropInIsReported(name: String) async throws {
+        let machine = try Machine()
+        try machine.write("node.d/\(name)", "shards: invalid")
+        let node = try await machine.start()
+        #expect(await node.warning?.contains("\(name) is not read") == true)
+        try FileManager.default.removeItem(atPath: "\(machine.directory)/node.d/\(name)")
+        _ = try await node.reload()
+        #expect(await node.warning == nil)
+    }
+
     @Test("Concurrent changes are all kept")
     func concurrency() async throws {
         let machine = try Machine()

@@ -38,8 +38,11 @@ package enum ConfigFiles {
     /// Describes files in the drop-in directory that look like drop-in files but are not read.
     static func skippedDropIns(of path: String) -> [String] {
         let paths = (try? entries(in: ConfigFile.dropInDirectory(of: path))) ?? []
-        return paths.filter { $0.hasSuffix(".yml") }.map {
-            "\($0.printable) is not read; rename it to end in .yaml"
+        return paths.filter { path in
+            !path.hasSuffix(".yaml")
+                && [".yml", ".yaml", ".conf"].contains { path.lowercased().hasSuffix($0) }
+        }.map {
+            "\($0.printable) is not read; rename it to end in .yaml or remove it, then run `edgevpn-swift reload`"
         }
     }
 

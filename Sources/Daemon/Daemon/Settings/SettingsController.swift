@@ -30,7 +30,7 @@ package actor SettingsController: SettingsManager {
     /// What the node runs with.
     private var active: ResolvedOptions
     private var lastChange: Task<Outcome, Never>?
-    package private(set) var warning: String?
+    private var reloadFailure: String?
     /// The values of the access policy, including those that conflict with this machine's.
     private var policy: [String: [String]] = [:]
     private var trial: Trial?
@@ -67,6 +67,9 @@ package actor SettingsController: SettingsManager {
             options throws(NodeServiceError) in try await service.apply(options)
         }
     }
+
+    /// Why some of the configuration on disk is not in effect.
+    package var warning: String? { reloadFailure ?? inputs.skippedFiles.first }
 
     package func change(_ change: OptionChange) async throws(APIError) -> ConfigChangeModel {
         try await inTurn { await self.store(change, saving: true) }
@@ -170,7 +173,7 @@ package actor SettingsController: SettingsManager {
     }
 
     package func show() -> ConfigModel {
-        let notes = start.loader.notes(inputs, desired) + [warning].compactMap { $0 }
+        let notes = start.loader.notes(inputs, desired) + [reloadFailure].compactMap { $0 }
         return ConfigModel(desired, active: active, files: inputs.paths, notes: notes)
     }
 
@@ -225,13 +228,13 @@ package actor SettingsController: SettingsManager {
         do throws(CommandFailure) {
             let next = try readAll()
             let result = try await adopt(next, validate(next.sources), saving: false)
-            (warning, trial) = (nil, nil)
+            (reloadFailure, trial) = (nil, nil)
             logger.notice("reloaded the configuration")
             for note in result.notes { logger.warning("\(note)") }
             return .success(result)
         } catch {
             for problem in error.problems { logger.error("cannot reload: \(problem)") }
-            warning =
+            reloadFailure =
                 "the last reload failed, so the node keeps its previous options: "
                 + "\(error.problems.prefix(1).map(\.description).joined().printable); then run "
                 + "`edgevpn-swift reload`"
