@@ -196,6 +196,12 @@ struct InvitationTests {
         mesh.run(30)
         #expect(mesh.world.story.count { $0.contains("joined with invitation") } == 1)
         #expect(mesh.exchangePackets(2, 1) && mesh.warning(3).contains("no uses left"))
+
+        let latecomer = try mesh.id(3)
+        #expect(mesh.warning(3).contains("`edgevpn-swift admit \(latecomer)`"))
+        try mesh.submit { try $0.admit([latecomer]) }
+        mesh.run(30)
+        #expect(mesh.exchangePackets(3, 1))
     }
 
     @Test("Revoking a stolen sponsor removes the identities that it let join")

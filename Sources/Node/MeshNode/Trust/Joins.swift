@@ -67,20 +67,21 @@ struct Joins: Sendable {
     mutating func receive(_ notice: JoinNotice, _ context: inout StepContext) {
         latest = (notice, context.now.boot)
         guard logged.insert(notice).inserted else { return }
-        context.log(notice == .forwarded ? .debug : .warning, Self.explain(notice))
+        context.log(notice == .forwarded ? .debug : .warning, explain(notice))
     }
 
     /// Why this node has not joined yet, and the fix.
     func explanation(at now: BootInstant) -> String {
-        Self.explain(latest.flatMap { now - $0.at < Self.noticeLifetime ? $0.notice : nil })
+        explain(latest.flatMap { now - $0.at < Self.noticeLifetime ? $0.notice : nil })
     }
 
-    private static func explain(_ notice: JoinNotice?) -> String {
+    private func explain(_ notice: JoinNotice?) -> String {
         let replace = "create a new one with `edgevpn-swift invite` and restart this node with it"
+        let admit = "run `edgevpn-swift admit \(key.publicKey)` on a member that has the admin key"
         return switch notice {
         case nil:
             "no member has responded to this machine's invitation: if members are online, set "
-                + "`--peer HOST:PORT`; if the invitation was closed, \(replace)"
+                + "`--peer HOST:PORT`; if the invitation was closed, \(replace), or \(admit)"
         case .forwarded?:
             "a sponsor has not accepted this machine's invitation yet: if this persists, check "
                 + "the sponsor's clock and log"
@@ -90,8 +91,10 @@ struct Joins: Sendable {
         case .notYetValid?:
             "this machine's invitation is not valid yet: correct the clocks of its sponsor and of "
                 + "the machine that created it"
-        case .expired?: "this machine's invitation has expired: \(replace)"
-        case .usedUp?: "this machine's invitation has no uses left: \(replace)"
+        case .expired?: "this machine's invitation has expired: \(replace), or \(admit)"
+        case .usedUp?:
+            "this machine's invitation has no uses left, and a machine that was reset or "
+                + "reinstalled counts as new: \(admit), or restart this node with a new invitation"
         }
     }
 }
