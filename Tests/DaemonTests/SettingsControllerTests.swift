@@ -118,6 +118,17 @@ struct SettingsControllerTests {
         #expect(await node.warning == nil)
     }
 
+    @Test("The node starts with the proxy variables that the Kairos provider stored")
+    func storedProxyVariables() async throws {
+        let machine = try Machine()
+        let file = HTTPProxyFile(nextTo: "\(machine.directory)/node.yaml")
+        for variables in [["HTTPS_PROXY": RedactedText("http://a:it's #1@p")], [:]] {
+            let changes = [try file.store(variables), try file.store(variables)]
+            #expect(changes == [true, false])
+            #expect(try await machine.loader.prepareStart().config.httpProxy == variables)
+        }
+    }
+
     @Test("Concurrent changes are all kept")
     func concurrency() async throws {
         let machine = try Machine()

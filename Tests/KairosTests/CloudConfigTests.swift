@@ -183,6 +183,16 @@ struct CloudConfigTests {
         #expect(config.logLevel == .warning && config.clusterKind.name == "k3s")
     }
 
+    @Test("Proxy variables are kept apart from the options")
+    func proxyVariables() throws {
+        let variables = "{HTTPS_PROXY: 'http://a:hunter2@p', HTTP_PROXY: p, no_proxy: lan}"
+        let settings = try settings(
+            "p2p: {network_token: \(networkToken), vpn: {env: \(variables)}}")
+        #expect(settings.httpProxy["HTTPS_PROXY"]?.text == "http://a:hunter2@p")
+        #expect(settings.httpProxy["no_proxy"]?.text == "lan" && settings.warnings.isEmpty)
+        #expect(!"\(settings.options) \(settings.httpProxy)".contains("hunter2"))
+    }
+
     @Test("K3s flags become configuration lines, separately for servers and agents")
     func flags() throws {
         let settings = try settings(
@@ -299,6 +309,8 @@ struct CloudConfigTests {
     @Test(
         "A valid key that has no effect is reported with its line",
         arguments: [
+            ("  vpn: {env: {HTTP_PROXY: a}}", "p2p.vpn.env.HTTP_PROXY"),
+            ("  vpn: {env: {EDGEVPN_RELAI: a}}", "p2p.vpn.env.EDGEVPN_RELAI"),
             ("  dynamic_roles: true", "p2p.dynamic_roles"),
             ("  auto: {ha: {enable: false, master_nodes: 2}}", "p2p.auto.ha.master_nodes"),
             ("  role: master\n  auto: {enable: false}", "p2p.role"),
@@ -329,6 +341,7 @@ struct CloudConfigTests {
         let stages = """
             stages:
               boot: [{name: a}]
+              provider-kairos.bootstrap.after.k3s-ready: []
               provider-kairos.bootstrap.before.master: []
               provider-kairos.bootstrap.after.worker.after: []
             """

@@ -176,7 +176,9 @@ package final class NodeService: Service {
             at: SystemClock.now(), into: &actions)
         firstActions = actions
         thread = try wrapSystem { () throws(SystemCallError) in try ControlThread() }
-        let socketBridge = try wrapSystem { () throws(SystemCallError) in try SocketBridge() }
+        let socketBridge = try wrapSystem { () throws(SystemCallError) in
+            try SocketBridge(proxyVariables: config.httpProxy.mapValues(\.text))
+        }
         self.socketBridge = socketBridge
         plane = try wrapSystem { () throws(SystemCallError) in
             try PacketPlane(

@@ -64,6 +64,9 @@ package struct DaemonOptions: Hashable, Sendable {
     /// Whether the datastore's own configuration named addresses outside the mesh at startup.
     package var servesClusterOnLAN: Bool = false
     package var proxy = ProxyOptions()
+    /// A cloud-config's `HTTPS_PROXY` and related variables. They may contain a password, so they
+    /// stay out of the environment that child processes inherit.
+    package var httpProxy: [String: RedactedText] = [:]
     /// Whether a node that starts as root drops its privileges.
     package var usesSandbox = true
     /// The most that other machines may do on this node, whatever they were granted.

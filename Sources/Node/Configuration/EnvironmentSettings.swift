@@ -5,7 +5,7 @@ package struct EnvironmentSettings {
     /// edgevpn variables that have no equivalent here, sorted.
     package private(set) var idle: [String] = []
     /// Unrecognized variables with this program's prefix, sorted.
-    private(set) var unknown: [String] = []
+    package private(set) var unknown: [String] = []
 
     /// - Parameter isWhole: whether this is a process's entire environment, which mostly holds
     ///   unrelated variables.

@@ -30,6 +30,12 @@ package struct BootstrapStages: Hashable, Sendable {
         Self.allRoles.filter { hasFixedRole || [founder, joiner, "worker"].contains($0) }
     }
 
+    /// Whether `stage` is meant for the provider. Kairos' documentation also uses the prefix for
+    /// stages such as `after.k3s-ready`, which a service in the operator's image runs.
+    static func belongsToProvider(_ stage: String) -> Bool {
+        stage.hasPrefix(prefix) && !stage.split(separator: ".").contains { $0.hasSuffix("-ready") }
+    }
+
     /// Whether `stage` can run. Kairos also runs `NAME.before` and `NAME.after` for every stage.
     func includes(_ stage: String) -> Bool {
         ["before", "after"].contains { moment in

@@ -174,11 +174,40 @@ struct KairosMesh {
         return nil
     }
 
+    private static let proxyNames: Set = ["HTTPS_PROXY", "NO_PROXY", "HTTP_PROXY", "ALL_PROXY"]
+
+    /// Returns the proxy variables in `p2p.vpn.env`, by name.
+    func httpProxy(_ notes: inout KairosDiagnostics) -> [String: RedactedText] {
+        let given = mesh.environment.filter {
+            Self.proxyNames.contains($0.name.uppercased()) && !$0.value.isEmpty
+        }
+        guard given.contains(where: { ["HTTPS_PROXY", "https_proxy"].contains($0.name) }) else {
+            for source in given {
+                notes.warn(source, "has no effect without HTTPS_PROXY", fix: "set HTTPS_PROXY too")
+            }
+            return [:]
+        }
+        return Dictionary(given.map { ($0.name, RedactedText($0.value)) }) { $1 }
+    }
+
     /// Applies the edgevpn variables in `p2p.vpn.env`.
     private func addEnvironment(
         to options: inout [NodeOption: Setting], _ notes: inout KairosDiagnostics
     ) {
-        let variables = EnvironmentSettings(environment.mapValues(\.value), isWhole: false)
+        var values = environment.mapValues(\.value).filter {
+            !Self.proxyNames.contains($0.key.uppercased())
+        }
+        // provider-kairos turns DHCP on by default (internal/provider/p2p.go), so machines may share
+        // a cloud-config that sets ADDRESS.
+        let negotiates =
+            values.removeValue(forKey: "DHCP").map { parseBoolean($0) ?? false } ?? true
+        if negotiates, let address = environment["ADDRESS"] {
+            values["ADDRESS"] = nil
+            notes.warn(
+                address, "has no effect: addresses are assigned automatically",
+                fix: "remove it, or set DHCP: \"false\" to give this machine that address")
+        }
+        let variables = EnvironmentSettings(values, isWhole: false)
         for (option, setting) in variables.settings where option != .token {
             guard let location = environment[setting.path]?.location else { continue }
             var setting = setting
@@ -186,7 +215,7 @@ struct KairosMesh {
             setting.line = location.line
             options[option] = setting
         }
-        for name in variables.idle {
+        for name in variables.idle + variables.unknown {
             guard let source = environment[name] else { continue }
             notes.warn(
                 source, "has no effect: edgevpn-swift has no equivalent setting", fix: "remove it")

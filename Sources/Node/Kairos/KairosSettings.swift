@@ -21,6 +21,8 @@ package struct KairosSettings: Sendable {
     package private(set) var options: [NodeOption: Setting] = [:]
     /// `nil` if the cloud-config configures no mesh.
     package private(set) var token: NetworkToken?
+    /// `HTTPS_PROXY` and related variables, for the node's own connections.
+    package private(set) var httpProxy: [String: RedactedText] = [:]
     /// The settings and variables of K3s' servers and agents.
     package private(set) var k3s = K3sRoleFiles()
     /// The role of a K3s that the mesh does not coordinate; `nil` if there is none.
@@ -40,6 +42,7 @@ package struct KairosSettings: Sendable {
         let mesh = config.mesh.map { KairosMesh($0, machine) }
         token = mesh?.token(&notes)
         if let mesh { options = mesh.options(config, hasToken: token != nil, &notes) }
+        httpProxy = mesh?.httpProxy(&notes) ?? [:]
         let cluster = options[.cluster]?.values.last
         let isCoordinated = cluster != nil
         if !isCoordinated {

@@ -67,7 +67,7 @@ struct UnusedKeys {
     }
 
     private var stages: [ConfigError] {
-        config.stages.filter { $0.value.hasPrefix(BootstrapStages.prefix) }.compactMap { stage in
+        config.stages.filter { BootstrapStages.belongsToProvider($0.value) }.compactMap { stage in
             guard let stages = settings.stages else {
                 return stage.unused(
                     cluster == nil

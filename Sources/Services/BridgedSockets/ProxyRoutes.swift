@@ -23,12 +23,12 @@ package final class ProxyRoutes: Sendable {
     /// Twice the longest delay between two attempts.
     private static let failureLifetime: Duration = .seconds(150)
 
-    init() {
+    /// - Parameter defaults: the values of variables that the environment lacks.
+    init(defaults: [String: String]) {
         func variable(_ name: String) -> String? {
             let names: [String] = [name, name.lowercased()]
-            return names.compactMap { getenv($0).map { String(cString: $0) } }.first {
-                !$0.isEmpty
-            }
+            let values = names.compactMap { getenv($0).map { String(cString: $0) } }
+            return (values + names.compactMap { defaults[$0] }).first { !$0.isEmpty }
         }
         let url = variable("HTTPS_PROXY")
         proxy = url.flatMap { ForwardProxy(url: $0, exemptions: variable("NO_PROXY") ?? "") }

@@ -17,7 +17,7 @@ package final class SocketBridge: Sendable {
     private let events = Mutex<[SocketEvent]>([])
     /// Readable when there are events.
     package let eventBell: Doorbell
-    package let proxyRoutes: ProxyRoutes = ProxyRoutes()
+    package let proxyRoutes: ProxyRoutes
 
     struct Commands {
         var sockets: [SocketCommand] = []
@@ -30,7 +30,9 @@ package final class SocketBridge: Sendable {
     /// lost; there is at most one for each command, stream and flow.
     package static let eventLimit = 4_096
 
-    package init() throws(SystemCallError) {
+    /// - Parameter proxyVariables: `HTTPS_PROXY` and `NO_PROXY`, unless the environment sets them.
+    package init(proxyVariables: [String: String] = [:]) throws(SystemCallError) {
+        proxyRoutes = ProxyRoutes(defaults: proxyVariables)
         commands = try Mailbox(empty: Commands())
         eventBell = try Doorbell()
     }

@@ -17,6 +17,8 @@ import ProcessSupport
 package enum KairosProvider {
     /// The file name prefix by which the agent finds providers.
     static let prefix = "agent-provider-"
+    /// provider-kairos' default `APILISTEN`. It is only a link, because our commands use our default.
+    private static let kairosSocket = "/run/edgevpn-kairos.sock"
 
     /// Whether the binary was invoked under a provider name.
     package static func isCalled(_ program: String) -> Bool {
@@ -135,9 +137,12 @@ package enum KairosProvider {
         }
         for unit in started { try KairosServices.start(unit, isChanged: false) }
         if let token = input.settings.token {
-            let files = NodeServiceFiles(token: token, presets: input.settings.options)
+            let files = NodeServiceFiles(token: token, settings: settings)
             try KairosServices.start(InstalledService.name, isChanged: try files.write())
             started.append(InstalledService.name)
+            if settings.options[.api] == nil, case .unix(let socket) = DaemonOptions.defaultAPI {
+                _ = symlink(socket, kairosSocket)
+            }
         }
         return ProviderResponse(state: "started: \(started.joined(separator: ", "))", log: log)
     }
@@ -176,9 +181,11 @@ private struct NodeServiceFiles {
     private static let mark = "# From the cloud-config, at each boot."
     private let token: String
     private let options: String
+    private let httpProxy: [String: RedactedText]
 
-    init(token: NetworkToken, presets: [NodeOption: Setting]) {
-        var given = presets.mapValues(\.values)
+    init(token: NetworkToken, settings: KairosSettings) {
+        httpProxy = settings.httpProxy
+        var given = settings.options.mapValues(\.values)
         // Keep the state on the partition that survives upgrades.
         if given[.stateDirectory] == nil { given[.stateDirectory] = ["/usr/local/.edgevpn"] }
         self.token = token.text + "\n"
@@ -202,6 +209,7 @@ private struct NodeServiceFiles {
             let changes = [
                 try updateFile(InstalledService.tokenFile, Array(token.utf8)),
                 try updateFile(InstalledService.configFile, Array(options.utf8)),
+                try HTTPProxyFile(nextTo: InstalledService.configFile).store(httpProxy),
             ]
             return changes.contains(true)
         } catch {

@@ -43,6 +43,9 @@ extension SettingsLoader {
             cloud.restrictForLiveBoot(&config)
             if cloud.boot != .installed { token = token.grown() }
             try cloud.storeSettings(for: config)
+            config.httpProxy = cloud.settings.httpProxy
+        } else if let configFile {
+            config.httpProxy = try HTTPProxyFile(nextTo: configFile).load()
         }
         if let problem = StartCheck(resolved).addressProblem(token.ipv4Range) {
             throw CommandFailure.invalid([problem])
