@@ -403,7 +403,8 @@ let package = Package(
         tests(
             "DaemonTests",
             [
-                "MeshBase", "Configuration", "Daemon", "HTTPAPI", "Operations", "ProcessSupport",
+                "MeshBase", "Configuration", "Daemon", "HTTPAPI", "Kairos", "Operations",
+                "ProcessSupport",
                 "Storage",
                 logging,
             ]),

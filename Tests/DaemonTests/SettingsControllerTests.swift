@@ -3,6 +3,7 @@ import Configuration
 import Daemon
 import Foundation
 import HTTPAPI
+import Kairos
 import Logging
 import Operations
 import ProcessSupport
@@ -126,6 +127,17 @@ struct SettingsControllerTests {
             let changes = [try file.store(variables), try file.store(variables)]
             #expect(changes == [true, false])
             #expect(try await machine.loader.prepareStart().config.httpProxy == variables)
+        }
+    }
+
+    @Test("A cloud-config's address outside the mesh's range is found before the node starts")
+    func cloudConfigAddressIsChecked() throws {
+        let token = EdgeVPNCompatibility.newToken()
+        for (dhcp, count) in [("true", 0), ("false", 1)] {
+            let variables = "{DHCP: \(dhcp), ADDRESS: 198.51.100.1/24}"
+            let text = "p2p: {network_token: \(token), vpn: {env: \(variables)}}"
+            let input = try CloudConfigInput([CloudConfigFile(name: "f", text: text)])
+            #expect(input.optionProblems.count == count)
         }
     }
 

@@ -112,6 +112,8 @@ package enum KairosProvider {
                 state: "the cloud-config enables neither a mesh nor Kubernetes", log: log)
         }
         try rejectConflictingProvider()
+        // The service's own errors do not reach the agent.
+        log += input.optionProblems.map { "error: \($0)\n" }.joined()
         if settings.token != nil {
             let changes = try ProviderLeftovers().remove(
                 replacesK3s: settings.options[.cluster] != nil)

@@ -111,6 +111,20 @@ extension CloudConfigInput {
         return presets
     }
 
+    /// The errors that keep the node from starting, unless another source overrides those options.
+    package var optionProblems: [ConfigError] {
+        guard let token = settings.token else { return [] }
+        var sources = ConfigSources()
+        sources.presets = settings.options
+        do throws(CommandFailure) {
+            let resolved = try SettingsLoader(flags: [:], configFile: nil, environment: [:])
+                .resolve(sources)
+            return StartCheck(resolved).addressProblem(token.ipv4Range).map { [$0] } ?? []
+        } catch {
+            return error.problems
+        }
+    }
+
     /// Warns about settings that have no effect with `up --cloud-config`.
     package func warn() {
         for warning in settings.warnings { ProcessLog.log(.warning, "\(warning)") }
