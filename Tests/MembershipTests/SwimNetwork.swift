@@ -38,6 +38,8 @@ struct SwimNetwork {
     var sentBytes = 0
     var longest = 0
     var changes: [Change] = []
+    /// Each prober and target for which only an indirect probe succeeded.
+    var indirectlyReached: Set<[Int]> = []
     var drops: [SwimDropReason] = []
     private let index: [NodeID: Int]
     private let critical: Set<Int>
@@ -120,6 +122,8 @@ struct SwimNetwork {
             case .memberChanged(let subject, let state):
                 guard let subject = index[subject] else { continue }
                 changes.append(Change(at: now, observer: node, subject: subject, state: state))
+            case .reachedIndirectly(let target):
+                if let target = index[target] { indirectlyReached.insert([node, target]) }
             case .dropped(let reason):
                 drops.append(reason)
             }

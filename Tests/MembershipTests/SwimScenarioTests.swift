@@ -150,6 +150,7 @@ struct SwimScenarioTests {
         // Nodes 0 and 1 cannot reach each other. Nodes 2, 3 and 4 reach both.
         network.cut = [0, 1]
         network.run(for: .seconds(120))
+        #expect(network.indirectlyReached == [[0, 1], [1, 0]])
         #expect(network.changes.isEmpty, "\(network.changes)")
     }
 

@@ -22,6 +22,8 @@ enum NodeEvent: Sendable {
     case memberMissing(NodeID, isForced: Bool = false, hint: SocketAddress? = nil)
     /// Keep the path to a member alive.
     case pathNeeded(to: NodeID, candidates: [SocketAddress])
+    /// A member responded to a liveness probe only through another member.
+    case reachedIndirectly(NodeID)
     /// Data was sent to a member in the last second.
     case dataSent(to: NodeID)
     /// An authenticated packet of a member came from this address.

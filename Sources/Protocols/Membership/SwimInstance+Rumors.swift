@@ -89,6 +89,7 @@ extension SwimInstance {
         case .ack(let sequence):
             if let current = probe, answersProbe, current.helpers.contains(sender) {
                 probeSucceeded(at: now)
+                actions.append(.reachedIndirectly(current.target))
             } else if !answersProbe,
                 !finishIndirectProbe(sequence: sequence, target: sender, at: now, into: &actions)
             {

@@ -19,6 +19,8 @@ package enum SwimAction: Hashable, Sendable {
     case send(to: NodeID, [UInt8])
     /// A hint for DNS, status output and repair. It never grants or removes authority.
     case memberChanged(NodeID, MemberState)
+    /// The member responded only to an indirect probe, so the path to it may have failed.
+    case reachedIndirectly(NodeID)
     case dropped(SwimDropReason)
 }
 

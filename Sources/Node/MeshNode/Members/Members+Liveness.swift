@@ -11,6 +11,8 @@ extension Members {
                 context.emit(.message(message, to: member))
             case .memberChanged(let member, let state):
                 stateChanged(of: member, to: state, &context)
+            case .reachedIndirectly(let member):
+                context.emit(.reachedIndirectly(member))
             case .dropped(let reason):
                 context.drop("swim \(reason)")
             }

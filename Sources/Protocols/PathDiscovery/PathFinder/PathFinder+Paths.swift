@@ -300,6 +300,15 @@ extension PathFinder {
         }
     }
 
+    /// Probes a member's on-link paths now, because a message to it was lost. Each would otherwise
+    /// take up to a minute to reveal a failure while it is idle.
+    package mutating func verifyOnLinkPaths(to node: NodeID, at now: BootInstant) {
+        for address in peers[node]?.provenAddresses ?? [] where isOnLink(address) {
+            guard peers[node]?.requestProbe(of: address, at: now) == true else { continue }
+            keepAlive(node, candidates: [], for: Self.validationWindow, at: now)
+        }
+    }
+
     /// Whether the selected path responded in the last five seconds and has lost no probe since.
     package func isConfirmed(_ node: NodeID, at now: BootInstant) -> Bool {
         guard let peer = peers[node], let path = peer.selected.flatMap({ peer.paths[$0] }),
