@@ -57,6 +57,8 @@ package struct Member: Sendable {
     var segmentation = SegmentationCheck()
     /// When the last background frame was sent, and the last data before it.
     private var background: (sentAt: BootInstant, dataBefore: BootInstant?)?
+    /// When the last control frame was sent, and the last IP packet before it.
+    private var lastFrame: (sentAt: BootInstant, packetBefore: BootInstant?)?
     /// Bytes counted on closed sessions.
     private var retiredTraffic = Traffic()
 
@@ -93,8 +95,12 @@ package struct Member: Sendable {
         sessions.reduce(retiredTraffic) { $0 + Traffic($1.activity) }
     }
 
-    /// Excludes the frame that is about to be sent from ``activity``.
-    mutating func noteBackgroundFrame(at now: BootInstant) { background = (now, activity?.sent) }
+    /// Records a frame that is about to be sent, so that ``activity`` can tell it from IP packets.
+    mutating func noteFrame(isBackground: Bool, at now: BootInstant) {
+        let before = activity
+        lastFrame = (now, before?.packetSent)
+        if isBackground { background = (now, before?.sent) }
+    }
 
     /// When tunnel data last passed; `nil` without a session. Background frames do not count as sent
     /// data, because nothing waits for them.
@@ -108,6 +114,7 @@ package struct Member: Sendable {
                 result.received = max(result.received ?? time, time)
             }
         }
+        result.packetSent = result.sent == lastFrame?.sentAt ? lastFrame?.packetBefore : result.sent
         if let background, result.sent == background.sentAt { result.sent = background.dataBefore }
         return result
     }
@@ -117,6 +124,8 @@ package struct Member: Sendable {
 struct PathActivity {
     var sent: BootInstant?
     var received: BootInstant?
+    /// Like ``sent``, but without any control frames.
+    var packetSent: BootInstant?
 }
 
 /// Bytes of tunnel datagrams in both directions.

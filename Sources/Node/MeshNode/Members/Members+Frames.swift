@@ -23,9 +23,8 @@ extension Members {
     }
 
     mutating func sendSealed(_ payload: [UInt8], to member: NodeID, _ context: inout StepContext) {
-        if ControlFrame.isBackground(payload) {
-            known[member]?.noteBackgroundFrame(at: context.now.boot)
-        }
+        known[member]?.noteFrame(
+            isBackground: ControlFrame.isBackground(payload), at: context.now.boot)
         guard let found = known[member], let endpoint = found.endpoint,
             let datagram = found.sending?.seal(payload, at: context.now.boot)
         else {

@@ -85,7 +85,7 @@ extension Members {
         to member: NodeID, size: Int, number: UInt32, _ context: inout StepContext
     ) -> (datagram: [UInt8], endpoint: SocketAddress)? {
         guard let found = known[member], let endpoint = found.endpoint else { return nil }
-        known[member]?.noteBackgroundFrame(at: context.now.boot)
+        known[member]?.noteFrame(isBackground: true, at: context.now.boot)
         let plaintext = size - SessionHandle.overhead
         let body = [UInt8](repeating: 0, count: plaintext - ControlFrame.headerCount)
         let payload = ControlFrame(kind: .pathProbe, requestID: number, body: body).encode()

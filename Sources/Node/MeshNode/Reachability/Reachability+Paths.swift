@@ -54,10 +54,16 @@ extension Reachability {
         among members: [NodeID: Member], grace: Duration, _ context: inout StepContext
     ) {
         let now = context.now.boot
+        let isCrowded = isLinkCrowded || !isFullMesh
         for member in paths.membersDue(at: now) {
-            recordActivity(of: member, members[member]?.activity)
+            let activity = members[member]?.activity
+            recordActivity(of: member, activity)
+            // Responses to control frames are as late as those to probes when a large site starts.
+            paths.recordUrgentTraffic(
+                to: member, sent: isCrowded ? activity?.packetSent : activity?.sent,
+                isQueued: members[member]?.hasQueuedPackets == true)
         }
-        paths.setCrowded(isLinkCrowded || !isFullMesh)
+        paths.setCrowded(isCrowded)
         paths.setGrace(grace)
         var results: [PathAction] = []
         paths.timeout(at: now, random: &context.random, into: &results)

@@ -37,7 +37,9 @@ struct HelloScheduler {
     private static let maximumWelcomeLatency = Duration.seconds(2)
 
     /// How long to wait for a response that nothing urgent depends on.
-    var helloTimeout: Duration { max(welcomeLatency, grace / 8, isCrowded ? .seconds(1) : .zero) }
+    func helloTimeout(grace: Duration) -> Duration {
+        max(welcomeLatency, grace / 8, isCrowded ? .seconds(1) : .zero)
+    }
 
     var isEmpty: Bool { targets.isEmpty }
 
@@ -149,7 +151,7 @@ struct HelloScheduler {
         target.hellos += 1
         target.firstHello = target.firstHello ?? now
         // If responses are slow, more hellos would only slow them further.
-        let pause = max(target.source.pause(afterHello: target.hellos), helloTimeout)
+        let pause = max(target.source.pause(afterHello: target.hellos), helloTimeout(grace: grace))
         target.nextHello = now + pause + random.duration(in: .zero...(pause / 8))
         targets[address] = target
         return target.transaction

@@ -39,7 +39,7 @@ extension PathFinder {
         let nextProbe = probeTimes(of: node, at: now).map(\.due).min()
         peers[node]?.scheduleCheck(
             at: now, nextProbe: nextProbe, fastCheckInterval: Self.fastCheckInterval)
-        let waitEnd = onLinkWaitEnd(of: node)
+        let waitEnd = onLinkWaitEnd(of: node, at: now)
         if now < waitEnd { peers[node]?.check(by: waitEnd) }
     }
 
@@ -58,18 +58,26 @@ extension PathFinder {
         if let selected = peer.selected, peer.isUsable(selected, at: now) {
             return localEndpoints.isOnLink(selected)
         }
-        return now < onLinkWaitEnd(of: node)
+        return now < onLinkWaitEnd(of: node, at: now)
+    }
+
+    /// The extra time for a member's responses while this node is overloaded. A needless relay costs
+    /// less than an outage, so stalled data leaves a probe only about 1.5 times the node's lag.
+    private func grace(for node: NodeID, at now: BootInstant) -> Duration {
+        peers[node]?.isStalled(at: now) == true ? firstContact.grace / 8 : firstContact.grace
     }
 
     /// Until when a member's on-link address may still respond.
-    private func onLinkWaitEnd(of node: NodeID) -> BootInstant {
+    private func onLinkWaitEnd(of node: NodeID, at now: BootInstant) -> BootInstant {
         guard let peer = peers[node] else { return .zero }
         if peer.paths.values.allSatisfy({ $0.lastResponse == nil }),
             peer.candidates.contains(where: isOnLink) || peer.paths.keys.contains(where: isOnLink)
         {
-            return peer.neededSince + .milliseconds(300) + firstContact.helloTimeout * 3
-                + firstContact.grace
+            let grace = grace(for: node, at: now)
+            return peer.neededSince + .milliseconds(300)
+                + firstContact.helloTimeout(grace: grace) * 3 + grace
         }
+        if peer.isStalled(at: now) { return .zero }
         // An overloaded node reads a member's addresses long after its certificate.
         if peer.candidates.isEmpty, peer.paths.isEmpty, peer.lastSent == nil {
             return peer.neededSince + firstContact.grace
@@ -110,9 +118,10 @@ extension PathFinder {
         to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
         let selected = peers[node]?.selected
+        let grace = grace(for: node, at: now)
         let minimumTimeout =
             firstContact.isCrowded && peers[node]?.isActive(at: now) == false
-            ? firstContact.helloTimeout * 2 : firstContact.grace / 8
+            ? firstContact.helloTimeout(grace: grace) * 2 : grace / 8
         let affected = peers[node]?.paths.compactMap { address, path in
             path.hasExpiredProbe(at: now) || path.minimumTimeout != minimumTimeout ? address : nil
         }
@@ -227,6 +236,13 @@ extension PathFinder {
             peers[node]?.check(by: sent)
         }
         peers[node]?.lastSent = sent
+    }
+
+    /// Records the data that must not wait for an overloaded node's grace period.
+    ///
+    /// - Parameter isQueued: whether packets are waiting for a session with the member.
+    package mutating func recordUrgentTraffic(to node: NodeID, sent: BootInstant?, isQueued: Bool) {
+        peers[node]?.urgent = (sent, isQueued)
     }
 
     // MARK: - Keepalive

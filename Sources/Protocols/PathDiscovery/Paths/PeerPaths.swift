@@ -34,6 +34,8 @@ struct PeerPaths {
     /// When tunnel data was last sent and received.
     var lastSent: BootInstant?
     var lastReceived: BootInstant?
+    /// When urgent data was last sent, and whether some is waiting for a session.
+    var urgent: (sent: BootInstant?, isQueued: Bool) = (nil, false)
 
     /// When this node began to need the paths, if it has not stopped since.
     private(set) var neededSince = BootInstant.zero
@@ -41,6 +43,7 @@ struct PeerPaths {
     /// Enough for two punch requests, plus addresses from other members.
     private static let candidateLimit = 40
     static let pathLimit = 48
+    private static let activeWindow = Duration.seconds(3)
 
     // MARK: - Keepalive and scheduling
 
@@ -66,7 +69,7 @@ struct PeerPaths {
         var due = now.nextMultiple(of: .seconds(1))
         let hasLongTimeouts = paths.values.allSatisfy { $0.minimumTimeout > .zero }
         if paths.values.contains(where: { $0.oldestProbe != nil }) {
-            due = hasLongTimeouts ? due : now + fastCheckInterval
+            due = hasLongTimeouts && !isStalled(at: now) ? due : now + fastCheckInterval
         } else if isActive(at: now) {
             due = now + fastCheckInterval * 2
         } else if let nextProbe, let selected, !selected.isVirtual,
@@ -174,7 +177,7 @@ struct PeerPaths {
 
     /// Whether data is being sent. The occasional exchanges of idle members finish within this
     /// window.
-    func isActive(at now: BootInstant) -> Bool { now - (lastSent ?? .zero) < .seconds(3) }
+    func isActive(at now: BootInstant) -> Bool { now - (lastSent ?? .zero) < Self.activeWindow }
 
     /// Whether data is being sent and nothing is received.
     func isSilent(at now: BootInstant) -> Bool {
@@ -182,6 +185,14 @@ struct PeerPaths {
         let present = selected.flatMap { paths[$0] }
         let roundTrip: Duration = present?.roundTrip ?? .milliseconds(100)
         return sent > (lastReceived ?? .zero) + .milliseconds(400) + roundTrip * 2
+    }
+
+    /// Whether urgent data seems not to reach the peer: it is queued, gets no response, or takes a
+    /// direct path that the peer has left.
+    func isStalled(at now: BootInstant) -> Bool {
+        if urgent.isQueued { return true }
+        guard let sent = urgent.sent, now - sent < Self.activeWindow else { return false }
+        return isSilent(at: now) || selected?.isDirect == true && lastSource?.isDirect == false
     }
 
     // MARK: - Selection
