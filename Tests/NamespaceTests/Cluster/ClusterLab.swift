@@ -81,14 +81,13 @@ final class ClusterLab {
     /// The path of the admin key file.
     let adminKey: String
 
-    /// Kills all processes in the namespaces and removes the nodes' directories.
+    /// Kills all processes in the namespaces and waits until they have exited.
     func clear() async throws {
         for node in nodes { node.killAllProcesses() }
         for node in nodes {
             try await eventually("the processes of \(node.name) end", within: .seconds(10)) {
                 node.processes().isEmpty
             }
-            try FileManager.default.removeItem(atPath: node.directory)
         }
     }
 
@@ -100,14 +99,13 @@ final class ClusterLab {
         }
     }
 
-    /// Returns each node's status and recent log lines, for failure messages.
+    /// Returns each node's status, for failure messages.
     func story(_ nodes: [ClusterNode]? = nil) async -> String {
         var lines: [String] = []
         for node in nodes ?? self.nodes {
             let status = try? await node.status()
             let cluster = status.map { "\($0.cluster)" } ?? "no status"
-            let log = node.log.split(separator: "\n").suffix(12).joined(separator: "\n    ")
-            lines.append("\(node.name): \(cluster)\n    \(log)")
+            lines.append("\(node.name): \(cluster)")
         }
         return lines.joined(separator: "\n")
     }

@@ -24,7 +24,7 @@ import Testing
                 }
             } catch {
                 throw LabFailure(
-                    "\(error)\n\(try campaign.recentLogs())\n\(await cluster.story())")
+                    "\(error)\n\(try campaign.progress())\n\(await cluster.story())")
             }
             let entries = try campaign.entries()
             for (earlier, later) in zip(entries, entries.dropFirst()) {
@@ -239,14 +239,10 @@ private struct ElectionFaultRun {
     }
 
     /// Returns diagnostics for a failure message.
-    func recentLogs() throws -> String {
-        let commands = candidates.sorted { $0.key < $1.key }.map { name, process in
-            let end = process.exitCode.map { "ended with \($0)" } ?? "runs"
-            return "\(name): elect \(end): \(process.output.suffix(300))"
-        }
+    func progress() throws -> String {
         let work = try entries().suffix(3).map { "\($0.name) works under \($0.number)" }
         let lines = try entries().count
-        return (story + commands + work + ["\(lines) lines of work"]).joined(separator: "\n")
+        return (story + work + ["\(lines) lines of work"]).joined(separator: "\n")
     }
 
     private func holder(after number: UInt64?) async throws -> Entry {

@@ -20,7 +20,7 @@ import Testing
             }
             leader.daemon?.send(SIGTERM)
             try await leader.daemon?.end(within: .seconds(15))
-            #expect(leader.log.contains("moved etcd's leadership to"), "\(leader.recentLogs)")
+            #expect(leader.log.contains("moved etcd's leadership to"))
             try leader.start()
             try await cluster.settle(servers, servers: 3, agents: 0, within: .seconds(60))
 

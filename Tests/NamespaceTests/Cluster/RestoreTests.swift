@@ -57,7 +57,7 @@ import Testing
                 return lost.allSatisfy { answer.output.contains("--without \($0)") }
             }
             let alone = try await nodes[0].restore(lost.flatMap { ["--without", $0] })
-            #expect(alone.status == 0, "\(alone.output)\n\(nodes[0].recentLogs)")
+            #expect(alone.status == 0, "\(alone.output)")
             try await nodes[0].holds(["early"])
             // They return with stale data.
             for node in nodes[1...] { try node.start() }

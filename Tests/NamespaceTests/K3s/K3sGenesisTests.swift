@@ -95,7 +95,7 @@ extension ClusterNode {
             }
         } catch {
             let reason = try await status()?.cluster.reason ?? "nothing"
-            throw LabFailure("\(error), but: \(reason)\n\(recentLogs)")
+            throw LabFailure("\(error), but: \(reason)")
         }
     }
 

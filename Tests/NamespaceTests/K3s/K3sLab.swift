@@ -43,11 +43,6 @@ extension ClusterNode {
         }
     }
 
-    /// The last log lines of the daemon and K3s, for failure messages.
-    var recentLogs: String {
-        log.split(separator: "\n").suffix(12).joined(separator: "\n    ") + "\n    " + k3sLog
-    }
-
     /// Runs the fake's kubectl with this server's admin kubeconfig.
     func kubectl(_ words: [String]) async throws -> (status: Int32, output: String) {
         try await host.attempt([standInK3s, "kubectl", "--kubeconfig", kubeconfig] + words)
@@ -91,11 +86,6 @@ extension ClusterNode {
 
     func text(of path: String) -> String {
         (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
-    }
-
-    /// The last log lines of K3s, for failure messages.
-    var k3sLog: String {
-        text(of: "\(files)/k3s.log").split(separator: "\n").suffix(8).joined(separator: "\n    ")
     }
 
     /// Deletes all state of K3s and the daemon on this machine.

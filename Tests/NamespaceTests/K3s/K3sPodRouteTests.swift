@@ -57,7 +57,7 @@ import Testing
             }
         } catch {
             let routes = try await node.host.ip("route")
-            throw LabFailure("\(error)\n\(status)\n\(routes)\n\(node.recentLogs)")
+            throw LabFailure("\(error)\n\(status)\n\(routes)")
         }
         return try await node.host.ip("route").split(separator: "\n").first {
             $0.hasPrefix("10.42.") && $0.contains("via 10.1.") && $0.contains("dev edgevpn0")

@@ -145,7 +145,7 @@ struct K3sScenario {
             #expect(try await node.mayStart(unit).status == 0)
             try node.start()
             try await cluster.settle([node], servers: 3, agents: 2, within: .seconds(60))
-            #expect(node.k3s() == process, "K3s was restarted\n\(node.recentLogs)")
+            #expect(node.k3s() == process, "K3s was restarted")
         }
     }
 

@@ -40,7 +40,7 @@ import Testing
             // Without its data, the gate rejects every restart.
             node.daemon?.send(SIGTERM)
             try await node.daemon?.end(within: waitLimit)
-            #expect(node.k3s() != nil, "a member outlives the node\n\(node.recentLogs)")
+            #expect(node.k3s() != nil, "a member outlives the node")
             let last = try #require(node.k3s())
             try FileManager.default.moveItem(atPath: node.k3sData, toPath: "\(node.k3sData).lost")
             kill(last, SIGKILL)

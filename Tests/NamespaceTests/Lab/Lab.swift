@@ -21,6 +21,7 @@ struct LabFailure: Error, CustomStringConvertible {
 final class Lab: Sendable {
     /// The directory for the test's files, which is removed with the lab.
     let directory: String
+    let logs: LabLogs
     private let prefix: String
     private let serial: Int
 
@@ -32,6 +33,7 @@ final class Lab: Sendable {
         self.serial = serial
         prefix = "\(try Lab.prefix(of: getpid()))-\(serial)"
         directory = "/tmp/\(prefix)"
+        logs = LabLogs(directory: directory)
         guard mkdir(directory, 0o700) == 0 else {
             throw LabFailure("cannot make \(directory): \(String(cString: strerror(errno)))")
         }
@@ -127,20 +129,26 @@ struct LabHost: Sendable {
     /// Runs a command and returns its output. Fails the test if the command fails.
     @discardableResult
     func run(_ arguments: [String], within limit: Duration = .seconds(30)) async throws -> String {
-        try await start(arguments).succeed(within: limit)
+        try await spawn(arguments).succeed(within: limit)
     }
 
     /// Runs a command and returns its exit code and output.
     func attempt(_ arguments: [String], within limit: Duration = .seconds(30)) async throws
         -> (status: Int32, output: String)
     {
-        let process = try start(arguments)
+        let process = try spawn(arguments)
         let status = try await process.end(within: limit)
         return (status, process.output)
     }
 
     /// Starts a command in the background. It is killed when the lab is removed.
     func start(_ arguments: [String]) throws -> LabProcess {
+        let process = try spawn(arguments)
+        lab.logs.add(process, arguments: arguments, on: name)
+        return process
+    }
+
+    private func spawn(_ arguments: [String]) throws -> LabProcess {
         try LabProcess.start(
             ["ip", "netns", "exec", namespace] + arguments, in: lab.directory)
     }
@@ -163,7 +171,8 @@ struct LabHost: Sendable {
     }
 }
 
-/// Waits for capacity, runs `body` with a new lab, and always cleans up afterward.
+/// Waits for capacity, runs `body` with a new lab, and always cleans up afterward. Each failure
+/// prints the lab's logs.
 func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async throws {
     let test: [String] = Test.current?.id.nameComponents ?? []
     let suite: String = test.dropLast().joined(separator: "/")
@@ -173,7 +182,15 @@ func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async
     var failure: (any Error)?
     do {
         let lab = try Lab(serial: LabNumbers.next())
-        do { try await body(lab) } catch { failure = error }
+        let write: @Sendable (String) -> Void = {
+            print("Logs of \(test.joined(separator: "/")):\n\($0)")
+            fflush(nil)
+        }
+        do {
+            try await lab.logs.reportFailures(to: write) { try await body(lab) }
+        } catch {
+            failure = error
+        }
         await lab.remove()
     } catch {
         failure = error

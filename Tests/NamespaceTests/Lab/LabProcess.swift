@@ -116,7 +116,7 @@ final class LabProcess: Sendable {
 
     /// Waits until the process prints `text`. Fails immediately if it exits first.
     func waitForOutput(_ text: String, within limit: Duration = waitLimit) async throws {
-        try await eventually("\(command) prints \"\(text)\", not only:\n\(output)", within: limit) {
+        try await eventually("\(command) prints \"\(text)\"", within: limit) {
             if output.contains(text) { return true }
             if let code = exitCode {
                 throw LabFailure("exit code \(code) before \"\(text)\": \(command)\n\(output)")

@@ -52,15 +52,6 @@ final class MeshLab: Sendable {
         }
         return hub
     }
-
-    /// Removes the nested state directories before the lab removes its own files.
-    fileprivate func removeStates() {
-        let files = FileManager.default
-        let names = (try? files.contentsOfDirectory(atPath: lab.directory)) ?? []
-        for name in names where name.hasPrefix("state-") {
-            try? files.removeItem(atPath: "\(lab.directory)/\(name)")
-        }
-    }
 }
 
 /// Runs `body` with a fresh mesh and removes everything afterwards.
@@ -70,7 +61,6 @@ func withMesh(
 ) async throws {
     try await withLab(load) { lab in
         let mesh = try await MeshLab(lab: lab, policy: policy)
-        defer { mesh.removeStates() }
         try await body(mesh)
     }
 }
@@ -116,9 +106,9 @@ struct MeshMachine: Sendable {
 
     /// Waits until the node's API responds. Fails immediately if the node exits first.
     func answers(_ process: LabProcess) async throws {
-        try await eventually("\(name) answers\n\(process.output)") {
+        try await eventually("\(name) answers") {
             if let code = process.exitCode {
-                throw LabFailure("\(name) ended with exit code \(code)\n\(process.output)")
+                throw LabFailure("\(name) ended with exit code \(code)")
             }
             return try await nodeStatus(at: socket) as MeshStatus? != nil
         }

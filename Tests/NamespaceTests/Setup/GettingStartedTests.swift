@@ -147,8 +147,7 @@ private struct TutorialMachine {
         }
         let transcript = "\(host.name)# \(command.text)\n\(result.output)"
         guard result.status == 0 else {
-            let log = Lab.contents(of: "\(directory)/var/log/node.log") ?? ""
-            throw LabFailure("exit code \(result.status): \(transcript)\nnode log:\n\(log)")
+            throw LabFailure("exit code \(result.status): \(transcript)")
         }
         if !command.matches(result.output) {
             Issue.record("\(transcript)\nThe page shows:\n\(command.shown.joined(separator: "\n"))")
