@@ -57,7 +57,7 @@ struct SplitBrainTests {
         try #require(Set(owners).count == 2)
         deliverCertificates(&mesh)
         for node in mesh.nodes {
-            #expect(mesh.members[node]?.founding.view.alarm?.contains("cluster keep") == true)
+            #expect(mesh.members[node]?.founding.view.hasSplitBrain == true)
         }
         let choice = SplitBrainChoice(
             generation: 1, founder: owners[1], meshID: testMesh, policyHash: Self.policy.hash,

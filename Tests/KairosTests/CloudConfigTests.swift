@@ -88,6 +88,8 @@ struct CloudConfigTests {
             """)
         let token = try #require(settings.token)
         #expect(token.policy == GenesisPolicy(voterLimit: 2, servers: 1))
+        #expect(
+            try NetworkToken(parsing: token.text).hasLocalPolicy, "the provider stores the text")
         #expect(settings.said(.cluster) == ["k3s"] && settings.said(.dht) == ["off"])
         #expect(settings.said(.role) == nil && settings.warnings.isEmpty)
         #expect(settings.plainK3s == nil)

@@ -25,7 +25,7 @@ struct KairosMesh {
     private static let defaultNetworkID = "kairos"
 
     /// Returns the token. A token derived from an edgevpn token gets its bootstrap policy from the
-    /// rest of the section, which is the same on all machines.
+    /// rest of the section.
     func token(_ notes: inout KairosDiagnostics) -> NetworkToken? {
         let variable = NodeOption.token.environmentNames.compactMap { environment[$0] }.first
         let given = variable.map {
@@ -47,7 +47,10 @@ struct KairosMesh {
                 inAnyStyle: source.value.text,
                 network: network == Self.defaultNetworkID ? "" : network,
                 request: request)
-            if let derived { return derived }
+            if var derived {
+                if isAutomatic { derived.hasLocalPolicy = true }
+                return derived
+            }
             let token = try NetworkToken(parsing: source.value.text)
             warnAboutOverriddenKeys(&notes)
             return token

@@ -103,7 +103,7 @@ extension Node {
         records.publish(configuration.certificate, &context)
         records.restoreAddressRange(mesh)
         records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)
-        records.facts.isVoterCandidate = cluster.founding.isCandidate
+        records.facts.isVoterCandidate = cluster.founding.isEligible
         records.declareEphemeral(settings.isEphemeral, &context)
         reconcile(.ownFacts)
         context.act(.addressesChanged(ipv4: ipv4, ipv6: ipv6))

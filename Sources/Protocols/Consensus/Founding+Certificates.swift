@@ -26,6 +26,7 @@ extension Founding {
         do throws(DecodingFailure) {
             let certificate = try DecisionCertificate(decoding: encoded)
             receiveVotes(certificate.statement, certificate.votes, at: now, into: &actions)
+            noteForeignOutcome(certificate, into: &actions)
         } catch {
             actions.append(.dropped(.malformed(error)))
             return
@@ -75,7 +76,7 @@ extension Founding {
     }
 
     /// Applies a verified certificate.
-    private mutating func learn(
+    mutating func learn(
         _ certificate: DecisionCertificate, at now: BootInstant,
         into actions: inout [FoundingAction]
     ) {

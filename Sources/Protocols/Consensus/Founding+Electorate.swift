@@ -5,13 +5,15 @@ struct VoterSelection: Hashable, Sendable {
     /// A node that has the bootstrap token and is not known to be a voter.
     struct Candidate: Hashable, Sendable {
         var heardAt: BootInstant
-        /// Whether it reports being a voter, although its certificate has not arrived yet.
-        var votes: Bool
+        /// It may report being a voter, although its certificate has not arrived yet.
+        var status: PeerStatus
         /// Its rendezvous hash, which ranks it in this generation.
         var weight: Bytes32
     }
 
     private(set) var candidates: [NodeID: Candidate] = [:]
+    /// At most ``candidateLimit``; see Founding+Witnesses.
+    var witnesses: Set<NodeID> = []
     /// When a new node was last discovered.
     private(set) var newestArrival: BootInstant
     /// When a peer last reported that the cluster exists.
@@ -28,10 +30,10 @@ struct VoterSelection: Hashable, Sendable {
 
     /// - Parameter weight: called only for a new node.
     mutating func receive(
-        _ node: NodeID, votes: Bool, at now: BootInstant, weight: () -> Bytes32
+        _ node: NodeID, status: PeerStatus, at now: BootInstant, weight: () -> Bytes32
     ) {
         if let known = candidates[node] {
-            candidates[node] = Candidate(heardAt: now, votes: votes, weight: known.weight)
+            candidates[node] = Candidate(heardAt: now, status: status, weight: known.weight)
             return
         }
         newestArrival = now
@@ -42,7 +44,7 @@ struct VoterSelection: Hashable, Sendable {
             guard weight < last.value.weight else { return }
             candidates[last.key] = nil
         }
-        candidates[node] = Candidate(heardAt: now, votes: votes, weight: weight)
+        candidates[node] = Candidate(heardAt: now, status: status, weight: weight)
     }
 
     mutating func forget(_ node: NodeID) { candidates[node] = nil }
@@ -54,8 +56,9 @@ struct VoterSelection: Hashable, Sendable {
         for node in candidates.keys.sorted() {
             fingerprint.mix(node)
             fingerprint.mix(candidates[node]?.heardAt)
-            fingerprint.mix(candidates[node]?.votes ?? false)
+            fingerprint.mix(candidates[node]?.status.votes ?? false)
         }
+        for node in witnesses.sorted() { fingerprint.mix(node) }
         fingerprint.mix(newestArrival)
         fingerprint.mix(clusterReportedAt)
         for node in votersWithVoterLists.sorted() { fingerprint.mix(node) }
@@ -72,14 +75,33 @@ struct VoterSelection: Hashable, Sendable {
 ///    them must agree (``GenesisPolicy/quorum(knowing:)``).
 extension Founding {
     /// Whether this node is eligible to vote but is not a voter yet.
+    package var isEligible: Bool { configuration.mayBecomeVoter && canBecomeVoter }
+
+    /// Whether this node becomes a voter as soon as the bootstrap needs one.
     package var isCandidate: Bool {
-        guard let policy, configuration.mayBecomeVoter, !configuration.isVoter,
-            configuration.isDurable, !record.hasLostVotes, !record.hasContradiction,
-            recordProblem == nil, !isReady
-        else { return false }
+        guard let policy, isEligible else { return false }
         if policy.quorum > 1 { return true }
         // With a quorum of one, a node must not make itself the voter.
         return policy.mode == .designated(node) || operatorWantsInit
+    }
+
+    var canBecomeVoter: Bool {
+        policy != nil && !configuration.isVoter && configuration.isDurable && !record.hasLostVotes
+            && !record.hasContradiction && recordProblem == nil && !isReady
+    }
+
+    /// Whether a node has its turn before this one. The founder takes a server slot, so machines
+    /// that must be servers come first.
+    func isAhead(_ status: PeerStatus, weight: Bytes32) -> Bool {
+        status.mustServe == configuration.mustServe
+            ? weight < rendezvousWeight(of: node) : status.mustServe
+    }
+
+    func presentCandidates(at now: BootInstant) -> [VoterSelection.Candidate] {
+        let recent = presence(at: now)
+        return voterSelection.candidates.compactMap {
+            $1.heardAt >= recent && !isVoter($0) && isReachable($0) ? $1 : nil
+        }
     }
 
     /// Returns as many of the candidates as may become voters, by rank. A candidate that reaches
@@ -132,6 +154,8 @@ extension Founding {
     /// Why this node does not become a voter now; `nil` when it should.
     func voterSelectionObstacle(at now: BootInstant) -> VoterSelectionObstacle? {
         guard let policy, isCandidate else { return .notAllowed }
+        if foreignOutcome != nil { return .clusterExists }
+        if !policyRivals.isEmpty { return .otherPolicy }
         guard rules.choosesVoters, policy.quorum > 1 else { return nil }
         if let heard = voterSelection.clusterReportedAt, now - heard < timing.absence {
             return .clusterExists
@@ -141,20 +165,15 @@ extension Founding {
         let silentVoters = record.voters.count {
             $0 != node && (!isReachable($0) || reports[$0].map { $0.at < recent } ?? true)
         }
-        func isPresent(_ peer: NodeID, _ candidate: VoterSelection.Candidate) -> Bool {
-            candidate.heardAt >= recent && !isVoter(peer) && isReachable(peer)
-        }
-        let heard = 1 + others - silentVoters + voterSelection.candidates.count(where: isPresent)
-        if heard < policy.quorum {
+        let candidates = presentCandidates(at: now)
+        let heard = 1 + others - silentVoters + candidates.count
+        if heard < policy.quorum, heard + availableWitnesses(at: now).count < policy.quorum {
             return .tooFewMachines(heard, of: policy.voterLimit, needed: policy.quorum)
         }
         if silentVoters > policy.diskLosses { return .silentVoters(silentVoters) }
         let absent = absentMachines(at: now)
         if absent > policy.diskLosses { return .absentMachines(absent) }
-        let own = rendezvousWeight(of: node)
-        let ahead = voterSelection.candidates.count {
-            ($0.value.votes || $0.value.weight < own) && isPresent($0.key, $0.value)
-        }
+        let ahead = candidates.count { $0.status.votes || isAhead($0.status, weight: $0.weight) }
         if record.voters.count + ahead >= policy.identityLimit { return .enoughOthers }
         if heard < policy.voterLimit, now < observationEnd {
             return .observing(heard, of: policy.voterLimit)
@@ -174,11 +193,7 @@ extension Founding {
 
     mutating func becomeVoterIfDue(at now: BootInstant, into actions: inout [FoundingAction]) {
         if isCandidate, voterSelectionObstacle(at: now) == nil {
-            configuration.isVoter = true
-            voterSelection.lacksCertificate = true
-            if !record.voters.contains(node) { record.voters.append(node) }
-            save(into: &actions)
-            scheduleEarlyProbe(at: now)
+            becomeVoter(at: now, into: &actions)
         }
         if voterSelection.lacksCertificate {
             voterSelection.lacksCertificate = false
@@ -186,11 +201,19 @@ extension Founding {
         }
     }
 
+    mutating func becomeVoter(at now: BootInstant, into actions: inout [FoundingAction]) {
+        configuration.isVoter = true
+        voterSelection.lacksCertificate = true
+        if !record.voters.contains(node) { record.voters.append(node) }
+        save(into: &actions)
+        scheduleEarlyProbe(at: now)
+    }
+
     /// Records the status of a node that is not known to be a voter.
     mutating func noteCandidate(_ node: NodeID, _ status: PeerStatus, at now: BootInstant) {
         guard status.votes || status.mayFound, !isReady else { return voterSelection.forget(node) }
         let (meshID, generation) = (configuration.meshID, record.generation)
-        voterSelection.receive(node, votes: status.votes, at: now) {
+        voterSelection.receive(node, status: status, at: now) {
             Self.rendezvousWeight(of: node, meshID: meshID, generation: generation)
         }
     }

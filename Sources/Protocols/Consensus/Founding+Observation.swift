@@ -45,10 +45,13 @@ extension Founding {
     var reachableVoters: [NodeID] { reachable.filter { isVoter($0) } }
 
     var ownStatus: PeerStatus {
-        PeerStatus(
+        var status = PeerStatus(
             votes: canVote, mayFound: isCandidate || foundingProblem == nil && canVote,
             hasLocalData: hasForeignData, knowsClaim: record.claim.certificate != nil,
             knowsOutcome: record.outcome.certificate != nil)
+        status.mustServe = status.mayFound && configuration.mustServe
+        status.isWitness = isWitness
+        return status
     }
 
     /// Keeps reachability changes from causing a flood of probes.
@@ -70,8 +73,12 @@ extension Founding {
             ? timing.probeInterval : isIdle ? timing.idleProbeInterval : timing.slowProbeInterval
         nextProbe = now + interval * Double.random(in: 0.9...1.1, using: &random)
         lastProbe = now
-        let status = ownStatus
+        var status = ownStatus
         for peer in probeTargets() { send(.probe(status), to: peer, into: &actions) }
+        status.needsVote = true
+        for witness in neededWitnesses(at: now) {
+            send(.probe(status), to: witness, into: &actions)
+        }
     }
 
     /// Whether the initial discovery period is over.
@@ -102,6 +109,7 @@ extension Founding {
         } else {
             noteCandidate(peer, status, at: now)
         }
+        noteWitnessStatus(status, of: peer, at: now, into: &actions)
         if status.knowsOutcome, !isReady { voterSelection.clusterReportedAt = now }
         if isProbe {
             send(.status(ownStatus), to: peer, into: &actions)

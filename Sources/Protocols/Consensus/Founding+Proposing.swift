@@ -37,7 +37,7 @@ extension Founding {
 
     /// Why this node does not propose itself now; `nil` when it should.
     func claimObstacle(at now: BootInstant) -> String? {
-        if let problem = votingProblem ?? foundingProblem { return problem }
+        if let problem = votingProblem ?? foundingProblem ?? alarm { return problem }
         guard let policy else { return nil }
         if !policy.foundsFromTokenAlone, !operatorWantsInit {
             return "the bootstrap policy requires you to run `edgevpn-swift cluster init` on one "
@@ -62,6 +62,12 @@ extension Founding {
         let absent = absentMachines(at: now)
         if rules.choosesVoters, absent > policy.identityLimit - policy.quorum, !operatorWantsInit {
             return VoterSelectionObstacle.absentMachines(absent).text
+        }
+        if !configuration.mustServe, !operatorWantsInit, now < observationEnd + timing.observation,
+            presentCandidates(at: now).contains(where: \.status.mustServe)
+                || freshReports(at: now).contains(where: \.status.mustServe)
+        {
+            return "waiting for a machine with \"role: server\" to bootstrap the cluster"
         }
         let occupied = freshReports(at: now).first { $0.status.hasLocalData }
         if let occupied, !operatorWantsInit {
@@ -128,9 +134,9 @@ extension Founding {
     ) -> Duration {
         let jitter = random.duration(in: .zero ... .milliseconds(200))
         guard value.register == .claim, !operatorWantsInit else { return jitter }
-        let rivals = freshReports(at: now).filter { $0.status.mayFound }.map(\.node)
-        let own = rendezvousWeight(of: node)
-        let rank = rivals.count { rendezvousWeight(of: $0) < own }
+        let rank = freshReports(at: now).count {
+            $0.status.mayFound && isAhead($0.status, weight: rendezvousWeight(of: $0.node))
+        }
         return timing.rankDelay * rank + jitter
     }
 

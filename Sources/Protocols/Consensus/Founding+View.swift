@@ -13,7 +13,8 @@ extension Founding {
             readyCertificate: isReady ? record.outcome.certificate : nil, reset: record.reset,
             alarm: alarm, takeoverDue: takeoverDue,
             takeoverProblem: policy == nil ? nil : takeoverProblem, votingProblem: votingProblem,
-            timeSinceOwnerSeen: claimOwner.flatMap { $0 == node ? nil : latest - ownerLastSeenAt })
+            timeSinceOwnerSeen: claimOwner.flatMap { $0 == node ? nil : latest - ownerLastSeenAt },
+            policyRivals: policyRivals, hasSplitBrain: record.hasContradiction)
     }
 
     package var generation: UInt32 { record.generation }
@@ -53,7 +54,7 @@ extension Founding {
         {
             return votingProblem
         }
-        return policyMismatchVoters.first.map {
+        return policyRivals.first.map {
             "node \($0.short) uses a different bootstrap policy"
         }
     }
@@ -121,8 +122,7 @@ extension Founding {
         if silence > timing.hold {
             let seconds = Int(silence.inSeconds)
             return "node \(owner.short) holds the bootstrap claim and has not responded for "
-                + "\(seconds) s; "
-                + (takeoverProblem ?? "if it is lost, run `edgevpn-swift cluster takeover`")
+                + "\(seconds) s"
         }
         if quorum > certificateQuorum, isReachable(owner), !sendsVoterList(owner) {
             return
@@ -148,7 +148,11 @@ extension Founding {
         fingerprint.mix(nextProbe)
         fingerprint.mix(probeCursor)
         for voter in excessVoters.sorted() { fingerprint.mix(voter) }
-        for voter in policyMismatchVoters { fingerprint.mix(voter) }
+        for rival in rivalSeenAt.keys.sorted() {
+            fingerprint.mix(rival)
+            fingerprint.mix(rivalSeenAt[rival])
+        }
+        if let foreignOutcome { fingerprint.mix(foreignOutcome.certificate.encoded) }
         voterSelection.fingerprint(into: &fingerprint)
         fingerprint.mix(choice?.encoded ?? [])
         tally.fingerprint(into: &fingerprint)

@@ -25,28 +25,16 @@ extension Founding {
             actions.append(.dropped(.badSignature))
             return
         }
-        guard message.policyHash == policyHash else {
-            noteForeignPolicy(of: peer, into: &actions)
-            return
-        }
         // The message is now authenticated.
+        guard
+            message.policyHash == policyHash
+                || reconcilePolicy(with: message, from: peer, at: now, into: &actions)
+        else { return }
+        rivalSeenAt[peer] = nil
         if peer == claimOwner { ownerLastSeenAt = now }
         fenceIfDue(at: now, into: &actions)
         handle(message, from: peer, at: now, random: &random, into: &actions)
         advance(at: now, random: &random, into: &actions)
-    }
-
-    private mutating func noteForeignPolicy(
-        of peer: NodeID, into actions: inout [FoundingAction]
-    ) {
-        actions.append(.dropped(.foreignPolicy))
-        // Sixteen alarms are enough to alert an operator.
-        guard !policyMismatchVoters.contains(peer), policyMismatchVoters.count < 16 else { return }
-        policyMismatchVoters.append(peer)
-        actions.append(
-            .alarm(
-                .foreignPolicy,
-                "node \(peer.short) uses a different bootstrap policy; its votes are rejected"))
     }
 
     private mutating func handle(

@@ -15,8 +15,8 @@ import MeshBase
 /// docs/development/protocols/founding.md for the rules and their limits.
 package struct Founding: Sendable {
     package internal(set) var configuration: FoundingConfiguration
-    let policy: GenesisPolicy?
-    let policyHash: Bytes32
+    /// The policy in effect, which may differ from the configured one; see Founding+Policies.
+    package internal(set) var policy: GenesisPolicy?
     let signer: any FoundingSigner
     var record: FoundingRecord
     /// Set if the restored record belongs to another mesh, node or policy. The record is then
@@ -42,8 +42,9 @@ package struct Founding: Sendable {
     var probeCursor = 0
     /// Voters seen after the too-many-voters alarm. Used only to verify signatures.
     var excessVoters: Set<NodeID> = []
-    /// Voters with a different policy. Each raises one alarm.
-    var policyMismatchVoters: [NodeID] = []
+    /// When each voter or possible founder with another policy last sent a message.
+    var rivalSeenAt: [NodeID: BootInstant] = [:]
+    var foreignOutcome: (policy: GenesisPolicy, certificate: DecisionCertificate)?
     var tally = VoteTally()
     var voterSelection: VoterSelection
     /// Not persisted here; reloaded from the ledger after each start.
@@ -89,10 +90,19 @@ package struct Founding: Sendable {
     ) {
         self.configuration = configuration
         self.signer = signer
-        policy = configuration.policy.flatMap { $0.problems.isEmpty ? $0 : nil }
-        policyHash = policy?.hash ?? .zero
+        var policy = configuration.policy.flatMap { $0.problems.isEmpty ? $0 : nil }
+        var restored = restored
+        if let stored = restored, let hash = policy?.hash, stored.policyHash != hash {
+            if stored.isBlank {
+                restored?.policyHash = hash
+            } else if configuration.hasLocalPolicy {
+                policy = GenesisPolicy.configurable[stored.policyHash] ?? policy
+            }
+        }
+        self.policy = policy
         let fresh = FoundingRecord(
-            meshID: configuration.meshID, node: configuration.node, policyHash: policyHash)
+            meshID: configuration.meshID, node: configuration.node,
+            policyHash: policy?.hash ?? .zero)
         self.recordProblem =
             recordProblem ?? restored.flatMap { Founding.problem(of: $0, expected: fresh) }
         record = self.recordProblem == nil ? restored ?? fresh : fresh
@@ -101,7 +111,7 @@ package struct Founding: Sendable {
             record.voters.append(configuration.node)
         }
         voterSelection = VoterSelection(at: now)
-        if configuration.mayBecomeVoter, !configuration.isVoter,
+        if configuration.mayBecomeVoter || configuration.mayWitness, !configuration.isVoter,
             record.voters.contains(configuration.node)
         {
             // The node became a voter in a previous run, which ended before the certificate was
@@ -153,6 +163,7 @@ package struct Founding: Sendable {
     }
 
     var node: NodeID { configuration.node }
+    var policyHash: Bytes32 { record.policyHash }
     var rules: FoundingRules { configuration.rules }
     var timing: FoundingTiming { configuration.timing }
 
@@ -185,16 +196,10 @@ package struct Founding: Sendable {
                 + "again with this identity"
         }
         if record.hasContradiction, case .designated = policy?.mode {
-            // `cluster keep` selects a cluster by its founder, and both have the same one.
-            return
-                "split brain: copies of the founder's disk bootstrapped a cluster each; back up "
-                + "the data that you need, then discard both with `edgevpn-swift cluster "
-                + "reset --even-if-ready --admin-key FILE`, or start over with a new token"
+            return "split brain: copies of the founder's disk bootstrapped a cluster each"
         }
         if record.hasContradiction {
-            return
-                "split brain: two groups of machines bootstrapped a cluster each; choose one with "
-                + "`edgevpn-swift cluster keep FOUNDER --admin-key FILE`"
+            return "split brain: two groups of machines bootstrapped a cluster each"
         }
         if let choice, !isReady, isChosen {
             return "an operator chose to keep the cluster of \(choice.founder.short); waiting for "
@@ -291,6 +296,7 @@ package struct Founding: Sendable {
                 actions.append(.stopDatastore(reason: "the node restarted"))
             }
         }
+        adoptForeignOutcomeIfProven(at: now, into: &actions)
         fenceIfDue(at: now, into: &actions)
         guard !isReady else { return }
         becomeVoterIfDue(at: now, into: &actions)

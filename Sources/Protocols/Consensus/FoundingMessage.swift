@@ -63,9 +63,18 @@ package struct PeerStatus: Hashable, Sendable {
     package var hasLocalData: Bool
     package var knowsClaim: Bool
     package var knowsOutcome: Bool
+    /// See ``FoundingConfiguration/mustServe``.
+    var mustServe: Bool = false
+    /// See ``Founding/isWitness``.
+    var isWitness: Bool = false
+    /// Asks the receiver, a witness, to become a voter.
+    var needsVote: Bool = false
 
     var bits: UInt8 {
-        let flags = [votes, mayFound, hasLocalData, knowsClaim, knowsOutcome]
+        let flags = [
+            votes, mayFound, hasLocalData, knowsClaim, knowsOutcome, mustServe, isWitness,
+            needsVote,
+        ]
         return flags.enumerated().reduce(0) { $0 | ($1.element ? 1 << UInt8($1.offset) : 0) }
     }
 
@@ -79,13 +88,15 @@ package struct PeerStatus: Hashable, Sendable {
         self.knowsOutcome = knowsOutcome
     }
 
-    /// Ignores unknown bits from later releases.
     init(bits: UInt8) {
         votes = bits & 1 != 0
         mayFound = bits & 2 != 0
         hasLocalData = bits & 4 != 0
         knowsClaim = bits & 8 != 0
         knowsOutcome = bits & 16 != 0
+        mustServe = bits & 32 != 0
+        isWitness = bits & 64 != 0
+        needsVote = bits & 128 != 0
     }
 }
 

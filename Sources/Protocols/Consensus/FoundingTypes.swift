@@ -17,6 +17,12 @@ package struct FoundingConfiguration: Sendable {
     package var mayBecomeVoter = false
     /// The machine runs no datastore, so it does not wait for a bootstrap.
     package var isBystander: Bool = false
+    /// The policy comes from this machine's configuration, because the token is edgevpn's.
+    package var hasLocalPolicy: Bool = false
+    /// This agent may become a voter on request; see Founding+Witnesses.
+    package var mayWitness: Bool = false
+    /// The machine has `role: server`, so it precedes the other possible founders.
+    package var mustServe: Bool = false
     /// The state directory survives a power cut.
     package var isDurable: Bool
     /// A datastore is configured, and the role allows this node to bootstrap it.
@@ -252,6 +258,9 @@ package struct FoundingView: Hashable, Sendable {
     package var votingProblem: String?
     /// The time since the owner's last message.
     package var timeSinceOwnerSeen: Duration?
+    /// The nodes that may bootstrap a cluster under another policy.
+    package var policyRivals: [NodeID]
+    package var hasSplitBrain: Bool
 
     /// The contents of the ready certificate.
     package var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {

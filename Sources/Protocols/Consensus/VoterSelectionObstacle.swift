@@ -2,6 +2,7 @@
 enum VoterSelectionObstacle: Hashable, Sendable {
     case notAllowed
     case clusterExists
+    case otherPolicy
     case tooFewMachines(Int, of: Int, needed: Int)
     case silentVoters(Int)
     case absentMachines(Int)
@@ -14,8 +15,9 @@ enum VoterSelectionObstacle: Hashable, Sendable {
         switch self {
         case .notAllowed: "this node cannot become a voter"
         case .clusterExists: "a cluster already exists; waiting for its bootstrap certificate"
+        case .otherPolicy: "another machine uses a different bootstrap policy"
         case .tooFewMachines(let here, let expected, let needed):
-            "\(here) of \(expected) machines are online; \(needed) must agree on the founder"
+            "\(here) of \(expected) machines are online and can vote; \(needed) must agree on the founder"
         case .silentVoters(let count):
             count == 1
                 ? "1 voter is not responding; start it"

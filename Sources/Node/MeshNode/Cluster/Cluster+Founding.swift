@@ -69,7 +69,8 @@ extension Cluster {
     func election(as certificate: MembershipCertificate) -> ElectionState {
         ElectionState(
             isOver: summary?.phase == .ready, isProven: founding.readyCAHash != nil,
-            isCandidate: founding.isCandidate, isVoter: certificate.roles.contains(.voter))
+            isCandidate: founding.isCandidate || founding.isWitness,
+            isVoter: certificate.roles.contains(.voter))
     }
 
     /// Records whether a member's promises list the voters that it knows.
@@ -182,6 +183,10 @@ extension FoundingConfiguration {
             root: configuration.token.root)
         mayBecomeVoter = isParticipating && configuration.token.grantsVoters
         isBystander = !configuration.settings.runsDatastore
+        hasLocalPolicy = configuration.token.hasLocalPolicy
+        mayWitness =
+            hasLocalPolicy && !isParticipating && !isBystander && configuration.token.grantsVoters
+        mustServe = configuration.clusterRole == .server
     }
 }
 
@@ -196,5 +201,8 @@ extension FoundingSummary {
             facts: GenesisFacts(certified: founding.readyFacts),
             isOwner: founding.owner == founding.configuration.node, reason: reason)
         isChosen = founding.isChosen
+        if founding.policy != founding.configuration.policy {
+            facts.servers = facts.servers ?? founding.policy?.servers
+        }
     }
 }

@@ -38,10 +38,20 @@ package struct NetworkToken: Sendable {
     var policySignature: Signature?
     /// The mesh's owner when this invitation was created; `nil` unless the token is an invitation.
     package internal(set) var invitationOwner: NodeID?
-    /// Trailing fields from a later release, which `token grow` preserves.
-    private var unknownFields: [UInt8] = []
+    /// A byte of flags, if any is set, and the fields of later releases.
+    private var trailingFields: [UInt8] = []
     /// Whether this value was derived from an edgevpn token. Not stored in the text.
     package internal(set) var isDerived = false
+
+    /// Whether ``policy`` comes from this machine's cloud-config, so that other machines may have
+    /// another. The text stores it, because the Kairos provider passes the token on in a file.
+    package var hasLocalPolicy: Bool {
+        get { (trailingFields.first ?? 0) & 1 != 0 }
+        set {
+            trailingFields =
+                [(trailingFields.first ?? 0) & ~1 | (newValue ? 1 : 0)] + trailingFields.dropFirst()
+        }
+    }
 
     package static let prefix = "evpn1"
     package static let defaultMTU: UInt16 = 1_420
@@ -224,7 +234,7 @@ extension NetworkToken {
     /// The secret text: one line without spaces.
     package var text: String {
         var writer = ByteWriter(capacity: 1_024)
-        let isFirstLayout = voterGrants.isEmpty && unknownFields.isEmpty
+        let isFirstLayout = voterGrants.isEmpty && trailingFields.isEmpty
         writer.write(UInt8(isInvitation ? 3 : isFirstLayout ? 1 : 2))
         writer.write(raw: meshID)
         writer.write(root)
@@ -251,7 +261,7 @@ extension NetworkToken {
             writer.write(UInt8(voterGrants.count))
             for grant in voterGrants { grant.encode(into: &writer) }
         }
-        writer.write(raw: unknownFields)
+        writer.write(raw: trailingFields)
         let checksum = sha256(writer.bytes).bytes.prefix(Self.checksumCount)
         return Self.prefix + (writer.bytes + checksum).base64URL
     }
@@ -333,7 +343,7 @@ extension NetworkToken {
             for _ in 0..<count { voterGrants.append(try IssuerDelegation(from: &reader)) }
         }
         if version == 3 { invitationOwner = try reader.readNodeID() }
-        if version > 1 { unknownFields = reader.readRest() }
+        if version > 1 { trailingFields = reader.readRest() }
         try reader.finish()
     }
 

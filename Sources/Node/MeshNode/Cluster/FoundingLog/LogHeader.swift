@@ -6,7 +6,8 @@ import MeshBase
 /// The first lines of a bootstrap log, which record the node's initial state.
 ///
 ///     founding-log 1
-///     founding NODE MESH POLICY ROOT VOTER DURABLE MAY-FOUND HAS-DATA AMNESIAC [MAY-BECOME-VOTER]
+///     founding NODE MESH POLICY ROOT VOTER DURABLE MAY-FOUND HAS-DATA AMNESIAC [MAY-BECOME-VOTER
+///         [LOCAL-POLICY MAY-WITNESS MUST-SERVE]]
 ///     cluster KIND ROLE STATIC-KEY SERVERS HOSTNAME ZONE
 ///     start NANOSECONDS RECORD WALL-SECONDS
 package struct LogHeader {
@@ -23,7 +24,9 @@ package struct LogHeader {
     package var lines: [String] {
         let flags = [
             founding.isVoter, founding.isDurable, founding.mayFound, founding.hasLocalData,
-            founding.hasLostVotes, founding.mayBecomeVoter,
+            founding.hasLostVotes, founding.mayBecomeVoter, founding.hasLocalPolicy,
+            founding.mayWitness,
+            founding.mustServe,
         ].map { word($0) }.joined(separator: " ")
         let policy = founding.policy.map { word($0.encoded) } ?? "-"
         let root = founding.root.map { "\($0)" } ?? "-"
@@ -66,6 +69,9 @@ extension LogHeader {
             isDurable: try words.flag(), mayFound: try words.flag(),
             hasLocalData: try words.flag(), hasLostVotes: try words.flag(), root: root)
         founding.mayBecomeVoter = try words.lastFlag()
+        founding.hasLocalPolicy = try words.lastFlag()
+        founding.mayWitness = try words.lastFlag()
+        founding.mustServe = try words.lastFlag()
         try words.finish()
         words = try next("cluster")
         let datastore = try words.word()
