@@ -74,6 +74,22 @@ struct HealthTests {
             $0.machines[node(2)]?.isReady = false
             $0.machines[node(3)]?.isReady = false
         },
+        Situation("A restore has stopped all datastores", ["outage maintenance n2"]) {
+            for index in 1...5 { $0.machines[node(index)]?.isReady = false }
+            $0.maintainer = node(2)
+        },
+        Situation("A server dies during an upgrade", ["problem server-down n3"]) {
+            $0.machines[node(3)]?.presence = .silent
+            $0.maintainer = node(2)
+        },
+        Situation("A server runs without --cluster", ["problem datastore-not-configured n2"]) {
+            $0.machines[node(2)]?.isReady = false
+            $0.siteFacts[node(2)] = SiteFact(preference: .none)
+        },
+        Situation("A server is leaving", []) {
+            $0.machines[node(2)]?.isReady = false
+            $0.machines[node(2)]?.isLeaving = true
+        },
         Situation("A released member says nothing about its role", []) {
             $0.machines[node(2)]?.role = nil
         },
@@ -118,6 +134,7 @@ struct HealthTests {
         },
         Situation("There is an alarm before anything was founded", ["outage alarm n1"]) {
             $0.founding = .alarm
+            $0.alarmRemedy = Remedy(.startOver(machines: 3))
             ($0.members, $0.agents) = ([], [])
             $0.machines[node(1)]?.standing = ClusterJoinStatus(preference: .auto, obstacle: .alarm)
         },
@@ -159,8 +176,9 @@ struct HealthTests {
         let findings = evidence.findings
         #expect(findings.map { "\($0.level) \($0.code) \($0.name)" } == situation.findings)
         for finding in findings {
-            #expect(!finding.text.isEmpty && !finding.remedy.isEmpty)
-            let words = finding.text + finding.remedy
+            #expect(!finding.text.isEmpty && !finding.remedy.steps.isEmpty)
+            let words = finding.text + finding.remedy.text
+            #expect(!words.contains("cluster explain"), "that command prints this remedy")
             #expect(finding.isOwn || finding.name.isEmpty || words.contains(finding.name))
         }
     }
@@ -169,14 +187,23 @@ struct HealthTests {
     func lostQuorumAdvisesRestore() {
         var evidence = HealthTests.healthy()
         for index in 2...3 { evidence.machines[HealthTests.node(index)]?.presence = .silent }
-        #expect(!evidence.findings.contains { $0.remedy.contains("edgevpn-swift cluster") })
+        #expect(!evidence.findings.contains { $0.remedy.text.contains("edgevpn-swift cluster") })
         evidence.isRestorable = true
-        let remedies = evidence.findings.map(\.remedy)
+        let remedies = evidence.findings.map(\.remedy.text)
         #expect(remedies[0].contains("`edgevpn-swift cluster restore --without n2 --without n3`"))
         #expect(!remedies.contains { $0.contains("cluster remove") })
         evidence.machines[HealthTests.node(2)]?.presence = .here
         let removal = "`edgevpn-swift cluster remove \(HealthTests.memberName(3))`"
-        #expect(evidence.findings[0].remedy.contains(removal))
+        #expect(evidence.findings[0].remedy.text.contains(removal))
+    }
+
+    @Test("A machine reports a lost quorum only if the servers that it cannot see are no majority")
+    func cutOffMachineDoesNotGuess() {
+        var evidence = HealthTests.healthy()
+        for index in 2...3 { evidence.machines[HealthTests.node(index)]?.presence = .silent }
+        #expect(evidence.findings[0].issue == .quorumUnknown(answering: 1, voters: 3))
+        evidence.machines[HealthTests.node(2)]?.presence = .stopped
+        #expect(evidence.findings[0].issue == .quorumLost(answering: 1, voters: 3))
     }
 
     @Test("No agent is promoted while a server is down or another machine is joining")

@@ -9,7 +9,7 @@ import Testing
         mesh.crash(1)
         mesh.foundByNode0()
         mesh.wait(20)
-        #expect(mesh.findings(0).map(\.remedy) == ["add a machine to the cluster"])
+        #expect(mesh.findings(0).map(\.remedy.text) == ["add a machine to the cluster"])
         mesh.hosts[1].damage = .inProgress
         mesh.restart(1)
         mesh.wait(2)
@@ -17,7 +17,7 @@ import Testing
             mesh.wait(1)
             // Kubernetes does not list a server until it has started.
             mesh.store.members.removeAll { !$0.isStarted }
-            #expect(mesh.findings(0).allSatisfy { $0.remedy.hasPrefix("no action is needed") })
+            #expect(mesh.findings(0).allSatisfy { $0.remedy.text.hasPrefix("no action is needed") })
             #expect(mesh.findings(1).allSatisfy { $0.level == .note || $0.issue == .starting })
         }
     }

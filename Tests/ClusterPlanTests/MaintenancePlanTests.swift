@@ -60,7 +60,7 @@ import Testing
             ("the clock says 1970", report { $0.newestSnapshot = now + 9 * day }, []),
         ]
         for (story, report, problems) in cases {
-            #expect(report.findings(at: now, host: "n1").map(\.problem) == problems, "\(story)")
+            #expect(report.findings(at: now, host: "n1").map(\.text) == problems, "\(story)")
         }
     }
 
@@ -69,7 +69,7 @@ import Testing
         let same = [("a", "v1.32.4+k3s1"), ("b", "v1.32.4+k3s1"), ("c", "")]
         #expect(MaintenanceReport.versionFinding(same) == nil)
         #expect(
-            MaintenanceReport.versionFinding(same + [("d", "v1.31.1+k3s1")])?.problem
+            MaintenanceReport.versionFinding(same + [("d", "v1.31.1+k3s1")])?.text
                 == "K3s versions differ: v1.31.1+k3s1 on d and v1.32.4+k3s1 on a, b")
     }
 

@@ -67,7 +67,7 @@ import Testing
         layout["e1"].preference = .agent
         let finding = try #require(layout.state.placement.findings.first)
         #expect(finding.text.contains("site-a1, which has 3 of 3 servers (a1, a2, a3)"))
-        #expect(finding.fix.contains("cluster move --from a3 --to f1 --from a2 --to g1`"))
+        #expect(finding.remedy.text.contains("cluster move --from a3 --to f1 --from a2 --to g1`"))
     }
 
     @Test("With two sites, the finding names the critical one and suggests no move")

@@ -6,7 +6,7 @@ import Testing
 @Suite("Cluster readiness")
 struct ReadinessTests {
     private func advice(_ mesh: SimulatedMesh, _ index: Int) -> String {
-        mesh.findings(index).map(\.remedy).joined(separator: "\n")
+        mesh.findings(index).map(\.remedy.text).joined(separator: "\n")
     }
 
     private func advisesDestruction(_ mesh: SimulatedMesh) -> Bool {
@@ -116,7 +116,11 @@ struct ReadinessTests {
         mesh.store.members.removeAll { $0.name != name }
         for index in 1...2 { mesh.crash(index, withProcess: true) }
         mesh.run(for: .seconds(30)) { _ in false }
-        #expect(mesh.isReady(0) && mesh.findings(0).map(\.lastResort) == [.remove, .remove])
+        #expect(
+            mesh.isReady(0)
+                && mesh.findings(0).map(\.lastResort)
+                    == [1, 2].map { .clusterRemove(mesh.name($0)) }
+        )
     }
 
     @Test("Servers that shut down in order get time to reboot before a restore is advised")
@@ -129,7 +133,8 @@ struct ReadinessTests {
             ).findings.compactMap(\.lastResort)
         }
         #expect(!mesh.run(for: .seconds(170)) { !steps($0).isEmpty })
-        #expect(mesh.run(for: .seconds(30)) { steps($0) == [.restoreWithoutUnreachable] })
+        let lost = [1, 2].map { Remedy.Machine(mesh.node($0), name: "n\($0)") }
+        #expect(mesh.run(for: .seconds(30)) { steps($0) == [.clusterRestore(without: lost)] })
     }
 
     @Test("Two machines with one hostname are distinguished once they have run concurrently")

@@ -44,7 +44,7 @@ struct RejoinTests {
         restart(2, with: .dataLost, in: &mesh)
         #expect(!mesh.run(for: .seconds(600)) { !$0.hosts[2].setAside.isEmpty })
         #expect(rejoin(2, in: &mesh) == .noQuorum)
-        #expect(!mesh.findings(2).contains { $0.remedy.contains("cluster rejoin") })
+        #expect(!mesh.findings(2).contains { $0.remedy.text.contains("cluster rejoin") })
         mesh.restart(1)
         #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) }, "\(mesh.story)")
     }
@@ -79,7 +79,7 @@ struct RejoinTests {
         restart(0, with: .dataLost, in: &mesh)
         #expect(!mesh.run(for: .seconds(600)) { !$0.hosts[0].setAside.isEmpty })
         #expect(rejoin(0, in: &mesh) == .noQuorum)
-        #expect(mesh.findings(0).compactMap(\.lastResort) == [.restoreSnapshot])
+        #expect(mesh.findings(0).compactMap(\.lastResort) == [.clusterRestoreSnapshot])
     }
 
     @Test("A slow start or a restore is not a crash loop")
@@ -96,7 +96,7 @@ struct RejoinTests {
         mesh.run(for: .seconds(60)) { _ in false }
         #expect(mesh.hosts[2].setAside.isEmpty)
         let findings = mesh.findings(2)
-        #expect(findings.map(\.lastResort) == [.rejoin])
+        #expect(findings.map(\.lastResort) == [.clusterRejoin])
         #expect(findings.allSatisfy { $0.text.contains("bad data") })
         #expect(rejoin(2, in: &mesh) == nil)
         #expect(!mesh.isReady(2))

@@ -402,3 +402,14 @@ struct SimulatedMesh {
         return (["at \(now)"] + lines + violations).joined(separator: "\n")
     }
 }
+
+extension ClusterFinding {
+    /// The command that removes a member or discards data, if the remedy ends with one.
+    var lastResort: Remedy.Command? {
+        if case .run(let command, _)? = remedy.steps.last?.action, command != .doctor {
+            command
+        } else {
+            nil
+        }
+    }
+}

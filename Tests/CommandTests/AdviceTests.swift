@@ -32,7 +32,7 @@ struct AdviceTests {
     func clusterTypes() throws {
         let restricted: [String: Set<String>] = [
             // HealthTests covers the findings. The other two run only during a restore.
-            "cluster restore": ["ClusterFinding+Messages", "RestoreCoordinator", "RestoreRun"],
+            "cluster restore": ["Remedy+Text", "RestoreCoordinator", "RestoreRun"],
             // Only K3s reports a version.
             "cluster upgrade": ["MaintenanceReport", "UpgradeCoordinator"],
             "cluster env": ["KubectlCredentials"], "cluster kubeconfig": [], "cluster snapshot": [],

@@ -113,7 +113,7 @@ struct SettingsControllerTests {
         let machine = try Machine()
         try machine.write("node.d/\(name)", "shards: invalid")
         let node = try await machine.start()
-        #expect(await node.warning?.contains("\(name) is not read") == true)
+        #expect(await node.warning?.text.contains("\(name) is not read") == true)
         try FileManager.default.removeItem(atPath: "\(machine.directory)/node.d/\(name)")
         _ = try await node.reload()
         #expect(await node.warning == nil)
@@ -170,7 +170,7 @@ struct SettingsControllerTests {
         #expect(await node.check().problems.map(\.line) == [2])
         #expect(machine.applied.withLock { $0.isEmpty })
         #expect(try await node.change(OptionChange(set: ["relay": ["1M"]])).applied == ["relay"])
-        #expect(await node.warning?.contains("b.yaml:2: unknown key relai") == true)
+        #expect(await node.warning?.text.contains("b.yaml:2: unknown key relai") == true)
 
         try machine.write("node.d/b.yaml", "hostname: second")
         let result = try await node.reload()

@@ -3,7 +3,7 @@ import Testing
 /// The sections and codes are string literals, so the tests collect them from the sources.
 @Suite("The troubleshooting page covers everything that doctor reports")
 struct TroubleshootingTests {
-    private let doctorCodes: String = "Daemon/Operations/Diagnostics/DoctorCode.swift"
+    private let doctorCodes: String = "Node/MeshNode/Status/DoctorCode.swift"
 
     @Test("The page lists exactly the codes of doctor's findings")
     func doctorFindingCodes() throws {
@@ -33,7 +33,10 @@ struct TroubleshootingTests {
             #"var code: String \{([^}]+)\}"#,
             inFile: "Protocols/ClusterPlan/Placement/PlacementReport.swift")
         var codes: Set<String> = Set(try captures(#""([^"]+)""#, in: cases + placement))
-        for path in SourceTree.files(in: "Sources/Daemon/Operations", suffixes: [".swift"]) {
+        let folders: [String] = [
+            "Sources/Daemon/Operations", "Sources/Protocols/ClusterPlan/Maintenance",
+        ]
+        for path in folders.flatMap({ SourceTree.files(in: $0, suffixes: [".swift"]) }) {
             for value in try captures(#"\bcode: ([^,\s]+),\s+level:"#, in: SourceTree.text(path)) {
                 codes.insert(try code(for: value))
             }

@@ -65,7 +65,9 @@ struct ClusterChangesTests {
         for survivor in survivors {
             let (down, up) = (outage[survivor], recovery[survivor])
             #expect(
-                down.count { $0.hasPrefix("error: the datastore has no quorum: 1 of 3") } == 1,
+                down.count {
+                    $0.hasPrefix("error: this machine cannot reach a majority of the servers")
+                } == 1,
                 "\(down)")
             #expect(!down.contains { $0.hasPrefix("notice: ") }, "\(down)")
             #expect(up.count { $0 == "notice: the datastore has a quorum again" } == 1, "\(up)")

@@ -1,5 +1,6 @@
 import Configuration
 import HTTPAPI
+import MeshBase
 import MeshNode
 import Operations
 import ProcessSupport
@@ -76,7 +77,7 @@ struct DiagnosisTests {
         #expect(levels() == ["token-open": .note, "members-outdated": .note])
         (trust.tokenOpen, trust.needsRotation, trust.status) = (false, true, .pending)
         trust.alarms = [AdminAlarmModel(.logFull)]
-        diagnosis.details?.warnings = [NodeWarning(.revoked, "excluded")]
+        diagnosis.details?.warnings = [Diagnostic(.nodeRevoked, .problem, "excluded")]
         #expect(
             levels() == [
                 "members-outdated": .problem, "secret-not-rotated": .note, "node-pending": .problem,
@@ -106,7 +107,7 @@ struct DiagnosisTests {
         ])
     func restart(service: ServiceCommands, command: String) throws {
         var diagnosis = try diagnosis()
-        diagnosis.details?.warnings = [NodeWarning(.differentMesh, "w")]
+        diagnosis.details?.warnings = [Diagnostic(.differentMesh, .problem, "w")]
         diagnosis.probes.service = service
         #expect(try finding(.differentMesh, in: diagnosis).fix?.hasSuffix(command) == true)
     }
@@ -164,7 +165,7 @@ struct DiagnosisTests {
     @Test("A failed reload is a problem")
     func reload() throws {
         var diagnosis = try diagnosis()
-        diagnosis.details?.reloadFailure = "t"
+        diagnosis.details?.warnings = [Diagnostic(.reloadFailed, .problem, "t")]
         #expect(try finding(.reloadFailed, in: diagnosis).level == .problem)
     }
 

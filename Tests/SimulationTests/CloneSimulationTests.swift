@@ -147,8 +147,11 @@ struct CloneSimulationTests {
         world.rejoin()
         world.move(2)
         world.run(until: world.now + .seconds(60))
-        let advice = try #require(world.status(of: 1)?.founding.alarm, "\(world.traceTail())")
-        #expect(advice.contains("cluster reset --even-if-ready"))
+        let advice = try #require(
+            world.node(of: 1)?.clusterHealth(at: world.clock(of: 1).boot).findings.first {
+                $0.code == "alarm"
+            }, "\(world.traceTail())")
+        #expect(advice.remedy.text.contains("cluster reset --even-if-ready"))
 
         let token = try #require(world.node(of: 1)?.configuration.token)
         let reset = FoundingReset(

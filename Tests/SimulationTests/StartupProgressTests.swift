@@ -23,7 +23,7 @@ struct StartupProgressTests {
             let now = world.clock(of: index).boot
             guard let node = world.node(of: index), progress.nextPoll <= now else { continue }
             var status = node.status(at: now)
-            status.cluster.findings = node.clusterHealth(at: now).findings
+            node.addFindings(to: &status)
             told += progress.observe(status, at: now).map { Told(at: now, report: $0) }
         }
         return told
@@ -106,17 +106,19 @@ struct StartupProgressTests {
         #expect(wait.report.lines.contains { $0.contains("cluster init") }, "\(wait.report.lines)")
     }
 
-    @Test("Online machines that do not vote are not reported as missing")
-    func machinesWithoutVotes() throws {
+    @Test("A bootstrap that lacks a voter names the machine that runs without a datastore")
+    func namesIdleMachine() throws {
         let world = Simulation(
             options: SimulationOptions(seed: 15, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
-        world.run(until: world.now + .seconds(10))
-        var status = try #require(world.status(of: 0))
-        status.founding.phase = .refused
-        status.founding.voters = []
-        status.founding.present = 0
-        let next = status.explanation.next
-        #expect(next.contains { $0.hasPrefix("Machines that are online but not voting: 3.") })
-        #expect(!next.contains { $0.contains("never been seen") }, "\(next)")
+        world.changeSettings(of: 2) { $0.clusterKind = .none }
+        for (seconds, level) in [(10, Diagnostic.Level.note), (180, .problem)] {
+            world.run(until: world.now + .seconds(seconds))
+            var status = try #require(world.status(of: 0))
+            world.node(of: 0)?.addFindings(to: &status)
+            #expect(status.bootstrap?.level == level)
+            #expect(
+                status.explanation.next.first?.contains(
+                    #""cluster: etcd" in the configuration of n2"#) == true)
+        }
     }
 }

@@ -1,6 +1,7 @@
 import DataPlane
 import HTTPAPI
 import HostNetwork
+import MeshNode
 import Operations
 import ProcessSupport
 

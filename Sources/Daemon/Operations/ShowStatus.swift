@@ -25,7 +25,9 @@ extension RunningNode {
         if !host.isEmpty { model.host = host }
         let warnings = (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
         if !warnings.isEmpty { model.node.warnings = warnings }
-        if let failure = await settings?.warning { model.node.warnings = warnings + [failure] }
+        if let failure = await settings?.warning {
+            model.node.warnings = warnings + [failure.message]
+        }
         model.sandbox = sandbox
         model.node.site =
             runtime.options.site

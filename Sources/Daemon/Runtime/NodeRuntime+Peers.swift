@@ -1,5 +1,6 @@
 import BridgedSockets
 import Configuration
+import MeshBase
 import MeshNode
 import NetAddress
 import ProcessSupport
@@ -25,12 +26,12 @@ extension NodeRuntime {
 
     package nonisolated var httpProxyFailure: String? { socketBridge.proxyRoutes.failure }
 
-    var peerWarnings: [NodeWarning] {
+    var peerWarnings: [Diagnostic] {
         unresolvedPeers.map { peer in
             let port = peer.split(separator: ":").last.map(String.init) ?? "PORT"
             let peers = options.peers.map(\.description).filter { $0 != peer } + ["ADDRESS:\(port)"]
-            return NodeWarning(
-                .unresolvedPeer,
+            return Diagnostic(
+                .peerUnresolved, .problem,
                 "cannot resolve peer \(peer): DNS returned no address; correct the hostname, or "
                     + "use an IP address with \(setCommand("peer", peers))")
         }

@@ -28,10 +28,7 @@ extension NodeRuntime {
     /// Returns the status including the cluster findings, which requires examining every machine.
     package func statusWithFindings() -> NodeStatus {
         var status = status()
-        let health = node.clusterHealth(at: SystemClock.boot())
-        status.cluster.findings = health.findings
-        status.placement = health.placement
-        if !health.voters.isEmpty { status.servers = (health.voters.count, health.responding) }
+        node.addFindings(to: &status)
         return status
     }
 

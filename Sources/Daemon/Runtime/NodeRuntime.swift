@@ -399,14 +399,15 @@ package actor NodeRuntime {
         status.problems += peerWarnings
         if let problem = store.problem {
             status.problems.append(
-                NodeWarning(
-                    .stateNotSaved, "cannot save the node's state: \(problem); \(problem.fix)"))
+                Diagnostic(
+                    .stateNotSaved, .problem,
+                    "cannot save the node's state: \(problem); \(problem.fix)"))
         }
         if !store.quarantine.isEmpty {
             let count = counted(store.quarantine.count, "ledger entry is", "ledger entries are")
             status.problems.append(
-                NodeWarning(
-                    .quarantine,
+                Diagnostic(
+                    .ledgerQuarantine, .problem,
                     "\(count) quarantined because this node "
                         + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
                         + "remove "

@@ -58,10 +58,6 @@ extension Node {
 
     package func ledgerEntries(bucket: String?) -> [LedgerEntry] { records.entries(bucket: bucket) }
 
-    package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
-        cluster.health(at: now, machines, reachability.paths)
-    }
-
     package func warning(about address: IPAddress) -> AddressWarning? {
         routes.warning(about: address, machines)
     }

@@ -194,7 +194,7 @@ extension ClusterLab {
             return cluster.reason?.contains("is not responding") ?? false
         }
         try await expectLogged(
-            ["error: the datastore has no quorum: 1 of 3"]
+            ["error: this machine cannot reach a majority of the servers"]
                 + dead.map { "warning: server \($0.name) is down" })
         for node in dead { try node.start() }
         try await expectLogged(

@@ -57,6 +57,21 @@ import Testing
             try await eventually("the founder would join another", within: .seconds(60)) {
                 founder.text(of: founder.dropIn) != alone
             }
+            try await expectRejectedTokenIsReported(on: founder)
+        }
+    }
+
+    /// Leaves the files as the node does when it adopts a token that K3s has not loaded.
+    private func expectRejectedTokenIsReported(on server: ClusterNode) async throws {
+        let file = "\(server.files)/server-token"
+        let loaded = server.text(of: file)
+        try loaded.write(toFile: file + ".previous", atomically: true, encoding: .utf8)
+        for token in ["rotated-server-token\n", loaded] {
+            try token.write(toFile: file, atomically: true, encoding: .utf8)
+            try await eventually("the finding follows the token", within: .seconds(60)) {
+                try await server.ask(["status", "--json"]).output.contains(
+                    "server-token-not-loaded") == (token != loaded)
+            }
         }
     }
 

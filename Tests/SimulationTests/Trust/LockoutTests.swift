@@ -160,7 +160,7 @@ struct LockoutTests {
         let mesh = try AdministeredMesh(seed: 6, machines: 3)
         try mesh.revoke(mesh.ids[2], on: 2)
         #expect(try mesh.node(2).trustReport.ownStatus == .revoked)
-        #expect(mesh.world.status(of: 2)?.problems.map(\.kind) == [.revoked])
+        #expect(mesh.world.status(of: 2)?.problems.map(\.code) == ["node-revoked"])
         try mesh.expect(within: 1, "the others drop the node") { try mesh.areConnected(0...1) }
         #expect(mesh.world.status(of: 1)?.warnings == [])
 

@@ -95,6 +95,8 @@ protocol DatastoreCredentials: AnyObject {
     func followSecretRotation(received: [UInt8]?, isStarting: Bool) throws(HostFailure) -> Bool
     /// The server secret, if it has been rotated since this machine joined.
     var rotatedSecret: [UInt8]? { get }
+    /// Whether the running server rejects ``rotatedSecret``, which it loads only when it starts.
+    func rejectsRotatedSecret(_ record: HostRecord) -> Bool
 }
 
 /// Both sides of a join.
@@ -185,6 +187,7 @@ extension DatastoreDriver {
         false
     }
     var rotatedSecret: [UInt8]? { nil }
+    func rejectsRotatedSecret(_ record: HostRecord) -> Bool { false }
     func hasJoined(_ record: HostRecord) -> Bool { record.role == .server }
     func mayHoldStaleGrant(_ record: HostRecord) -> Bool { false }
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}

@@ -145,7 +145,9 @@ extension DriverHost {
             let others = living.filter { $0 != record.address }
             if !others.isEmpty { try driver.configure(record, servers: others) }
             lastNodes = nodes.filter(\.isRegistered)
-            report(.observed(Observation(of: nodes, isHealthy: true)))
+            var observation = Observation(of: nodes, isHealthy: true)
+            observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
+            report(.observed(observation))
         } catch {
             if let record = try? loadRecord(), record.role == .agent {
                 if let loss = driver.agentLossReason(record) { return end(because: loss) }

@@ -233,6 +233,14 @@ final class K3sDriver: DatastoreDriver {
 
     var rotatedSecret: [UInt8]? { serverToken.rotated.map { Array($0.utf8) } }
 
+    func rejectsRotatedSecret(_ record: HostRecord) -> Bool {
+        guard let secret = serverToken.rotated, let authority = try? readFile(k3s.authority) else {
+            return false
+        }
+        return K3sSupervisor(address: record.address, interrupt: interrupt).rejects(
+            serverSecret: secret, authority: authority)
+    }
+
     /// Writes the drop-in if it has changed.
     ///
     /// A founder's drop-in sets `cluster-init` until READY is certified; every other drop-in

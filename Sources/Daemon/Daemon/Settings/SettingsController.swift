@@ -69,7 +69,10 @@ package actor SettingsController: SettingsManager {
     }
 
     /// Why some of the configuration on disk is not in effect.
-    package var warning: String? { reloadFailure ?? inputs.skippedFiles.first }
+    package var warning: Diagnostic? {
+        reloadFailure.map { Diagnostic(.reloadFailed, .problem, $0) }
+            ?? inputs.skippedFiles.first.map { Diagnostic(.configIgnored, .problem, $0) }
+    }
 
     package func change(_ change: OptionChange) async throws(APIError) -> ConfigChangeModel {
         try await inTurn { await self.store(change, saving: true) }

@@ -84,9 +84,10 @@ extension RunningNode {
             upkeep.machines.compactMap(\.certificateExpiryUnixSeconds).min()
         model.caExpiryUnixSeconds = upkeep.machines.compactMap(\.caExpiryUnixSeconds).min()
         let notes = upkeep.findings.map {
-            Finding(code: "upkeep", level: .note, text: $0.problem, fix: $0.remedy)
+            Finding(Diagnostic(upkeep: $0.problem, fix: $0.remedy))
         }
-        let findings = await firewallFindings(status) + (model.findings ?? []) + notes
+        let findings =
+            await firewallFindings(status).map(Finding.init) + (model.findings ?? []) + notes
         model.findings = findings.isEmpty ? nil : findings
         model.health = model.derivedHealth
         return model
@@ -119,7 +120,7 @@ extension ClusterModel {
             leaseVoters = status.leaseVoters.sorted().map { "\($0)" }
         }
         if !status.placement.sites.isEmpty { sites = SiteModel.list(status.placement) }
-        let all = cluster.findings.map(Finding.init) + status.placement.findings
+        let all = status.clusterDiagnostics.map(Finding.init)
         if !all.isEmpty { findings = all }
     }
 

@@ -31,7 +31,7 @@ package struct MoveServers: NodeOperation, Codable {
         } catch {
             let kind: APIError.Kind =
                 switch error {
-                case .notServing, .unhealthy: .unavailable
+                case .notServing, .unhealthy, .tokenNotLoaded: .unavailable
                 case .unknown: .notFound
                 case .repeated: .invalid
                 case .inProgress, .extraServer, .notServer, .notAgent, .outdated, .fixedRole,

@@ -57,7 +57,7 @@ extension NodeRuntime {
             let name = status.names[entry.owner] ?? entry.owner.short
             model.machines.append(MachineUpkeepModel(report, hostname: name, at: now))
             // All servers share one CA, so they report the same finding.
-            for finding in report.findings(at: now, host: name)
+            for finding in report.findings(at: now, host: name).map(UpkeepFinding.init)
             where !model.findings.contains(finding) {
                 model.findings.append(finding)
             }
@@ -65,7 +65,7 @@ extension NodeRuntime {
         model.machines.sort { $0.hostname < $1.hostname }
         let versions = model.machines.map { ($0.hostname, $0.version ?? "") }
         if let finding = MaintenanceReport.versionFinding(versions) {
-            model.findings.append(finding)
+            model.findings.append(UpkeepFinding(finding))
         }
         return model
     }

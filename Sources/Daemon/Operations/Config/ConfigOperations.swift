@@ -14,7 +14,7 @@ package protocol SettingsManager: Sendable {
     func check() async -> ConfigCheckModel
     func show() async -> ConfigModel
     /// Why the last reload failed; `nil` if it succeeded.
-    var warning: String? { get async }
+    var warning: Diagnostic? { get async }
 }
 
 /// Stores or removes option values, and applies the live ones.

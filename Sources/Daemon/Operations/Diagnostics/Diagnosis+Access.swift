@@ -1,16 +1,19 @@
+import MeshBase
+import MeshNode
+
 /// Guests, the proxy and exposed ports.
 extension Diagnosis {
-    var guestFindings: [DoctorFinding] {
+    var guestFindings: [Diagnostic] {
         (status.guests ?? []).map { guest in
             let state = status.peers.first { $0.hostname == guest.member }?.state
             if state == .dead || state == .left {
-                return DoctorFinding(
+                return Diagnostic(
                     .guestMemberOffline, .note, "\(guest.words), which is offline",
                     fix: "run `edgevpn-swift guest show \(guest.name)` for the settings that "
                         + "connect the guest through this machine")
             }
-            guard guest.ipv4 == nil else { return DoctorFinding(.guestReady, .good, guest.words) }
-            return DoctorFinding(
+            guard guest.ipv4 == nil else { return Diagnostic(.guestReady, .good, guest.words) }
+            return Diagnostic(
                 .guestNoIPv4, .note,
                 "\(guest.words) without IPv4: its address belongs to a node or is outside the "
                     + "mesh's address range",
@@ -19,7 +22,7 @@ extension Diagnosis {
         }
     }
 
-    var proxyFindings: [DoctorFinding] {
+    var proxyFindings: [Diagnostic] {
         guard let proxy = status.proxy else { return [] }
         let lost = proxy.forwards.filter { forward in
             !names.contains { name in
@@ -30,9 +33,9 @@ extension Diagnosis {
         let working = proxy.words.filter { words in
             !lost.contains { words.hasPrefix("\($0.listen) ") }
         }
-        return working.map { DoctorFinding(.proxyActive, .good, $0) }
+        return working.map { Diagnostic(.proxyActive, .good, $0) }
             + lost.map {
-                DoctorFinding(
+                Diagnostic(
                     .forwardUnknownHost, .note,
                     "cannot forward \($0.listen): no member is named \($0.host)",
                     fix: "run `edgevpn-swift dns` to list the hostnames, then correct the forward "
@@ -40,21 +43,21 @@ extension Diagnosis {
             }
     }
 
-    var portFindings: [DoctorFinding] {
+    var portFindings: [Diagnostic] {
         (status.exposed ?? []).map { port in
             let close =
                 "close the port with `edgevpn-swift expose rm \(port.transport)/\(port.port)`"
             return switch port.state {
-            case .open: DoctorFinding(.portOpen, .good, port.words)
+            case .open: Diagnostic(.portOpen, .good, port.words)
             case .idle:
-                DoctorFinding(
+                Diagnostic(
                     .portIdle, .note, port.words, fix: "start the application, or \(close)")
             case .taken:
-                DoctorFinding(
+                Diagnostic(
                     .portInUse, .problem, port.words,
                     fix: "bind that application to 127.0.0.1 only, or \(close)")
             case .failed:
-                DoctorFinding(
+                Diagnostic(
                     .portFailed, .problem, port.words, fix: "\(close) and expose a different port")
             }
         }

@@ -1,41 +1,43 @@
+import MeshBase
+import MeshNode
 import ProcessSupport
 
 /// The health of the cluster and its machines.
 extension Diagnosis {
-    var clusterFindings: [DoctorFinding] {
+    var clusterFindings: [Diagnostic] {
         let findings = (status.cluster.findings ?? []).map { finding in
-            DoctorFinding(
+            Diagnostic(
                 code: finding.code, section: DoctorCode.clusterHealthy.section,
                 level: finding.level == .note ? .note : .problem, text: finding.text,
-                fix: finding.fix)
+                remedy: Remedy(.manual(finding.fix)))
         }
         if findings.contains(where: { $0.level == .problem }) { return findings }
-        return (summary(status.cluster).map { [$0] } ?? []) + findings
+        return ((details?.bootstrap ?? summary(status.cluster)).map { [$0] } ?? []) + findings
     }
 
-    private func summary(_ cluster: ClusterModel) -> DoctorFinding? {
+    private func summary(_ cluster: ClusterModel) -> Diagnostic? {
         let reason = cluster.reason.map { $0.isEmpty ? "" : ": \($0)" } ?? ""
         switch cluster.phase {
         case .none: return nil
         case .ready, .joined:
             let servers = counted(cluster.members?.count ?? 0, "server")
             let agents = counted(cluster.agents?.count ?? 0, "agent")
-            return DoctorFinding(
+            return Diagnostic(
                 .clusterHealthy, .good, "the cluster is healthy: \(servers), \(agents)")
         case .refused, .fenced, .alarm:
-            return DoctorFinding(
+            return Diagnostic(
                 .clusterRefused, .problem,
                 "this node will not bootstrap or join a cluster\(reason)",
                 fix: "run `edgevpn-swift cluster explain` for the next step")
         case .waiting, .claiming, .starting, .joining:
-            return DoctorFinding(
+            return Diagnostic(
                 .clusterPending, .note,
                 "this node has not joined a cluster yet (\(cluster.phase.rawValue))\(reason)",
                 fix: "run `edgevpn-swift cluster explain` to see what it is waiting for")
         }
     }
 
-    var clusterPortFindings: [DoctorFinding] {
+    var clusterPortFindings: [Diagnostic] {
         guard let details, let ingress = details.ingress, ingress.hasKubernetes,
             status.cluster.works
         else { return [] }
@@ -44,7 +46,7 @@ extension Diagnosis {
             guard !(status.host ?? []).contains(where: \.isProblem) else { return [] }
             let isOverridden = details.clusterPorts == .open
             return [
-                DoctorFinding(
+                Diagnostic(
                     .clusterPortsClosed, isOverridden ? .note : .good,
                     "the cluster's ports are closed outside the mesh"
                         + (isOverridden ? ", because a revoked machine has its secrets" : ""),
@@ -55,7 +57,7 @@ extension Diagnosis {
         }
         guard details.clusterPorts == .auto else { return [] }
         return [
-            DoctorFinding(
+            Diagnostic(
                 .clusterPortsOpen, .note,
                 "hosts outside the mesh can reach the cluster's API and kubelet on this machine",
                 fix: "unless they need to, run `edgevpn-swift set --cluster-ports closed`")
@@ -63,14 +65,14 @@ extension Diagnosis {
     }
 
     /// Reports if an unconfigured etcdctl would write to an etcd other than the cluster's.
-    var etcdFindings: [DoctorFinding] {
+    var etcdFindings: [Diagnostic] {
         guard hasOtherEtcd else { return [] }
         let stop =
             probes.etcdStopCommand.map { "stop it with `\($0)`" }
             ?? "stop the process that `ss -ltnp src 127.0.0.1:2379` shows"
         // A note, because the cluster works and the other etcd may be in use.
         return [
-            DoctorFinding(
+            Diagnostic(
                 .otherEtcd, .note,
                 "another etcd listens on 127.0.0.1:2379; by default, etcdctl reads and writes "
                     + "there, not in the cluster",

@@ -1,4 +1,6 @@
 import HostNetwork
+import MeshBase
+import MeshNode
 
 /// What manages the system resolver, and whether it resolves mesh names.
 extension Diagnosis {
@@ -8,13 +10,13 @@ extension Diagnosis {
         return names.first { $0.id == status.node.id }
     }
 
-    var dnsFindings: [DoctorFinding] {
+    var dnsFindings: [Diagnostic] {
         guard hasProbes else { return [] }
         let resolver = Diagnosis.finding(for: probes.resolver)
         if status.proxy?.address != nil {
             return [
                 resolver,
-                DoctorFinding(.dnsThroughProxy, .good, "the proxy resolves mesh hostnames"),
+                Diagnostic(.dnsThroughProxy, .good, "the proxy resolves mesh hostnames"),
             ]
         }
         guard let servedName, let dnsUpstreams else {
@@ -22,7 +24,7 @@ extension Diagnosis {
             let value = details?.hasInterface == false ? "ADDRESS:PORT" : "on"
             return [
                 resolver,
-                DoctorFinding(
+                Diagnostic(
                     .dnsOff, .note, "this node's DNS server is off",
                     fix: "run `edgevpn-swift set --dns \(value)`"),
             ]
@@ -30,24 +32,24 @@ extension Diagnosis {
         return [resolver, upstreams(dnsUpstreams), systemResolver(servedName)]
     }
 
-    private func upstreams(_ servers: [String]) -> DoctorFinding {
+    private func upstreams(_ servers: [String]) -> Diagnostic {
         guard !servers.isEmpty else {
-            return DoctorFinding(
+            return Diagnostic(
                 .upstreamsMissing, .problem, "no upstream DNS server is configured",
                 fix: "run `edgevpn-swift set --dns-upstream ADDRESS`, or add a "
                     + "nameserver line to /etc/resolv.conf")
         }
         let unresponsive = probes.unresponsiveUpstreams
         guard !unresponsive.isEmpty else {
-            return DoctorFinding(
+            return Diagnostic(
                 .upstreamsRespond, .good, "upstream DNS: \(servers.joined(separator: ", "))")
         }
         let names = unresponsive.joined(separator: ", ")
         guard unresponsive.count == servers.count else {
-            return DoctorFinding(
+            return Diagnostic(
                 .upstreamsDegraded, .note, "no response from upstream DNS server \(names)")
         }
-        return DoctorFinding(
+        return Diagnostic(
             .upstreamsDown, .problem,
             "names outside the mesh do not resolve: no response from upstream DNS server "
                 + "\(names)",
@@ -55,9 +57,9 @@ extension Diagnosis {
                 + "`edgevpn-swift set --dns-upstream ADDRESS`")
     }
 
-    static func finding(for report: ResolverReport?) -> DoctorFinding {
+    static func finding(for report: ResolverReport?) -> Diagnostic {
         guard let report else {
-            return DoctorFinding(
+            return Diagnostic(
                 .resolvConfMissing, .problem, "/etc/resolv.conf is missing or is a broken symlink",
                 fix: "applications fall back to 127.0.0.1; create the file, or start the "
                     + "service that manages it")
@@ -75,27 +77,27 @@ extension Diagnosis {
             }
         switch report.owner {
         case .systemdResolved where !report.hasMessageBus:
-            return DoctorFinding(
+            return Diagnostic(
                 .resolvedWithoutDBus, .problem,
                 "resolv.conf \(management), but the system D-Bus does not respond",
                 fix: "start dbus and systemd-resolved; the node needs D-Bus to configure "
                     + "systemd-resolved")
         case .networkManager:
-            return DoctorFinding(
+            return Diagnostic(
                 .resolvConfNetworkManager, .note, "resolv.conf \(management)",
                 fix: "--dns-integration overrides this file until the node stops and follows "
                     + "NetworkManager's upstream servers; alternatively, configure "
                     + "NetworkManager to use systemd-resolved")
-        default: return DoctorFinding(.resolvConf, .good, "resolv.conf \(management)")
+        default: return Diagnostic(.resolvConf, .good, "resolv.conf \(management)")
         }
     }
 
-    private func systemResolver(_ own: NameModel) -> DoctorFinding {
+    private func systemResolver(_ own: NameModel) -> Diagnostic {
         if probes.ownAddresses.contains(where: own.addresses.contains) {
-            return DoctorFinding(
+            return Diagnostic(
                 .hostnameResolves, .good, "programs of this machine can resolve \(own.name)")
         }
-        return DoctorFinding(
+        return Diagnostic(
             .hostnameUnresolved, .note,
             !probes.ownAddresses.isEmpty
                 ? "programs of this machine resolve \(own.name) to the wrong address"

@@ -1,16 +1,18 @@
+import MeshBase
+import MeshNode
 import NetAddress
 import ProcessSupport
 
 /// The node's connectivity to its peers.
 extension Diagnosis {
-    var pathFindings: [DoctorFinding] {
+    var pathFindings: [Diagnostic] {
         var findings = [nat()]
         if let gateway = gateway() { findings.append(gateway) }
         findings += reach()
         let alive = status.peers.filter { $0.state == .alive }
         if let failure = details?.httpProxyFailure {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .httpProxyFailed, alive.isEmpty ? .problem : .note, failure,
                     fix: "check HTTPS_PROXY and the proxy's rules; if it allows only port 443, run "
                         + "`edgevpn-swift set --relay-tls on` on the peer"))
@@ -29,11 +31,11 @@ extension Diagnosis {
     }
 
     /// Reports if segmented UDP sends from this machine are lost.
-    private func segmentation() -> DoctorFinding? {
+    private func segmentation() -> Diagnostic? {
         let peers = status.peers.filter { $0.refusesJoined == true }
         guard !peers.isEmpty else { return nil }
         let names = peers.map(\.displayName).joined(separator: ", ")
-        return DoctorFinding(
+        return Diagnostic(
             .segmentationOff, .note,
             "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
                 + "kernel or network card corrupts such packets",
@@ -41,51 +43,51 @@ extension Diagnosis {
                 + "tx-udp-segmentation off` for the outgoing interface")
     }
 
-    private func nat() -> DoctorFinding {
+    private func nat() -> Diagnostic {
         let addresses = external(status.node.observed ?? [])
         let seen =
             addresses.isEmpty ? "" : "; external address: \(addresses.joined(separator: ", "))"
         switch status.node.nat {
         case nil:
-            return DoctorFinding(
+            return Diagnostic(
                 .natUnknown, .note,
                 "NAT type unknown: too few peers on other networks have responded"
                     + seen)
         case "none":
-            return DoctorFinding(.natNone, .good, "this machine is not behind a NAT" + seen)
+            return Diagnostic(.natNone, .good, "this machine is not behind a NAT" + seen)
         case let nat? where nat.hasPrefix("symmetric"):
-            return DoctorFinding(
+            return Diagnostic(
                 .natSymmetric, .note,
                 "the NAT maps each connection to a different port (\(nat))" + seen,
                 fix: "traffic to peers behind such NATs stays relayed; enable UPnP, NAT-PMP "
                     + "or PCP on the router, forward \(port()) to this machine, or run "
                     + "`edgevpn-swift set --birthday-punching on` on both nodes")
         case let nat?:
-            return DoctorFinding(
+            return Diagnostic(
                 .natTraversable, .good, "the NAT allows hole punching (\(nat))" + seen)
         }
     }
 
-    private func gateway() -> DoctorFinding? {
+    private func gateway() -> Diagnostic? {
         if let mapped = status.node.mapped {
-            return DoctorFinding(
+            return Diagnostic(
                 .portMapped, .good,
                 "the gateway forwards \(mapped) to this node "
                     + "(\(status.node.mappedBy ?? "port mapping"))")
         }
         guard status.node.nat != "none" else { return nil }
-        return DoctorFinding(
+        return Diagnostic(
             .portNotMapped, .note,
             "no port mapping on the gateway (\"port-mapping: auto\" requests one)")
     }
 
     /// Checks whether UDP works at all.
-    private func reach() -> [DoctorFinding] {
+    private func reach() -> [Diagnostic] {
         let alive = status.peers.filter { $0.state == .alive }
         if status.peers.isEmpty {
             return [
                 // This is normal for a mesh's first machine.
-                DoctorFinding(
+                Diagnostic(
                     .noPeers, .note, "no peers discovered",
                     fix:
                         "if another member is running, "
@@ -98,7 +100,7 @@ extension Diagnosis {
         let direct = alive.filter { $0.path == .direct && $0.via == nil && $0.pathState != .idle }
         if alive.isEmpty {
             return [
-                DoctorFinding(
+                Diagnostic(
                     .peersUnreachable, .problem, "no peer responds over UDP or TCP",
                     fix: "check that the other nodes are running and that this network allows "
                         + "outbound traffic from \(port())")
@@ -107,14 +109,14 @@ extension Diagnosis {
         guard direct.isEmpty, !streams.isEmpty else { return [] }
         let names = streams.map(\.displayName).joined(separator: ", ")
         return [
-            DoctorFinding(
+            Diagnostic(
                 .udpBlocked, .note, "this network blocks UDP; traffic uses TCP through \(names)",
                 fix: "allow outbound UDP (any port) for direct connections; TCP is slower on "
                     + "lossy links")
         ]
     }
 
-    private func healthyPaths(_ alive: [PeerModel]) -> DoctorFinding? {
+    private func healthyPaths(_ alive: [PeerModel]) -> Diagnostic? {
         let idle = alive.count { $0.pathState == .idle }
         let direct = alive.count { peer($0) == nil } - idle
         let parts = [
@@ -122,11 +124,11 @@ extension Diagnosis {
             idle == 0 ? nil : "\(counted(idle, "peer is", "peers are")) idle",
         ].compactMap { $0 }
         return parts.isEmpty
-            ? nil : DoctorFinding(.peerDirect, .good, parts.joined(separator: ", "))
+            ? nil : Diagnostic(.peerDirect, .good, parts.joined(separator: ", "))
     }
 
     /// Returns `nil` if the path is direct or idle.
-    private func peer(_ peer: PeerModel) -> DoctorFinding? {
+    private func peer(_ peer: PeerModel) -> Diagnostic? {
         guard peer.pathState != .idle else { return nil }
         let name = peer.displayName
         let speed = peer.roundTripText.map { ", \($0)" } ?? ""
@@ -141,17 +143,17 @@ extension Diagnosis {
         switch (peer.pathState == .probing ? nil : peer.path, peer.via) {
         case (.direct?, nil): return nil
         case (.direct?, let via?):
-            return DoctorFinding(
+            return Diagnostic(
                 .peerOverTCP, .note,
                 "\(name) is connected over \(via.uppercased()) at "
                     + "\(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
         case (.relay?, _):
             let tried = (peer.candidates ?? []).prefix(4).joined(separator: ", ")
-            return DoctorFinding(
+            return Diagnostic(
                 .peerRelayed, .note,
                 "\(name) is relayed through \(peer.relay ?? "a relay")\(speed)\(why)\(rest)"
                     + (tried.isEmpty ? "" : "; no response from \(tried)"))
-        case (nil, _): return DoctorFinding(.peerUnresponsive, .note, "\(name) has not responded")
+        case (nil, _): return Diagnostic(.peerUnresponsive, .note, "\(name) has not responded")
         }
     }
 

@@ -1,18 +1,20 @@
 import AdminLog
+import MeshBase
+import MeshNode
 import ProcessSupport
 
 /// Membership and the admin log.
 extension Diagnosis {
-    var trustFindings: [DoctorFinding] {
+    var trustFindings: [Diagnostic] {
         guard let trust else { return [] }
         var findings = trust.alarms.map {
-            DoctorFinding(
+            Diagnostic(
                 code: $0.code, section: DoctorCode.tokenOpen.section, level: .problem,
-                text: $0.text, fix: $0.fix)
+                text: $0.text, remedy: Remedy(.manual($0.fix)))
         }
         if trust.status == .pending {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .nodePending, .problem,
                     "this node is not a member: its token or invitation is closed, expired or "
                         + "used up",
@@ -21,7 +23,7 @@ extension Diagnosis {
         }
         if !trust.pending.isEmpty {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .peersPending, .note,
                     "\(counted(trust.pending.count, "node has", "nodes have")) tried to join with "
                         + "a token or invitation that is no longer valid",
@@ -31,32 +33,32 @@ extension Diagnosis {
         let outdated = trust.members.filter(\.outdated).map(\.label).sorted()
         if !outdated.isEmpty {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .membersOutdated, trust.tokenOpen ? .note : .problem,
                     "these members run a release that accepts a closed token and rejects invited "
                         + "nodes: \(outdated.joined(separator: ", "))", fix: "upgrade them"))
         }
         if trust.needsRotation {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .secretNotRotated, .note,
                     "no rotated discovery secret is current, so anyone who has the token can "
                         + "locate the members", fix: "run `edgevpn-swift rotate`"))
         }
         if trust.tokenOpen, status.cluster.works {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .tokenOpen, .note, "anyone who has the token can still join the mesh",
                     fix: "when all machines have joined, run `edgevpn-swift token close`"))
         }
         return findings + secretFindings(trust) + quotaFindings(trust) + invitationFindings(trust)
     }
 
-    private func secretFindings(_ trust: TrustModel) -> [DoctorFinding] {
+    private func secretFindings(_ trust: TrustModel) -> [Diagnostic] {
         (trust.revoked ?? []).compactMap { node in
             node.secrets.map { secrets in
                 let command = "edgevpn-swift admin acknowledge \(shortID(node.id))"
-                return DoctorFinding(
+                return Diagnostic(
                     .secretsNotReplaced, .note,
                     "the revoked machine \(shortID(node.id)) was given "
                         + secrets.map(\.summary).joined(separator: "; "),
@@ -67,21 +69,21 @@ extension Diagnosis {
         }
     }
 
-    private func quotaFindings(_ trust: TrustModel) -> [DoctorFinding] {
+    private func quotaFindings(_ trust: TrustModel) -> [Diagnostic] {
         let usage = QuotaWarning.all(
             logPercent: trust.logPercent ?? 0, quotaPercent: trust.quotaPercent ?? [:])
-        return usage.map { DoctorFinding(.adminQuotaLow, .note, $0.text, fix: $0.fix) }
+        return usage.map { Diagnostic(.adminQuotaLow, .note, $0.text, fix: $0.fix) }
     }
 
     /// An image may carry an invitation for new machines, so only other groups are worth a note.
-    private func invitationFindings(_ trust: TrustModel) -> [DoctorFinding] {
+    private func invitationFindings(_ trust: TrustModel) -> [Diagnostic] {
         guard let unused = trust.invitations.first(where: { $0.id == trust.unusedInvitation }),
             let own = access?.machines.first
         else { return [] }
         let groups = unused.groups ?? ["by-token"]
         guard groups != own.groups, unused.groups ?? [] != own.invitedGroups else { return [] }
         return [
-            DoctorFinding(
+            Diagnostic(
                 .invitationUnused, .note,
                 "invitation \(shortID(unused.id)) has no effect, because this machine has joined before",
                 fix:

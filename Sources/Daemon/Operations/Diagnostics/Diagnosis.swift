@@ -1,5 +1,6 @@
 import Configuration
 import HostNetwork
+import MeshBase
 import MeshNode
 import ProcessSupport
 
@@ -7,13 +8,17 @@ import ProcessSupport
 package struct Diagnosis: Sendable {
     /// What the node knows about itself in addition to its API models.
     package struct NodeDetails: Sendable {
-        package var warnings: [NodeWarning] = []
+        package var warnings: [Diagnostic] = []
+        /// See ``NodeStatus/bootstrap``.
+        var bootstrap: Diagnostic?
+        /// See ``NodeStatus/accessProblems``.
+        var accessProblems: [Diagnostic] = []
+        var exitRemedy: Remedy = Remedy()
         /// The values of `--peer` and `--accept-routes`.
         package var peers: [String] = []
         package var acceptedRoutes: [String] = []
         package var hasInterface: Bool = true
-        /// Why the node could not reload its configuration.
-        package var reloadFailure: String?
+
         package var ingress: IngressIntent?
         var dnsUpstreams: [DNSUpstream] = []
         var httpProxyFailure: String?
@@ -45,7 +50,7 @@ package struct Diagnosis: Sendable {
     }
 
     package var report: DoctorReport {
-        let sections: [[DoctorFinding]] = [
+        let sections: [[Diagnostic]] = [
             pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
@@ -55,10 +60,11 @@ package struct Diagnosis: Sendable {
         ]
         // A section is not reported as good if the host contradicts what the node intends.
         let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
+        let findings =
+            nodeFindings + hostFindings
+            + sections.joined().filter { $0.level != .good || !broken.contains($0.section) }
         return DoctorReport(
-            hostname: status.node.hostname,
-            findings: nodeFindings + hostFindings
-                + sections.joined().filter { $0.level != .good || !broken.contains($0.section) })
+            hostname: status.node.hostname, findings: findings.map(DoctorFinding.init))
     }
 
     /// The findings that do not need a node.
@@ -67,7 +73,8 @@ package struct Diagnosis: Sendable {
     package static func findingsWithoutNode(
         ciphers: [PacketCipherModel], resolver: ResolverReport?
     ) -> [DoctorFinding] {
-        findings(for: ciphers, verb: "would use") + [finding(for: resolver)]
+        (findings(for: ciphers, verb: "would use") + [finding(for: resolver)]).map(
+            DoctorFinding.init)
     }
 
     /// An instruction to add `value` to a list option without losing its `current` values.
@@ -78,26 +85,22 @@ package struct Diagnosis: Sendable {
         return "run \(setCommand(option, current + [value]))"
     }
 
-    private var nodeFindings: [DoctorFinding] {
+    private var nodeFindings: [Diagnostic] {
         guard let details else {
             let host = (status.host ?? []).map(\.warning)
             return (status.node.warnings ?? []).filter { !host.contains($0) }
-                .map { DoctorFinding(.nodeWarning, .problem, $0) } + [outdated]
+                .map { Diagnostic(.nodeWarning, .problem, $0) } + [outdated]
         }
-        let reload =
-            details.reloadFailure.map { [DoctorFinding(.reloadFailed, .problem, $0)] } ?? []
-        return reload
-            // A pending node has its own finding.
-            + details.warnings.filter { $0.kind != .revoked || trust?.status != .pending }
-            .map { warning in
-                DoctorFinding(
-                    DoctorCode(warning.kind), .problem, warning.text,
-                    fix: warning.kind == .differentMesh ? tokenAdvice : nil)
+        // A pending node has its own finding.
+        return details.warnings.filter { !$0.has(.nodeRevoked) || trust?.status != .pending }
+            .map {
+                $0.has(.differentMesh)
+                    ? Diagnostic(.differentMesh, .problem, $0.text, fix: tokenAdvice) : $0
             }
     }
 
-    private var outdated: DoctorFinding {
-        DoctorFinding(
+    private var outdated: Diagnostic {
+        Diagnostic(
             .nodeOutdated, .note,
             "the running node (\(status.node.version)) is an earlier release than this command",
             fix: "before you change an option, \(probes.service.restartAdvice)")
@@ -109,18 +112,18 @@ package struct Diagnosis: Sendable {
             : "save the token as \(InstalledService.tokenFile), then \(probes.service.restartAdvice)"
     }
 
-    private var hostFindings: [DoctorFinding] {
+    private var hostFindings: [Diagnostic] {
         (status.host ?? []).map { host in
-            DoctorFinding(
+            Diagnostic(
                 code: host.code ?? DoctorCode.hostFinding.rawValue, section: host.subject,
-                level: host.isProblem ? .problem : .note, text: host.text, fix: host.fix)
+                level: host.isProblem ? .problem : .note, text: host.text,
+                remedy: Remedy(.manual(host.fix)))
         }
     }
 
-    private static func findings(for ciphers: [PacketCipherModel], verb: String) -> [DoctorFinding]
-    {
+    private static func findings(for ciphers: [PacketCipherModel], verb: String) -> [Diagnostic] {
         ciphers.map { cipher in
-            DoctorFinding(
+            Diagnostic(
                 .packetCipher, .good,
                 "\(cipher.suite) \(verb) \(cipher.library): \(cipher.sealNs) ns to encrypt 1,420 "
                     + "bytes, \(cipher.openNs) ns to decrypt")

@@ -1,3 +1,6 @@
+import MeshBase
+import MeshNode
+
 /// The response of `doctor`.
 package struct DoctorReport: Codable, Hashable, Sendable {
     package var hostname: String
@@ -27,7 +30,20 @@ package struct DoctorFinding: Codable, Hashable, Sendable {
 }
 
 extension DoctorFinding {
-    package init(_ code: DoctorCode, _ level: Level, _ text: String, fix: String? = nil) {
-        self.init(code: code.rawValue, section: code.section, level: level, text: text, fix: fix)
+    package init(_ diagnostic: Diagnostic) {
+        let level: Level =
+            switch diagnostic.level {
+            case .good: .good
+            case .note: .note
+            case .problem, .outage: .problem
+            }
+        self.init(
+            code: diagnostic.code, section: diagnostic.section, level: level, text: diagnostic.text,
+            fix: diagnostic.remedy.steps.isEmpty ? nil : diagnostic.remedy.text)
+    }
+
+    package init(_ code: DoctorCode, _ level: Diagnostic.Level, _ text: String, fix: String? = nil)
+    {
+        self.init(Diagnostic(code, level, text, fix: fix))
     }
 }

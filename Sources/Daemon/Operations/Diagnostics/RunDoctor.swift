@@ -1,6 +1,7 @@
 import Configuration
 import HTTPAPI
 import HostNetwork
+import MeshBase
 import MeshNode
 import Runtime
 
@@ -37,6 +38,9 @@ extension RunningNode {
         let options = runtime.options
         var details = Diagnosis.NodeDetails()
         details.warnings = status.problems
+        details.bootstrap = status.bootstrap
+        details.accessProblems = status.accessProblems
+        details.exitRemedy = status.exit?.remedy ?? Remedy()
         details.peers = options.peers.map(\.description)
         details.acceptedRoutes = options.acceptedNetworks.map(\.description)
         details.hasInterface = options.interfaceName != nil
@@ -46,7 +50,7 @@ extension RunningNode {
         details.httpProxyFailure = runtime.httpProxyFailure
         details.serviceFailure = await serviceController?.failure
         details.omittedServices = await serviceController?.omitted
-        details.reloadFailure = await settings?.warning
+        if let warning = await settings?.warning { details.warnings.insert(warning, at: 0) }
         return await Diagnosis(
             collectingFrom: self, status: await statusModel(status), details: details,
             isProbing: isProbing)

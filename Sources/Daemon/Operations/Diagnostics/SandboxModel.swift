@@ -1,3 +1,6 @@
+import MeshBase
+import MeshNode
+
 /// Whether the process that handles network input has dropped its privileges.
 package struct SandboxModel: Codable, Hashable, Sendable {
     package var isActive: Bool
@@ -22,12 +25,12 @@ package struct SandboxModel: Codable, Hashable, Sendable {
 }
 
 extension Diagnosis {
-    var sandboxFindings: [DoctorFinding] {
+    var sandboxFindings: [Diagnostic] {
         guard let sandbox = status.sandbox else { return [] }
         guard let reason = sandbox.reason else {
             let text = "network input is handled as user \(sandbox.user), with a system call filter"
-            return [DoctorFinding(.sandboxActive, .good, text)]
+            return [Diagnostic(.sandboxActive, .good, text)]
         }
-        return [DoctorFinding(.sandboxOff, .note, "network input is handled as root: \(reason)")]
+        return [Diagnostic(.sandboxOff, .note, "network input is handled as root: \(reason)")]
     }
 }

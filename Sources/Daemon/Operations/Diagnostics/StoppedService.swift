@@ -1,4 +1,5 @@
 import Configuration
+import MeshNode
 import ProcessSupport
 
 /// What is known about an installed service whose node cannot be reached.

@@ -42,18 +42,18 @@ extension Diagnosis {
     private static let serviceLimit: Int = 10
 
     /// A Service without pods may be intended, so it is only a note.
-    var serviceFindings: [DoctorFinding] {
+    var serviceFindings: [Diagnostic] {
         let services = status.services ?? []
         var findings = services.filter { $0.readyMachines == [] }.prefix(Self.serviceLimit).map {
-            DoctorFinding(
+            Diagnostic(
                 .serviceUnready, .note, $0.summary, fix: "check the pods of the Service \($0.id)")
         }
         findings += services.filter { $0.readyMachines != [] }.prefix(Self.serviceLimit).map {
-            DoctorFinding(.servicePublished, .good, $0.summary)
+            Diagnostic(.servicePublished, .good, $0.summary)
         }
         if let failure = details?.serviceFailure {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .servicesUnwatched, .note,
                     "this server cannot watch the cluster's Services: \(failure)",
                     fix:
@@ -62,7 +62,7 @@ extension Diagnosis {
         }
         if let count = details?.omittedServices, count > 0 {
             findings.append(
-                DoctorFinding(
+                Diagnostic(
                     .serviceLimit, .problem,
                     "\(counted(count, "Service")) cannot be published, because a limit is reached",
                     fix: "put several Services behind one Ingress"))

@@ -1,4 +1,5 @@
 import HostNetwork
+import MeshNode
 
 /// Something that the node observed in the host's routes, sysctls or firewall.
 package struct HostFindingModel: Codable, Hashable, Sendable {
@@ -21,4 +22,22 @@ package struct HostFindingModel: Codable, Hashable, Sendable {
 
     /// The finding as an element of ``NodeModel/warnings``.
     package var warning: String { "\(text): \(fix)" }
+}
+
+extension DoctorCode {
+    fileprivate init(_ kind: HostFinding.Kind) {
+        self =
+            switch kind {
+            case .changeFailed: .hostChangeFailed
+            case .unreadable: .hostUnreadable
+            case .ipv6Disabled: .ipv6Disabled
+            case .firewallDrops: .forwardingBlocked
+            case .noSubnetRoute: .subnetRouteMissing
+            case .noDefaultRoute: .exitNoDefaultRoute
+            case .noExitDNS: .exitNoDNS
+            case .uplinkNotForwarded: .exitUplinkHosts
+            case .policyRule: .exitPolicyRule
+            case .staticRoute: .exitStaticRoute
+            }
+    }
 }

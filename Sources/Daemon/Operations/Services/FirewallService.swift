@@ -23,7 +23,7 @@ package actor FirewallService: Service {
     private var openings: [OpeningPolicy] = [.defaultDeny, .possibleDrop]
 
     /// The finding for this machine's `status`.
-    fileprivate nonisolated let finding = Mutex<Finding?>(nil)
+    fileprivate nonisolated let finding = Mutex<Diagnostic?>(nil)
 
     /// Firewalls rarely change, but an operator who fixes one needs quick feedback.
     private static let interval = Duration.seconds(60)
@@ -91,16 +91,17 @@ package actor FirewallService: Service {
 
     /// Updates the finding and logs any change.
     private func report(_ dropped: [ServicePort]) async {
-        var found: Finding?
+        var found: Diagnostic?
         if !dropped.isEmpty {
             let remedies = try? await runBlocking { [interface, runtime] in
                 runtime.privileges.firewallRemedies(interface: interface)
             }
             let hostname = runtime.options.hostname
-            found = Finding(
-                code: FirewallReport.key, level: .problem, hostname: hostname,
+            found = Diagnostic(
+                code: FirewallReport.key, level: .problem,
+                machine: Remedy.Machine(nil, name: hostname),
                 text: text(dropped, of: hostname),
-                fix: FirewallService.remedy(remedies, interface: interface))
+                remedy: Remedy(.manual(FirewallService.remedy(remedies, interface: interface))))
         }
         let former = finding.withLock { exchange(&$0, with: found) }
         guard found != former else { return }
@@ -108,7 +109,7 @@ package actor FirewallService: Service {
         let advice =
             "; to let the node add the rule, run `edgevpn-swift set --open-firewall` and "
             + ServiceCommands.current.restartAdvice
-        logger.warning("\(found.text): \(found.fix)\(config.opensFirewall ? "" : advice)")
+        logger.warning("\(found.message)\(config.opensFirewall ? "" : advice)")
     }
 
     private static func remedy(_ remedies: [String]?, interface: String) -> String {
@@ -135,18 +136,19 @@ package actor FirewallService: Service {
 
 extension RunningNode {
     /// Returns the firewall findings of all live nodes, this node first.
-    func firewallFindings(_ status: NodeStatus) async -> [Finding] {
+    func firewallFindings(_ status: NodeStatus) async -> [Diagnostic] {
         let present = Set(status.peers.filter { $0.state == .alive }.map(\.id))
         let others = await runtime.clusterFacts(FirewallReport.key).compactMap {
-            entry -> Finding? in
+            entry -> Diagnostic? in
             guard present.contains(entry.owner),
                 let report = try? FirewallReport(decoding: entry.value), !report.dropped.isEmpty
             else { return nil }
-            let name = status.names[entry.owner] ?? entry.owner.short
-            return Finding(
-                code: FirewallReport.key, level: .problem, machine: "\(entry.owner)",
-                hostname: name, text: text(report.dropped, of: name),
-                fix: "run `edgevpn-swift doctor` on \(name) to see the missing rule")
+            let machine = Remedy.Machine(
+                entry.owner, name: status.names[entry.owner] ?? entry.owner.short)
+            return Diagnostic(
+                code: FirewallReport.key, level: .problem, machine: machine,
+                text: text(report.dropped, of: machine.name),
+                remedy: Remedy(.run(.doctor, on: .machine(machine))))
         }
         return [firewall?.finding.withLock { $0 }].compactMap { $0 } + others
     }

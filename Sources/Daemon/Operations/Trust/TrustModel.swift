@@ -1,6 +1,7 @@
 import AdminLog
 import ClusterPlan
 import MeshBase
+import MeshNode
 
 /// Which nodes are members and which keys are admins, according to one node. Keys and node IDs have
 /// 64 hexadecimal digits.

@@ -47,6 +47,12 @@ extension Cluster {
         return serverHistories(records).first?.datastore
     }
 
+    /// The value of `--cluster` for another machine of this cluster.
+    func datastoreOption(_ records: Records) -> String {
+        guard kind != .none else { return datastoreName(records) ?? "DATASTORE" }
+        return kind.choice + (kind.path.map { ":\($0)" } ?? "")
+    }
+
     /// The highest role that each machine has ever had in the datastore.
     package func grantedRoles(_ records: Records) -> [NodeID: DatastoreRole] {
         let view = coordinator.view

@@ -68,9 +68,11 @@ struct Forgetting: Sendable {
         for machine: NodeID, _ membership: Members, _ records: Records, _ log: AdminState,
         _ cluster: ClusterCoordinator
     ) -> ForgetCause? {
-        // The address is in the datastore's certificates until `cluster remove`.
+        // The address is in the datastore's certificates until `cluster remove`. A lost founder's own
+        // member list is never updated, so the current list must agree.
         if let record = records.record(of: machine), let ipv4 = record.ipv4,
-            record.priority > .requested, cluster.lists(machine, at: ipv4)
+            record.priority > .requested, cluster.lists(machine, at: ipv4),
+            cluster.view.members.contains(where: { $0.ipv4 == ipv4 })
         {
             return nil
         }

@@ -151,7 +151,7 @@ extension Records {
                 plans.conflicts.isEmpty ? nextCandidate(mesh, at: context.now.boot) : nil
         }
         if address.ipv4 == nil, let problem = addressProblem(mesh) {
-            context.log(.warning, problem)
+            context.log(.warning, problem.message)
         }
         publishRecord(&context)
     }

@@ -85,11 +85,22 @@ extension Records {
     }
 
     /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
-    func addressProblem(_ mesh: MeshView) -> String? {
-        if lacksFreeAddress {
-            return "no IPv4 address in the mesh: the address range \(plans.current) is full; "
-                + "free an address with `edgevpn-swift forget`"
+    func addressProblem(_ mesh: MeshView) -> Diagnostic? {
+        guard lacksFreeAddress else {
+            return rangeConflict(mesh).map { Diagnostic(.addressRange, .problem, $0) }
         }
+        let absent = mesh.members.filter { !$1.isPresent && $1.ipv4 != nil }.keys.min()
+        let machine = Remedy.Machine(
+            absent, name: absent.flatMap { hostnames(among: mesh.members)[$0] } ?? "NAME")
+        return Diagnostic(
+            .addressRange, .problem,
+            "no IPv4 address in the mesh: the address range \(plans.current) is full",
+            remedy: Remedy(
+                .run(.forget(machine), on: .admin),
+                "if \(absent == nil ? "a machine" : machine.name) is retired"))
+    }
+
+    private func rangeConflict(_ mesh: MeshView) -> String? {
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }
             return "no IPv4 address in the mesh: \(fixed) is outside the mesh's address range "

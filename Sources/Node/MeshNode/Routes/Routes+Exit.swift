@@ -63,8 +63,32 @@ extension Routes {
             ExitStatus(
                 name: exit.machine.flatMap { machines.hostnames[$0] } ?? name,
                 machine: exit.machine, state: exit.state,
-                fallback: machines.settings.exitFallback, isBypassed: exit.bypassEnd != nil)
+                fallback: machines.settings.exitFallback, isBypassed: exit.bypassEnd != nil,
+                remedy: exit.state.families.isEmpty ? exitRemedy(machines) : Remedy())
         }
+    }
+
+    /// A reinstalled or renamed exit node is never selected automatically, because any member can
+    /// take its name.
+    private func exitRemedy(_ machines: MachineDirectory) -> Remedy {
+        let names = machines.hostnames
+        var remedy = Remedy()
+        if let id = exit.machine {
+            let machine = Remedy.Machine(id, name: names[id] ?? id.short)
+            if exit.state == .unreached { remedy = Remedy(.start([machine])) }
+            if exit.state == .denied { remedy = Remedy(.addToAccessPolicy(machine, list: "exits")) }
+        }
+        let usable = machines.presentMembers.first { !exitState(of: $0, machines).families.isEmpty }
+        if let usable, let name = names[usable] {
+            // The hostname may also be that of the machine's previous installation.
+            let isAmbiguous =
+                name == machines.settings.exitNode
+                || machines.members.contains { $0 != usable && $1.record?.hostname == name }
+            remedy = remedy.or(
+                .run(.set(.exitNode(isAmbiguous ? "\(usable)" : name)), on: .thisMachine),
+                "if you trust the exit node \(name)")
+        }
+        return remedy.or(.run(.set(.exitNode("off")), on: .thisMachine), "if you need no exit node")
     }
 }
 
@@ -77,4 +101,6 @@ package struct ExitStatus: Hashable, Sendable {
     package var fallback: ExitFallback
     /// Whether the operator has temporarily lifted the kill switch.
     package var isBypassed: Bool
+    /// Empty while the exit node carries traffic.
+    package var remedy: Remedy
 }

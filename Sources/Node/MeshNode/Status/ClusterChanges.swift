@@ -20,13 +20,17 @@ package struct ClusterChanges: Sendable {
     private enum Subject: Hashable, Comparable {
         case quorum
         case size
+        case maintenance
+        case serverToken
         case machine(NodeID)
         case unknownMember(String)
 
         init(_ finding: ClusterFinding) {
             self =
                 switch finding.issue {
-                case .quorumLost: .quorum
+                case .quorumLost, .quorumUnknown: .quorum
+                case .maintenance: .maintenance
+                case .tokenNotLoaded: .serverToken
                 case .serversMissing: .size
                 default: finding.machine.map(Subject.machine) ?? .unknownMember(finding.name)
                 }
@@ -120,7 +124,7 @@ package struct ClusterChanges: Sendable {
             logged[subject] = finding?.issue
             if subject == .quorum, finding == nil { quorumReturnedAt = now }
             if let finding {
-                let text = [finding.text, finding.remedy].filter { !$0.isEmpty }
+                let text = [finding.text, finding.remedy.text].filter { !$0.isEmpty }
                 messages.append(
                     Message(level: Self.level(of: finding), text: text.joined(separator: "; ")))
             } else if let text = Self.recovery(of: subject, view, names) {
@@ -139,6 +143,7 @@ package struct ClusterChanges: Sendable {
 
     /// Whether the absence of a finding is no proof of a recovery.
     private static func hides(_ subject: Subject, _ view: ClusterView) -> Bool {
+        if view.findings.contains(where: { Subject($0) == .maintenance }) { return true }
         // The reachable servers are not evaluated without a quorum.
         guard subject == .quorum else { return view.findings.contains { Subject($0) == .quorum } }
         // The quorum is not evaluated while the local datastore starts, or may have been restored.
@@ -151,11 +156,13 @@ package struct ClusterChanges: Sendable {
 
     private static func level(of finding: ClusterFinding) -> LogLevel {
         // A start that fails or takes too long becomes another finding.
-        if [.starting, .leaving, .joinFails(.becomesServer)].contains(finding.issue) {
+        if [.starting, .leaving, .joinFails(.becomesServer), .maintenance(isOutage: true)].contains(
+            finding.issue)
+        {
             return .notice
         }
         return switch finding.level {
-        case .note: .notice
+        case .good, .note: .notice
         case .problem: .warning
         case .outage: .error
         }
@@ -169,7 +176,7 @@ package struct ClusterChanges: Sendable {
         switch subject {
         case .quorum: return "the datastore has a quorum again"
         case .size: return "the cluster has enough servers"
-        case .unknownMember: return nil
+        case .unknownMember, .maintenance, .serverToken: return nil
         case .machine(let id):
             let name = names[id] ?? id.short
             if view.members.contains(where: { $0.node == id }) {

@@ -13,6 +13,11 @@ package struct FoundingExplanation: Hashable, Sendable {
 extension NodeStatus {
     package var explanation: FoundingExplanation {
         var text = FoundingExplanation(facts: [], next: [])
+        if let problem = membershipProblem {
+            return FoundingExplanation(
+                facts: ["PROBLEM: \(problem.text)."],
+                next: problem.remedy.instructions.map(Self.sentence))
+        }
         guard let policy else {
             text.facts.append(
                 "The token has no bootstrap policy: the mesh works, but no cluster is "
@@ -24,12 +29,16 @@ extension NodeStatus {
         for finding in cluster.findings {
             let mark = finding.level == .note ? "Note" : "PROBLEM"
             text.facts.append("\(mark): \(finding.text).")
-            text.next.append(
-                finding.remedy.prefix(1).uppercased() + finding.remedy.dropFirst() + ".")
+            text.next.append(Self.sentence(finding.remedy.text))
         }
         explainProgress(policy, into: &text)
         explainVoters(policy, into: &text)
-        if founding.phase != .ready { explainWhatIsMissing(policy, into: &text) }
+        // An alarm is among the findings.
+        if let bootstrap, founding.alarm == nil {
+            text.next += bootstrap.remedy.instructions.map(Self.sentence)
+        } else if founding.phase != .ready, cluster.phase == .none {
+            text.next.append("Run `edgevpn-swift doctor` on a machine that has the cluster option.")
+        }
         if let alarm = founding.alarm {
             text.facts.insert("ALARM: \(alarm).", at: 0)
         }
@@ -41,8 +50,8 @@ extension NodeStatus {
         return names[node].map { "\($0) (\(node.short))" } ?? node.short
     }
 
-    private func list(_ nodes: [NodeID]) -> String {
-        nodes.map { name($0) }.joined(separator: ", ")
+    private static func sentence(_ clause: String) -> String {
+        clause.prefix(1).uppercased() + clause.dropFirst() + "."
     }
 
     private func explainProgress(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
@@ -93,8 +102,8 @@ extension NodeStatus {
         } else {
             text.facts.append(
                 "The token is for \(policy.voterLimit) machines that elect the founder: "
-                    + "\(founding.quorum) must agree, and \(policy.diskLosses) may lose their "
-                    + "disk.")
+                    + "\(founding.quorum) must agree, which tolerates "
+                    + "\(policy.diskLosses) lost \(policy.diskLosses == 1 ? "disk" : "disks").")
         }
     }
 
@@ -117,72 +126,4 @@ extension NodeStatus {
         }
     }
 
-    private func explainWhatIsMissing(
-        _ policy: GenesisPolicy, into text: inout FoundingExplanation
-    ) {
-        if case .designated(let founder) = policy.mode, policy.voterLimit == 1 {
-            guard founder != id, founding.owner == nil else { return }
-            text.next.append(
-                "Start \(name(founder)). If it was reinstalled, it has a new identity: run "
-                    + "`edgevpn-swift token new` on a machine that will be a member.")
-            return
-        }
-        let silent = founding.voters.filter { !$0.answers && $0.node != id }.map(\.node)
-        let here = 1 + peers.count { $0.state == .alive }
-        let unseen = policy.voterLimit - max(founding.voters.count, founding.present, here)
-        let missing = founding.quorum - founding.present
-        // A sole voter starts voting only on `cluster init`.
-        let waitsForOrder = founding.owner == nil && !policy.foundsFromTokenAlone
-        if missing > 0, !(waitsForOrder && founding.quorum == 1) {
-            text.next.append("The election needs \(missing) more machines.")
-            if !silent.isEmpty {
-                text.next.append("Start or reconnect: \(list(silent)).")
-            }
-            if here > founding.present {
-                text.next.append(
-                    "Machines that are online but not voting: \(here - founding.present). Run "
-                        + "`edgevpn-swift cluster status` on each to see why.")
-            }
-            if unseen > 0 {
-                let how =
-                    policy.mode == .voters
-                    ? "make them voters with `edgevpn-swift token voter ID` and the admin key, "
-                        + "and start them"
-                    : "start them with the token that `token new` printed"
-                text.next.append(
-                    "\(unseen) of \(policy.voterLimit) machines have never been seen: \(how).")
-            }
-        }
-        let occupied = founding.voters.filter(\.hasLocalData).map(\.node)
-        if founding.owner == nil, !occupied.isEmpty {
-            text.next.append(
-                "Check the datastore data on \(list(occupied)). Move it elsewhere, or run "
-                    + "`edgevpn-swift cluster init` on one machine to bootstrap anyway.")
-        }
-        if waitsForOrder {
-            text.next.append(
-                "Run `edgevpn-swift cluster init` on the one machine that should bootstrap the "
-                    + "cluster.")
-        }
-        explainTakeover(policy, into: &text)
-    }
-
-    private func explainTakeover(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
-        // The founder may just be rebooting, and both remedies discard its data.
-        guard let owner = founding.owner, owner != id, let silence = founding.timeSinceOwnerSeen,
-            silence > .seconds(180)
-        else { return }
-        text.next.append(
-            "If \(name(owner)) still exists, start it to resume the bootstrap (no response for "
-                + "\(Int(silence.inSeconds)) s).")
-        if founding.takeoverProblem == nil {
-            text.next.append(
-                "If it is permanently lost, run `edgevpn-swift cluster takeover` on any voter. "
-                    + "The voters then wait until its datastore can no longer be running.")
-        } else {
-            text.next.append(
-                "If it is permanently lost, run `edgevpn-swift cluster reset --admin-key FILE` on "
-                    + "any machine. A takeover is not possible, because it needs every voter.")
-        }
-    }
 }

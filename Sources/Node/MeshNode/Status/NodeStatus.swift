@@ -38,8 +38,8 @@ package struct NodeStatus: Sendable {
     package var mapped: SocketAddress?
     package var mappedBy: PortMappingMethod?
     /// Warnings about this node's membership.
-    package var problems: [NodeWarning]
-    package var warnings: [String] { problems.map(\.text) }
+    package var problems: [Diagnostic]
+    package var warnings: [String] { problems.map(\.message) }
     package var dht: DHTSummary
     /// Subnet routes, sorted.
     package var routes: [RouteStatus]
@@ -57,6 +57,10 @@ package struct NodeStatus: Sendable {
     package var servers: (voting: Int, responding: Int)?
     /// Set together with the cluster's findings.
     package var placement: PlacementReport = PlacementReport()
+    /// Why there is no cluster yet. Set together with the cluster's findings.
+    package var bootstrap: Diagnostic?
+    /// What the access policy denies this machine. Set together with the cluster's findings.
+    package var accessProblems: [Diagnostic] = []
 }
 
 package struct MemberStatus: Sendable {
@@ -104,25 +108,6 @@ extension Members {
 }
 
 extension Node {
-    package var warnings: [String] { problems.map(\.text) }
-
-    private var problems: [NodeWarning] {
-        let isJoining = trust.rules.isJoining && trust.exclusionWarning == nil
-        // A revoked machine announces itself with an outdated secret, which looks like another mesh.
-        let isAlone = members.isEmpty && trust.rules.state.revoked.isEmpty
-        let texts: [(NodeWarning.Kind, String?)] = [
-            (.revoked, trust.exclusionWarning),
-            (.notJoined, isJoining ? joins.explanation(at: context.now.boot) : nil),
-            (.unreadablePolicy, access.warning),
-            (.duplicateIdentity, identityCheck.warning(reachability.paths)),
-            (.addressRange, records.addressProblem(mesh)),
-            (.duplicateAddress, records.duplicateAddressWarning(among: members)),
-            (.duplicateHostname, records.duplicateHostnameWarning(among: members)),
-            (.recordLimit, records.zoneWarning),
-            (.differentMesh, isAlone ? reachability.differentMeshWarning(settings.hostname) : nil),
-        ]
-        return texts.compactMap { kind, text in text.map { NodeWarning(kind, $0) } }
-    }
 
     package func status(at now: BootInstant) -> NodeStatus {
         let names = hostnames
@@ -133,7 +118,7 @@ extension Node {
         return NodeStatus(
             id: id, hostname: names[id] ?? configuration.hostname, ipv4: ipv4, ipv6: ipv6,
             port: configuration.listenPort, peers: peers, founding: cluster.founding.view,
-            cluster: cluster.coordinator.view, policy: configuration.token.policy,
+            cluster: cluster.coordinator.view, policy: cluster.founding.policy,
             leaseVoters: cluster.leases.voters, leaseEpoch: cluster.leases.voterEpoch,
             meshID: configuration.token.meshID, names: names, drops: drops,
             sentBytes: context.sentBytes.merging(paths.sentBytes, uniquingKeysWith: +),

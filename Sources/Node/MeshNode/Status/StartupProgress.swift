@@ -156,8 +156,8 @@ package struct StartupProgress: Sendable {
     }
 
     private func wait(_ status: NodeStatus) -> Wait {
-        if let problem = status.problems.first(where: { $0.kind == .notJoined }) {
-            return .join(problem.text)
+        if let problem = status.problems.first(where: { $0.has(.notJoined) }) {
+            return .join(problem.message)
         }
         if !wantsCluster || status.respondingPeers.isEmpty && status.needsOthers {
             return .members(known: status.peers.count)

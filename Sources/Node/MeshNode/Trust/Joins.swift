@@ -67,34 +67,48 @@ struct Joins: Sendable {
     mutating func receive(_ notice: JoinNotice, _ context: inout StepContext) {
         latest = (notice, context.now.boot)
         guard logged.insert(notice).inserted else { return }
-        context.log(notice == .forwarded ? .debug : .warning, explain(notice))
+        context.log(notice == .forwarded ? .debug : .warning, explain(notice).message)
     }
 
     /// Why this node has not joined yet, and the fix.
-    func explanation(at now: BootInstant) -> String {
+    func problem(at now: BootInstant) -> Diagnostic {
         explain(latest.flatMap { now - $0.at < Self.noticeLifetime ? $0.notice : nil })
     }
 
-    private func explain(_ notice: JoinNotice?) -> String {
-        let replace = "create a new one with `edgevpn-swift invite` and restart this node with it"
-        let admit = "run `edgevpn-swift admit \(key.publicKey)` on a member that has the admin key"
+    private func explain(_ notice: JoinNotice?) -> Diagnostic {
+        func problem(_ text: String, _ remedy: Remedy) -> Diagnostic {
+            Diagnostic(.notJoined, .problem, text, remedy: remedy)
+        }
+        let replace = Remedy.Action.useToken(.newInvitation, on: .thisMachine)
+        let admit = Remedy.Action.run(.admit(key.publicKey), on: .admin)
         return switch notice {
         case nil:
-            "no member has responded to this machine's invitation: if members are online, set "
-                + "`--peer HOST:PORT`; if the invitation was closed, \(replace), or \(admit)"
+            problem(
+                "no member has responded to this machine's invitation",
+                Remedy(.manual("set `--peer HOST:PORT`"), "if members are online").or(
+                    replace, "if the invitation was closed"
+                ).or(admit))
         case .forwarded?:
-            "a sponsor has not accepted this machine's invitation yet: if this persists, check "
-                + "the sponsor's clock and log"
+            problem(
+                "a sponsor has not accepted this machine's invitation yet",
+                Remedy(.manual("check the sponsor's clock and log"), "if this persists"))
         case .noSponsor?:
-            "no sponsor of this machine's invitation is online: start one, by default the node on "
-                + "which the invitation was created"
+            problem(
+                "no sponsor of this machine's invitation is online",
+                Remedy(
+                    .manual("start one, by default the node on which the invitation was created")
+                ).or(replace))
         case .notYetValid?:
-            "this machine's invitation is not valid yet: correct the clocks of its sponsor and of "
-                + "the machine that created it"
-        case .expired?: "this machine's invitation has expired: \(replace), or \(admit)"
+            problem(
+                "this machine's invitation is not valid yet",
+                Remedy(
+                    .manual("correct the clocks of its sponsor and of the machine that created it"))
+            )
+        case .expired?: problem("this machine's invitation has expired", Remedy(replace).or(admit))
         case .usedUp?:
-            "this machine's invitation has no uses left, and a machine that was reset or "
-                + "reinstalled counts as new: \(admit), or restart this node with a new invitation"
+            problem(
+                "this machine's invitation has no uses left, and a machine that was reset or "
+                    + "reinstalled counts as new", Remedy(admit).or(replace))
         }
     }
 }

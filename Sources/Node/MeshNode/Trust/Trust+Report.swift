@@ -83,16 +83,19 @@ extension Trust {
     }
 
     /// The warning of a node that its own log excludes.
-    var exclusionWarning: String? {
+    var exclusion: Diagnostic? {
         switch rules.ownStatus {
         case .revoked:
-            return "this machine's certificate was revoked with the admin key"
+            return Diagnostic(
+                .nodeRevoked, .problem, "this machine's certificate was revoked with the admin key")
         case .pending:
             let credential = rules.credential(of: rules.own.delegation)
             // An open invitation still lets this node join.
             if let credential, log.state.closings[credential] == nil { return nil }
-            return "this machine is not a member, because its token or invitation is closed: "
-                + "run `edgevpn-swift admit \(node)` on a member"
+            return Diagnostic(
+                .nodeRevoked, .problem,
+                "this machine is not a member, because its token or invitation is closed",
+                remedy: Remedy(.run(.admit(node), on: .admin)))
         case .member, .unknownInvitation:
             return nil
         }

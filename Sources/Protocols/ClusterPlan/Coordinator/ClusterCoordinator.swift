@@ -92,6 +92,7 @@ package struct ClusterCoordinator: Sendable {
         owner: NodeID, key: String, value: [UInt8]?, at now: Now,
         random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
+        noteMaintenance(by: owner, key: key, value: value, at: now.boot)
         let ownConflict = mesh.conflicts[configuration.node]
         do throws(DecodingFailure) {
             guard
@@ -206,7 +207,7 @@ package struct ClusterCoordinator: Sendable {
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) throws(ClusterLeaveError) {
         try lifecycle.leave(mesh: mesh, at: now, random: &random)
-        publisher.publishNotReady(mesh: mesh, into: &actions)
+        publisher.publishNotReady(mesh: mesh, isLeaving: true, into: &actions)
         step(at: now, random: &random, into: &actions)
     }
 
@@ -265,6 +266,21 @@ package struct ClusterCoordinator: Sendable {
         }
     }
 
+    /// Records a step of a restore, an upgrade, or the restarts that follow a token rotation.
+    private mutating func noteMaintenance(
+        by server: NodeID, key: String, value: [UInt8]?, at now: BootInstant
+    ) {
+        guard let value else { return }
+        let role = key == ClusterFactKey.role ? try? RoleFact(decoding: value) : nil
+        let isRestart = role.map { $0.rejectsServerToken && !$0.isReady } ?? false
+        // Before the datastore has worked in this run, the entry may be years old.
+        guard isRestart || key == RestoreKey.order || key == ClusterUpgradeRequest.key,
+            mesh.confirmedList != nil || !isParticipating || lifecycle.stage == .retired,
+            members.votingServers.contains(server)
+        else { return }
+        mesh.maintenance = (server, now)
+    }
+
     private mutating func followRevocations() {
         lifecycle.admissions.followRevocations(
             members: members, pending: lifecycle.pending?.command)
@@ -293,14 +309,17 @@ package struct ClusterCoordinator: Sendable {
         }
         mesh.confirmedList = members.confirmedList
         promoteIfDue(at: now, random: &random, into: &actions)
-        // Retract a "ready" fact that this run has not confirmed.
-        if mesh.roleFacts[configuration.node]?.isReady == true, !members.isServing {
-            publisher.publishNotReady(mesh: mesh, into: &actions)
+        // Retract a "ready" fact that this run has not confirmed, and a departure that has ended.
+        let isLeaving = if case .leaving = lifecycle.stage { true } else { false }
+        if let fact = mesh.roleFacts[configuration.node], !members.isServing,
+            fact.isReady || fact.isLeaving && !isLeaving && lifecycle.stage.joinedRole != nil
+        {
+            publisher.publishNotReady(mesh: mesh, isLeaving: isLeaving, into: &actions)
         }
         if case .retired = lifecycle.stage { publisher.clearAgentRole(mesh: mesh, into: &actions) }
         health.update(members, at: now.boot)
         let role = lifecycle.stage.joinedRole
-        let isBeingPromoted = promotion.isBeingPromoted && role == nil
+
         if let status = joinProgress.update(
             lifecycle, mesh: mesh, isBeingPromoted: isBeingPromoted, at: now.boot)
         {
@@ -325,12 +344,17 @@ package struct ClusterCoordinator: Sendable {
     }
 
     private func isPromotionCandidate(at now: BootInstant) -> Bool {
-        guard case .running(let cluster, .agent) = lifecycle.stage, configuration.role == .auto,
+        guard case .running(let cluster, .agent) = lifecycle.stage, configuration.role != .agent,
             mesh.founding.readyCluster == cluster, lifecycle.observed.last != nil,
             // Cheap check first: this runs on every input, and the evidence scans all machines.
             members.knownMembers.count < wantedServers
         else { return false }
         return evidence(at: now).agentPromotion == .promotionCandidate(configuration.node)
+    }
+
+    /// Whether this former agent is joining as a server, by promotion or by `cluster move`.
+    private var isBeingPromoted: Bool {
+        (promotion.isBeingPromoted || lifecycle.sponsor != nil) && lifecycle.stage.joinedRole == nil
     }
 
     private var members: MemberView { lifecycle.members(in: mesh) }
@@ -382,7 +406,7 @@ package struct ClusterCoordinator: Sendable {
         presence: [NodeID: MachinePresence] = [:], revoked: Set<NodeID> = [], at now: BootInstant
     ) -> ClusterHealthState {
         let status = joinProgress.status(
-            lifecycle, mesh: mesh, isBeingPromoted: promotion.isBeingPromoted, at: now)
+            lifecycle, mesh: mesh, isBeingPromoted: isBeingPromoted, at: now)
         return health.evidence(
             lifecycle: lifecycle, mesh: mesh, joinStatus: status.now,
             hasPublishedMembers: publisher.hasPublishedMembers, presence: presence,

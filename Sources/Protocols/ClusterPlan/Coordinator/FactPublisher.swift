@@ -11,8 +11,9 @@ struct FactPublisher: Sendable {
     mutating func publishProbeResult(_ members: MemberView, into actions: inout [ClusterAction]) {
         guard case .running(let cluster, let role) = members.stage else { return }
         let mesh = members.mesh
-        let fact = RoleFact(
+        var fact = RoleFact(
             cluster: cluster, role: role, isReady: members.isServing, name: mesh.ownName)
+        fact.rejectsServerToken = members.observed.last?.rejectsServerToken ?? false
         // The ledger can return an entry that another run of this identity wrote.
         if let stored = mesh.roleFacts[mesh.configuration.node], stored != fact {
             published[ClusterFactKey.role] = nil
@@ -33,7 +34,7 @@ struct FactPublisher: Sendable {
         _ status: ClusterJoinStatus, role: DatastoreRole?, mesh: MeshView,
         into actions: inout [ClusterAction]
     ) {
-        let isPromotable = role == .agent && mesh.configuration.role == .auto
+        let isPromotable = role == .agent && mesh.configuration.role != .agent
         let previous =
             published[ClusterFactKey.standing]
             ?? mesh.joinStatuses[mesh.configuration.node]?.encoded
@@ -61,13 +62,15 @@ struct FactPublisher: Sendable {
     }
 
     /// Publishes that this node is no longer ready.
-    mutating func publishNotReady(mesh: MeshView, into actions: inout [ClusterAction]) {
+    mutating func publishNotReady(
+        mesh: MeshView, isLeaving: Bool = false, into actions: inout [ClusterAction]
+    ) {
         // A fact from a previous run stays in effect until it is overwritten.
         let known =
             published[ClusterFactKey.role].flatMap { try? RoleFact(decoding: $0) }
             ?? mesh.roleFacts[mesh.configuration.node]
         guard var fact = known else { return }
-        fact.isReady = false
+        (fact.isReady, fact.isLeaving) = (false, isLeaving)
         publish(ClusterFactKey.role, fact.encoded, into: &actions)
     }
 

@@ -1,11 +1,13 @@
 import MeshBase
 
-/// All user-facing text for findings is generated here.
 extension ClusterFinding {
     /// A stable, machine-readable identifier.
     package var code: String {
         switch issue {
-        case .quorumLost: "quorum-lost"
+        case .quorumLost, .quorumUnknown: "quorum-lost"
+        case .maintenance: "maintenance"
+        case .notConfigured: "datastore-not-configured"
+        case .tokenNotLoaded: "server-token-not-loaded"
         case .serverAbsent: "server-down"
         case .serverFails: "server-failing"
         case .starting: "starting"
@@ -33,6 +35,15 @@ extension ClusterFinding {
             case .quorumLost(let answering, let voters):
                 "the datastore has no quorum: \(answering) of \(voters) servers are responding, "
                     + "\(voters / 2 + 1) required"
+            case .quorumUnknown(let answering, let voters):
+                "this machine cannot reach a majority of the servers: \(answering) of \(voters) "
+                    + "servers are responding, so the others are down or this machine is cut off"
+            case .maintenance:
+                "datastores are restarting for a restore, an upgrade or a token rotation on \(name)"
+            case .notConfigured:
+                "\(location) is in the cluster, but its node runs without a datastore"
+            case .tokenNotLoaded:
+                "no server can join, because the servers have not loaded the rotated server token"
             case .serverAbsent(let presence): "server \(name) \(presence.words)"
             case .serverFails:
                 isOwn
@@ -62,82 +73,9 @@ extension ClusterFinding {
         return detail.isEmpty ? words : "\(words) (\(detail))"
     }
 
-    /// The suggested fix: the safe step first, then the last resort, if there is one.
-    package var remedy: String {
-        ([firstStep] + [lastResort.map(advice)].compactMap { $0 }).joined(separator: "; ")
-    }
-
-    private var firstStep: String {
-        switch issue {
-        case .quorumLost:
-            unreachableServers.isEmpty
-                ? "run `edgevpn-swift doctor` on each server to see why its datastore is down"
-                : "start \(unreachableServers.joined(separator: " and "))"
-        case .serverAbsent: "start \(name), or restore its network connection"
-        case .serverFails:
-            isOwn
-                ? "fix that error (the datastore's log has the details); the node retries "
-                    + "automatically"
-                : "wait if \(name) is starting; otherwise run `edgevpn-swift doctor` there"
-        case .starting: "wait; `edgevpn-swift wait-for cluster` returns when it is ready"
-        case .notListed: "wait; a server that was removed normally rejoins automatically"
-        case .leaving: "wait; the removal needs another server that is ready"
-        case .serverStalled:
-            "check `edgevpn-swift cluster status` and the node's log on \(location); the node "
-                + "retries automatically"
-        case .serverListedAsAgent: "restart the datastore on \(location)"
-        case .memberUnknown: "start that machine's node if it still exists"
-        case .memberRevoked: "make sure that the other servers are ready"
-        case .agentAbsent: "no action is needed if it was shut down on purpose"
-        case .agentFails: "check the datastore's log on \(location)"
-        case .joinFails(let obstacle): obstacle.remedy(on: location)
-        case .foundingFails: "fix that error on \(location); the node retries automatically"
-        case .revoked:
-            "stop this node; to rejoin, it needs an empty state directory and a valid token"
-        case .serversMissing(_, _, let agentPromotion):
-            switch agentPromotion {
-            case .complete: ""
-            case .joining: "no action is needed: a machine is joining as a server"
-            case .postponed where !hasAgents, .nobody where !hasAgents:
-                "add a machine to the cluster"
-            case .postponed:
-                "an agent will be promoted once all servers are responding and no other node is "
-                    + "joining"
-            case .nobody:
-                "no agent is eligible for promotion; add a machine, or remove "
-                    + "\"role: agent\" from an agent's configuration and restart its node"
-            case .promotionCandidate:
-                isOwn
-                    ? "no action is needed: this agent will be promoted in a few minutes"
-                    : "no action is needed: agent \(name) will be promoted in a few minutes"
-            }
-        }
-    }
-
-    private func advice(_ step: DestructiveStep) -> String {
-        switch step {
-        case .remove where issue == .memberRevoked: "then run `\(removal)` on a server"
-        case .remove: "if it is permanently lost, run `\(removal)` on a server"
-        case .rejoin:
-            "if the problem persists, run `edgevpn-swift cluster rejoin` on \(location) to replace its "
-                + "data with a copy from the other servers"
-        case .restoreWithoutUnreachable:
-            "if that is impossible, run this on a remaining server: `edgevpn-swift cluster restore"
-                + unreachableServers.map { " --without \($0)" }.joined() + "`"
-        case .restoreElsewhere:
-            "if the data is damaged, run `edgevpn-swift cluster restore` on a server whose data is "
-                + "intact"
-        case .restoreSnapshot:
-            "if the data is damaged, run `edgevpn-swift cluster restore SNAPSHOT`, because no other "
-                + "server has a copy"
-        case .manualRecovery:
-            "if that is impossible, follow the datastore's manual to recover from one server"
-        }
-    }
-
-    private var location: String { isOwn ? "this machine" : name }
+    private var location: String { target.text }
     private var listed: String { memberName ?? "a member without a name" }
-    private var removal: String { "edgevpn-swift cluster remove \(memberName ?? name)" }
+
 }
 
 extension MachinePresence {
@@ -145,8 +83,8 @@ extension MachinePresence {
         switch self {
         case .here: "is online"
         case .stopped: "is down: its node was stopped"
-        case .silent: "is down: it stopped responding"
-        case .unheard: "is down: it has not been seen since this node started"
+        case .silent: "is down or unreachable: it stopped responding"
+        case .unheard: "is down or unreachable: it has not been seen since this node started"
         }
     }
 }
@@ -171,39 +109,13 @@ extension JoinObstacle {
         }
     }
 
-    fileprivate func remedy(on location: String) -> String {
-        switch self {
-        case .none, .becomesServer: ""
-        case .noServer:
-            "run `edgevpn-swift peers` on \(location) to check that it can reach the servers"
-        case .noPlace:
-            "to make it an agent, remove \"role: server\" from the configuration of \(location) "
-                + "and restart its node, or free a slot with "
-                + "`edgevpn-swift cluster remove`"
-        case .postponed: "run `edgevpn-swift cluster status` on the servers"
-        case .notNamed: "make it a voter with `edgevpn-swift token voter ID` and the admin key"
-        case .deniedByPolicy:
-            "add one of its groups to cluster.servers or cluster.agents and run "
-                + "`edgevpn-swift access apply FILE`, or start \(location) without --cluster"
-        case .addressInUse:
-            "if the member that has the address is permanently lost, remove it with "
-                + "`edgevpn-swift cluster remove`"
-        case .refused: "check the node's log on \(location)"
-        case .startFails:
-            "check the datastore's log on \(location), and that its binary is installed and its "
-                + "ports are free"
-        case .foreignDatastore:
-            "stop that datastore, move its data elsewhere, and restart the node on \(location)"
-        case .alarm, .other: "run `edgevpn-swift cluster explain` on \(location) for the next step"
-        }
-    }
 }
 
-extension Finding {
+extension Diagnostic {
     package init(_ finding: ClusterFinding) {
         self.init(
-            code: finding.code, level: finding.level, machine: finding.machine?.description,
-            hostname: finding.name.isEmpty ? nil : finding.name, text: finding.text,
-            fix: finding.remedy)
+            code: finding.code, level: finding.level,
+            machine: finding.name.isEmpty ? nil : finding.subject, text: finding.text,
+            remedy: finding.remedy)
     }
 }

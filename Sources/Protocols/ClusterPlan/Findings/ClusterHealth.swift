@@ -6,6 +6,14 @@ package struct ClusterFinding: Hashable, Sendable {
     package enum Issue: Hashable, Sendable {
         /// The responsive servers are not a majority of the voters.
         case quorumLost(answering: Int, voters: Int)
+        /// The servers that this machine cannot reach may have a quorum without it.
+        case quorumUnknown(answering: Int, voters: Int)
+        /// Datastores are stopped for a restore, an upgrade or a token rotation.
+        case maintenance(isOutage: Bool)
+        /// The datastore lists a machine whose node runs without `--cluster`.
+        case notConfigured
+        /// Running servers reject the token that a new server would get.
+        case tokenNotLoaded
         /// A server's node is unreachable.
         case serverAbsent(MachinePresence)
         /// A server's node is reachable, but its datastore is not working.
@@ -47,22 +55,20 @@ package struct ClusterFinding: Hashable, Sendable {
     package var isOwn: Bool
     /// The local datastore's last error; empty for other machines.
     package var detail: String = ""
-    /// The hostnames of the unreachable servers when the quorum is lost.
-    package var unreachableServers: [String] = []
-    /// Whether a cluster that lacks servers has any agent.
-    var hasAgents: Bool = false
-    /// The destructive step that the remedy may suggest, if the evidence justifies one.
-    package var lastResort: DestructiveStep?
+    package var remedy: Remedy = Remedy()
 }
 
 extension ClusterFinding {
-    package var level: Finding.Level {
+    package var level: Diagnostic.Level {
         switch issue {
-        case .quorumLost, .revoked, .foundingFails, .starting, .notListed, .leaving: .outage
+        case .maintenance(let isOutage): isOutage ? .outage : .note
+        case .quorumLost, .quorumUnknown, .revoked, .foundingFails, .starting, .notListed, .leaving:
+            .outage
         case .serverFails, .agentFails, .joinFails: isOwn ? .outage : .problem
-        case .serverAbsent, .serverStalled, .serverListedAsAgent, .memberUnknown, .memberRevoked:
+        case .serverAbsent, .serverStalled, .serverListedAsAgent, .memberUnknown, .memberRevoked,
+            .notConfigured:
             .problem
-        case .agentAbsent, .serversMissing: .note
+        case .agentAbsent, .serversMissing, .tokenNotLoaded: .note
         }
     }
 }
@@ -83,7 +89,10 @@ extension ClusterHealthState {
                         issue: .serversMissing(
                             present: members.count, wanted: serverLimit, agentPromotion),
                         machine: promotionCandidate, name: promotionCandidate.map(hostname) ?? "",
-                        isOwn: promotionCandidate == node, hasAgents: !agents.isEmpty))
+                        isOwn: promotionCandidate == node))
+            }
+            if !serversRejectingToken.isEmpty {
+                result.append(ClusterFinding(issue: .tokenNotLoaded, name: "", isOwn: false))
             }
         }
         result += joinFindings
@@ -91,7 +100,8 @@ extension ClusterHealthState {
         if condition != .working, !result.contains(where: { $0.level == .outage }) {
             result.append(makeFinding(node, failure(of: node, as: machines[node]?.role)))
         }
-        for index in result.indices { result[index].lastResort = lastResort(for: result[index]) }
+        result = summarizingMaintenance(result)
+        for index in result.indices { result[index].remedy = remedy(for: result[index]) }
         return result.enumerated().sorted { left, right in
             let (a, b) = (left.element, right.element)
             return a.level != b.level ? a.level > b.level : left.offset < right.offset
@@ -100,11 +110,29 @@ extension ClusterHealthState {
 
     private var quorumFindings: [ClusterFinding] {
         guard !hasQuorum, isMajorityUnreachable || condition != .starting else { return [] }
-        var finding = ClusterFinding(
-            issue: .quorumLost(answering: responding, voters: voters.count), machine: nil, name: "",
-            isOwn: false)
-        finding.unreachableServers = unreachableServers.map(hostname)
-        return [finding]
+        let unseen = voters.count {
+            [.silent, .unheard].contains($0.node.flatMap { machines[$0] }?.presence)
+        }
+        let issue: ClusterFinding.Issue =
+            unseen * 2 > voters.count
+            ? .quorumUnknown(answering: responding, voters: voters.count)
+            : .quorumLost(answering: responding, voters: voters.count)
+        return [ClusterFinding(issue: issue, name: "", isOwn: false)]
+    }
+
+    /// Replaces the failures that maintenance causes on purpose with one finding.
+    private func summarizingMaintenance(_ findings: [ClusterFinding]) -> [ClusterFinding] {
+        guard let maintainer, machines[maintainer]?.presence == .here else { return findings }
+        func isExpected(_ finding: ClusterFinding) -> Bool {
+            if case .quorumLost = finding.issue { return !isMajorityUnreachable }
+            return [.serverFails, .agentFails, .notListed, .joinFails(.noServer)].contains(
+                finding.issue)
+        }
+        guard let level = findings.filter(isExpected).map(\.level).max() else { return findings }
+        let summary = ClusterFinding(
+            issue: .maintenance(isOutage: level == .outage), name: hostname(maintainer),
+            isOwn: false, detail: detail)
+        return [summary] + findings.filter { !isExpected($0) }
     }
 
     private func memberFindings(_ member: Member) -> [ClusterFinding] {
@@ -119,7 +147,9 @@ extension ClusterHealthState {
             return [finding]
         }
         // No datastore works without a quorum, so do not report the reachable servers.
-        guard machine.role == .server, !machine.isReady, hasQuorum || !isMajorityUnreachable else {
+        guard machine.role == .server, !machine.isReady, !machine.isLeaving,
+            hasQuorum || !isMajorityUnreachable
+        else {
             return []
         }
         finding.issue = failure(of: id, as: .server)
@@ -128,7 +158,8 @@ extension ClusterHealthState {
 
     /// What to report about a machine whose datastore is not ready.
     private func failure(of id: NodeID, as role: DatastoreRole?) -> ClusterFinding.Issue {
-        switch id == node ? condition : .failing {
+        if siteFacts[id]?.preference == RolePreference.none { return .notConfigured }
+        return switch id == node ? condition : .failing {
         case .starting: .starting
         case .unlisted: .notListed
         case .leaving: .leaving
@@ -150,7 +181,9 @@ extension ClusterHealthState {
                 finding.issue = .serverListedAsAgent
                 return finding
             }
-            guard machine.role == .agent, !machine.isReady, hasQuorum else { return nil }
+            guard machine.role == .agent, !machine.isReady, !machine.isLeaving, hasQuorum,
+                machine.standing?.obstacle != .becomesServer
+            else { return nil }
             finding.issue = failure(of: agent.node, as: .agent)
             return finding
         }

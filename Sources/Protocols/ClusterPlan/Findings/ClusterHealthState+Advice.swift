@@ -1,42 +1,131 @@
 import MeshBase
 
-/// A step that removes a member or discards data. A remedy suggests one only as a last resort.
-package enum DestructiveStep: Hashable, Sendable {
-    /// `cluster remove`
-    case remove
-    /// `cluster rejoin`
-    case rejoin
-    /// `cluster restore --without`, for every absent server.
-    case restoreWithoutUnreachable
-    /// `cluster restore` on another server.
-    case restoreElsewhere
-    /// `cluster restore SNAPSHOT`
-    case restoreSnapshot
-    /// The datastore's own procedure for a lost quorum.
-    case manualRecovery
-}
-
-/// The one place that decides whether a finding may advise a destructive step. None does while the
-/// member list may be outdated, or while a machine involved may still be starting.
+/// The remedies for cluster findings.
 extension ClusterHealthState {
-    func lastResort(for finding: ClusterFinding) -> DestructiveStep? {
-        switch finding.issue {
-        case .quorumLost:
-            let isAnyBooting = unreachableServers.contains(where: mayBeBooting)
-            guard isMemberListReliable, isMajorityUnreachable, !unreachableServers.isEmpty,
-                !isAnyBooting
-            else {
-                return nil
+    func remedy(for finding: ClusterFinding) -> Remedy {
+        safeRemedy(for: finding).or(lastResort(for: finding) ?? Remedy())
+    }
+
+    func named(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: hostname(id)) }
+
+    private func wait(because reason: String) -> Remedy {
+        Remedy(.wait(ClusterTiming.bootLimit, because: reason))
+    }
+
+    private func safeRemedy(for finding: ClusterFinding) -> Remedy {
+        let (machine, target) = (finding.subject, finding.target)
+        return switch finding.issue {
+        case .quorumLost where unreachableServers.isEmpty:
+            Remedy(.manual("check the datastore's log on each server"))
+        case .quorumLost: Remedy(.start(unreachableServers.map(named)))
+        case .quorumUnknown:
+            Remedy(.manual("check this machine's network connection"))
+                .or(.start(unreachableServers.map(named)), "if it works")
+        case .serverAbsent: Remedy(.start([machine]))
+        case .agentAbsent: Remedy(.start([machine]), "unless it is off on purpose")
+        case .memberUnknown: Remedy(.start([machine]), "if that machine still exists")
+        case .serverFails where !finding.isOwn:
+            Remedy(.run(.doctor, on: target), "unless it is starting")
+        case .serverFails, .foundingFails:
+            Remedy(
+                .manual(
+                    "fix that error (the datastore's log has the details); the node retries "
+                        + "automatically"))
+        case .starting, .maintenance:
+            wait(because: "`edgevpn-swift wait-for cluster` returns when the datastore is ready")
+        case .notListed: wait(because: "a server that was removed rejoins automatically")
+        case .leaving: wait(because: "another server removes this machine as soon as one is ready")
+        case .notConfigured:
+            Remedy(.configure(.cluster(datastore), on: target))
+                .or(.configure(.automaticRole, on: target), "if it has \"role: none\"")
+        case .serverStalled, .agentFails:
+            Remedy(.manual("check the datastore's log on \(target.text)"))
+        case .serverListedAsAgent: Remedy(.restartDatastore([machine]))
+        case .tokenNotLoaded: Remedy(.restartDatastore(serversRejectingToken.map(named)))
+        case .memberRevoked:
+            canRemove ? Remedy() : Remedy(.manual("make sure that the other servers are ready"))
+        case .joinFails(let obstacle): remedy(for: obstacle, finding)
+        case .revoked:
+            Remedy(
+                .manual(
+                    "stop this node; to rejoin, it needs an empty state directory and a valid token"
+                ))
+        case .serversMissing(let present, let wanted, let promotion):
+            remedy(for: promotion, missing: wanted - present)
+        }
+    }
+
+    private func remedy(for obstacle: JoinObstacle, _ finding: ClusterFinding) -> Remedy {
+        let target = finding.target
+        return switch obstacle {
+        case .none, .becomesServer: Remedy()
+        case .noServer, .postponed: Remedy(.run(.doctor, on: .server))
+        case .noPlace:
+            Remedy(.configure(.automaticRole, on: target), "if it may be an agent")
+                .or(.manual("free a slot with `edgevpn-swift cluster leave` on a server"))
+        case .notNamed: Remedy(.useToken(.voter(finding.machine ?? node), on: target))
+        case .deniedByPolicy:
+            Remedy(.addToAccessPolicy(finding.subject, list: "cluster.servers or cluster.agents"))
+                .or(.manual("start \(target.text) without --cluster"))
+        case .addressInUse:
+            Remedy(
+                .manual("remove it with `edgevpn-swift cluster remove`"),
+                "if the member that has the address is permanently lost")
+        case .refused: Remedy(.manual("check the node's log on \(target.text)"))
+        case .startFails:
+            Remedy(
+                .manual(
+                    "check the datastore's log on \(target.text), and that its binary is "
+                        + "installed and its ports are free"))
+        case .foreignDatastore:
+            Remedy(
+                .manual(
+                    "stop that datastore, move its data elsewhere, and restart the node on "
+                        + target.text))
+        case .alarm, .other: finding.isOwn ? alarmRemedy : Remedy(.run(.doctor, on: target))
+        }
+    }
+
+    private func remedy(for promotion: AgentPromotion, missing: Int) -> Remedy {
+        switch promotion {
+        case .complete: return Remedy()
+        case .joining: return wait(because: "a machine is joining as a server")
+        case .promotionCandidate(let id):
+            let agent = id == node ? "this agent" : "agent \(hostname(id))"
+            return wait(because: "\(agent) will be promoted in a few minutes")
+        case .postponed where !agents.isEmpty:
+            return wait(because: "an agent can be promoted once all servers are ready")
+        case .postponed, .nobody:
+            let fixed = agents.map(\.node).filter { id in
+                siteFacts[id]?.preference == .agent
+                    && machines[id].map { $0.presence == .here && $0.mayServe } == true
             }
-            return isRestorable ? .restoreWithoutUnreachable : .manualRecovery
+            let addition = Remedy(.addMachines(missing))
+            return fixed.isEmpty
+                ? addition : addition.or(.configure(.automaticRole, on: .oneOf(fixed.map(named))))
+        }
+    }
+
+    /// The one place that advises removing a member or discarding data. It does neither while the
+    /// member list may be outdated, or while a machine involved may still be starting.
+    private func lastResort(for finding: ClusterFinding) -> Remedy? {
+        let removal = Remedy.Action.run(
+            .clusterRemove(finding.memberName ?? finding.name), on: .server)
+        let removalIfLost = Remedy(removal, "if it is permanently lost")
+        switch finding.issue {
+        case .quorumLost, .quorumUnknown: return quorumRecovery
+        case .agentAbsent where areAgentsSelfReported:
+            return Remedy(.run(.doctor, on: .server), "if it is permanently lost")
+                .or(.run(.forget(finding.subject), on: .admin), "if it has been removed")
         case .serverAbsent, .agentAbsent:
-            return canRemove && finding.machine.map(mayBeBooting) == false ? .remove : nil
-        case .memberUnknown: return canRemove && !hasJustStarted ? .remove : nil
-        case .memberRevoked: return canRemove ? .remove : nil
+            return canRemove && finding.machine.map(mayBeBooting) == false ? removalIfLost : nil
+        case .memberUnknown: return canRemove && !hasJustStarted ? removalIfLost : nil
+        case .memberRevoked: return canRemove ? Remedy(removal) : nil
         case .serverFails, .notListed: return finding.isOwn ? ownRepair : nil
-        case .serverListedAsAgent: return canRemove && !hasJustStarted ? .rejoin : nil
+        case .serverListedAsAgent:
+            return canRemove && !hasJustStarted ? rejoin(finding.target) : nil
         case .starting, .leaving, .serverStalled, .agentFails, .joinFails, .foundingFails, .revoked,
-            .serversMissing:
+            .serversMissing, .maintenance, .notConfigured, .tokenNotLoaded:
             return nil
         }
     }
@@ -45,10 +134,44 @@ extension ClusterHealthState {
 
     private func mayBeBooting(_ node: NodeID) -> Bool { machines[node]?.mayBeBooting ?? false }
 
-    private var ownRepair: DestructiveStep? {
-        if othersHaveQuorum { return isCrashLooping || isOutageLong ? .rejoin : nil }
-        guard isCrashLooping, isRestorable, unreachableServers.isEmpty else { return nil }
-        if voters.map(\.node) == [node] { return .restoreSnapshot }
-        return isOutageLong && isMemberListReliable ? .restoreElsewhere : nil
+    private func rejoin(_ target: Remedy.Target) -> Remedy {
+        Remedy(.run(.clusterRejoin, on: target), "if the problem persists")
     }
+
+    private var quorumRecovery: Remedy? {
+        // A revoked or forgotten server is no longer in the mesh, but still counts as a voter.
+        let unknown = voters.filter { $0.node == nil }.map { Remedy.Machine(nil, name: $0.name) }
+        let lost = unreachableServers.map(named) + unknown
+        guard isMemberListReliable, isMajorityUnreachable, !lost.isEmpty,
+            !unreachableServers.contains(where: mayBeBooting), unknown.isEmpty || !hasJustStarted
+        else { return nil }
+        let condition =
+            "if \(lost.names(joinedBy: "and")) \(lost.count == 1 ? "is" : "are") permanently lost"
+        let remaining = voters.compactMap(\.node).filter { machines[$0]?.presence == .here }
+        guard !remaining.isEmpty else { return Remedy(.run(.doctor, on: .server)) }
+        guard isRestorable else {
+            return Remedy(
+                .manual("follow the datastore's manual to recover from one server"), condition)
+        }
+        return Remedy(
+            .run(.clusterRestore(without: lost), on: .oneOf(remaining.map(named))), condition)
+    }
+
+    private var ownRepair: Remedy? {
+        if othersHaveQuorum { return isCrashLooping || isOutageLong ? rejoin(.thisMachine) : nil }
+        guard isCrashLooping, isRestorable, unreachableServers.isEmpty else { return nil }
+        if voters.map(\.node) == [node] {
+            return Remedy(.run(.clusterRestoreSnapshot, on: .thisMachine), "if the data is damaged")
+        }
+        let others = voters.compactMap(\.node).filter { $0 != node }.map(named)
+        guard isOutageLong, isMemberListReliable, !others.isEmpty else { return nil }
+        return Remedy(
+            .run(.clusterRestore(without: []), on: .oneOf(others)),
+            "if only this machine's data is damaged")
+    }
+}
+
+extension ClusterFinding {
+    var subject: Remedy.Machine { Remedy.Machine(machine, name: name) }
+    var target: Remedy.Target { isOwn ? .thisMachine : .machine(subject) }
 }

@@ -28,6 +28,10 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var mayServe: Bool
         /// Whether it has not been seen since this node's recent start, or shut down recently.
         package var mayBeBooting: Bool
+        /// See ``Observation/rejectsServerToken``.
+        package var rejectsServerToken: Bool = false
+        /// Whether another machine has asked to be removed, which the member list shows later.
+        package var isLeaving: Bool = false
 
         package init(
             name: String, presence: MachinePresence = .here, role: DatastoreRole? = nil,
@@ -94,7 +98,15 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var hasJustStarted = false
     /// Whether ``members`` is the newest list that can be expected.
     package var isMemberListReliable = true
+    /// Whether ``agents`` comes from the agents' own reports, which outlast their removal.
+    package var areAgentsSelfReported: Bool = false
     package var siteFacts: [NodeID: SiteFact] = [:]
+    /// The server whose maintenance has made progress recently.
+    package var maintainer: NodeID?
+    /// The cluster's value of `--cluster`.
+    package var datastore: String = ""
+    /// The remedy for this node's bootstrap alarm.
+    package var alarmRemedy: Remedy = Remedy()
 
     package init(node: NodeID) { self.node = node }
 }
@@ -107,7 +119,8 @@ extension ClusterHealthState {
     /// Whether the member's node is reachable and has not reported a datastore failure.
     package func answers(_ member: Member) -> Bool {
         guard let machine = member.node.flatMap({ machines[$0] }) else { return false }
-        return machine.presence == .here && (machine.isReady || machine.role != .server)
+        return machine.presence == .here
+            && (machine.isReady || machine.isLeaving || machine.role != .server)
     }
 
     /// The number of responsive voters.
@@ -125,6 +138,12 @@ extension ClusterHealthState {
     /// The number of responding voters to report. Reachable servers cannot work without a quorum,
     /// so they do not count as failed while the majority is unreachable.
     package var responding: Int { isMajorityUnreachable ? present : answering }
+
+    var serversRejectingToken: [NodeID] {
+        voters.filter(answers).compactMap(\.node).filter {
+            machines[$0]?.rejectsServerToken == true
+        }
+    }
 
     /// The unreachable servers.
     var unreachableServers: [NodeID] {
@@ -157,14 +176,17 @@ extension ClusterHealthState {
             $0.presence == .here && $0.standing?.obstacle == .becomesServer
         }
         if isUnderWay { return .joining }
-        guard isMemberListReliable,
+        guard isMemberListReliable, serversRejectingToken.isEmpty,
             members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
         else { return .postponed }
         let promotionCandidates = machines.filter { _, machine in
             machine.presence == .here && machine.role == .agent && machine.isReady
-                && machine.mayServe && machine.standing?.preference == .auto
+                && machine.mayServe && [.auto, .server].contains(machine.standing?.preference)
         }
-        if let best = bestServer(among: Array(promotionCandidates.keys)) {
+        let configured = promotionCandidates.filter { $1.standing?.preference == .server }
+        if let best = bestServer(
+            among: Array((configured.isEmpty ? promotionCandidates : configured).keys))
+        {
             return .promotionCandidate(best)
         }
         // An agent's member list lags behind what the new servers report.

@@ -72,13 +72,23 @@ package struct UpkeepFinding: Codable, Hashable, Sendable {
     /// One sentence without a final period.
     package var problem: String
     package var remedy: String
+
+    package init(_ diagnostic: Diagnostic) {
+        (problem, remedy) = (diagnostic.text, diagnostic.remedy.text)
+    }
+}
+
+extension Diagnostic {
+    package init(upkeep text: String, fix: String) {
+        self.init(code: "upkeep", level: .note, text: text, remedy: Remedy(.manual(fix)))
+    }
 }
 
 extension MaintenanceReport {
     /// - Parameters:
     ///   - now: seconds since 1970 by this machine's clock.
     ///   - host: the machine's name.
-    package func findings(at now: UInt64, host: String) -> [UpkeepFinding] {
+    package func findings(at now: UInt64, host: String) -> [Diagnostic] {
         [
             snapshotFinding(now, host), certificateFinding(now, host), caExpiryFinding(now),
             imagesFinding(host),
@@ -88,32 +98,32 @@ extension MaintenanceReport {
     /// Returns a finding if the machines run different K3s versions.
     package static func versionFinding(
         _ versions: [(host: String, version: String)]
-    ) -> UpkeepFinding? {
+    ) -> Diagnostic? {
         let hosts = Dictionary(grouping: versions.filter { !$0.version.isEmpty }, by: \.version)
         guard hosts.count > 1 else { return nil }
         let groups = hosts.keys.sorted().map { version in
             "\(version) on \((hosts[version] ?? []).map(\.host).sorted().joined(separator: ", "))"
         }
-        return UpkeepFinding(
-            problem: "K3s versions differ: \(groups.joined(separator: " and "))",
-            remedy: "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
+        return Diagnostic(
+            upkeep: "K3s versions differ: \(groups.joined(separator: " and "))",
+            fix: "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
                 + "machines")
     }
 
-    private func imagesFinding(_ host: String) -> UpkeepFinding? {
+    private func imagesFinding(_ host: String) -> Diagnostic? {
         guard lacksImages else { return nil }
-        return UpkeepFinding(
-            problem: "K3s on \(host) has no container images and cannot pull any",
-            remedy: "without Internet access, run `edgevpn-swift install --k3s-images FILE` there "
+        return Diagnostic(
+            upkeep: "K3s on \(host) has no container images and cannot pull any",
+            fix: "without Internet access, run `edgevpn-swift install --k3s-images FILE` there "
                 + "with the images for its K3s version, and restart K3s")
     }
 
-    private func snapshotFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
+    private func snapshotFinding(_ now: UInt64, _ host: String) -> Diagnostic? {
         guard let since else { return nil }
         guard takesSnapshots else {
-            return UpkeepFinding(
-                problem: "datastore snapshots are disabled on \(host)",
-                remedy: "remove `etcd-disable-snapshots` from the K3s configuration there")
+            return Diagnostic(
+                upkeep: "datastore snapshots are disabled on \(host)",
+                fix: "remove `etcd-disable-snapshots` from the K3s configuration there")
         }
         // Report only after two consecutive missed snapshots.
         let limit = 2 * UInt64(interval) + 3_600
@@ -122,27 +132,27 @@ extension MaintenanceReport {
         let age = newestSnapshot.map {
             "is \(MaintenanceReport.words(now > $0 ? now - $0 : 0)) old"
         }
-        return UpkeepFinding(
-            problem: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
-            remedy: "search the datastore log there for `snapshot`, and check for a full disk")
+        return Diagnostic(
+            upkeep: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
+            fix: "search the datastore log there for `snapshot`, and check for a full disk")
     }
 
-    private func certificateFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
+    private func certificateFinding(_ now: UInt64, _ host: String) -> Diagnostic? {
         guard let end = certificateExpiry, end < now + MaintenanceReport.notice else { return nil }
-        return UpkeepFinding(
-            problem: end <= now
+        return Diagnostic(
+            upkeep: end <= now
                 ? "K3s certificates on \(host) have expired"
                 : "K3s certificates on \(host) expire in \(MaintenanceReport.words(end - now))",
-            remedy: "restart K3s there to renew them")
+            fix: "restart K3s there to renew them")
     }
 
-    private func caExpiryFinding(_ now: UInt64) -> UpkeepFinding? {
+    private func caExpiryFinding(_ now: UInt64) -> Diagnostic? {
         guard let end = caExpiry, end < now + MaintenanceReport.notice else { return nil }
-        return UpkeepFinding(
-            problem: end <= now
+        return Diagnostic(
+            upkeep: end <= now
                 ? "the cluster CA has expired"
                 : "the cluster CA expires in \(MaintenanceReport.words(end - now))",
-            remedy: "K3s does not renew the CA automatically; see `k3s certificate rotate-ca`")
+            fix: "K3s does not renew the CA automatically; see `k3s certificate rotate-ca`")
     }
 
     /// Formats a duration, such as `3 days`, `5 h` or `20 min`.

@@ -244,7 +244,7 @@ package struct RestoreCoordinator: Sendable {
                 .warning("ignoring a restore request from \(owner.short), which is not a server"))
             return []
         case .hold:
-            actions.append(.warning("stopping the datastore: \(name) is restoring the cluster"))
+            actions.append(.notice("stopping the datastore: \(name) is restoring the cluster"))
             let reason =
                 "the datastore is stopped while \(name) restores the cluster; if \(name) is lost, "
                 + "run `edgevpn-swift cluster restore --without \(name)` here"
@@ -255,7 +255,7 @@ package struct RestoreCoordinator: Sendable {
             ]
         case .join:
             actions.append(
-                .warning(
+                .notice(
                     "\(name) restored the cluster; moving the local data to a backup directory"))
             let reason = "the cluster was restored on \(name)"
             return abandonRun(for: name) + [

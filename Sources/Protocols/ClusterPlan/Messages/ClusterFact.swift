@@ -19,6 +19,10 @@ package struct RoleFact: Hashable, Sendable {
     package var role: DatastoreRole
     /// A server that admits joiners, or an agent whose certificate works.
     package var isReady: Bool
+    /// See ``Observation/rejectsServerToken``.
+    package var rejectsServerToken: Bool = false
+    /// Whether it is not ready because it has asked to be removed.
+    var isLeaving: Bool = false
     package var name: String
 
     package init(cluster: ClusterIdentity, role: DatastoreRole, isReady: Bool, name: String) {
@@ -33,7 +37,7 @@ package struct RoleFact: Hashable, Sendable {
         writer.write(UInt8(1))
         writer.write(cluster)
         writer.write(role.rawValue)
-        writer.write(UInt8(isReady ? 1 : 0))
+        writer.write(UInt8((isReady ? 1 : 0) | (rejectsServerToken ? 2 : 0) | (isLeaving ? 4 : 0)))
         writer.write(shortText: name)
         return writer.bytes
     }
@@ -43,7 +47,9 @@ package struct RoleFact: Hashable, Sendable {
         guard try reader.readByte() == 1 else { throw .field("version") }
         cluster = try reader.readCluster()
         role = try reader.readCase("role")
-        isReady = try reader.readByte() & 1 != 0
+        let flags = try reader.readByte()
+        (isReady, rejectsServerToken) = (flags & 1 != 0, flags & 2 != 0)
+        isLeaving = flags & 4 != 0
         name = try reader.readShortText()
     }
 }

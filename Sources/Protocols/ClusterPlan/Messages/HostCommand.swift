@@ -194,6 +194,8 @@ package struct Observation: Codable, Hashable, Sendable {
     package var agents: [ClusterAgent]
     /// Agents that the datastore knows by name and address only.
     package var clients: [DatastoreClient]
+    /// Whether this server would reject a new server, because it runs with a token that was rotated.
+    package var rejectsServerToken: Bool = false
 
     package init(
         isHealthy: Bool, members: [DatastoreMember], agents: [ClusterAgent],

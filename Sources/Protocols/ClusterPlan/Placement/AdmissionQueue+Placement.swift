@@ -1,7 +1,7 @@
 import MeshBase
 
-/// Gives a free server slot to the best-placed machine that is waiting to join. Machines at one site
-/// rate the same, so none of them waits.
+/// Gives a free server slot to a machine with `role: server`, or else to the best-placed machine that
+/// is waiting to join. Machines at one site rate the same, so none of them waits for another.
 extension AdmissionQueue {
     /// How long a slot is held for a better machine: several of its retries.
     private static let holdLimit: Duration = .seconds(20)
@@ -35,23 +35,30 @@ extension AdmissionQueue {
         // The last probe may predate a grant.
         let granted = grants.filter { $0.parts.first?.role == .server }.map(\.joiner)
         let servers = Set(listed.compactMap(members.machine) + granted).sorted()
-        guard max(listed.count, servers.count) < mesh.wantedServers else {
+        let freeSlots = mesh.wantedServers - max(listed.count, servers.count)
+        guard freeSlots > 0 else {
             slotHeldSince = nil
             return false
         }
-        guard mesh.siteFacts[joiner] != nil, !servers.contains(joiner) else { return false }
+        guard !servers.contains(joiner) else { return false }
         let map = mesh.siteMap
-        let cost = map.cost(of: servers + [joiner])
-        let hasRival = map.facts.contains { id, fact in
+        let waiting = map.facts.filter { id, _ in
             let obstacle = mesh.joinStatuses[id]?.obstacle ?? .none
-            return fact.acceptsServerRole && !fact.isUnsuitable && !servers.contains(id)
-                && map.sites[id] != map.sites[joiner]
+            return !servers.contains(id)
                 && mesh.peers[id].map { $0.isPresent && $0.mayServe } == true
-                && mesh.roleFacts[id]?.cluster != members.shownCluster
-                && [.none, .becomesServer, .postponed].contains(obstacle)
-                && map.cost(of: servers + [id]) < cost
+                && [.none, .becomesServer, .postponed, .noPlace].contains(obstacle)
+                && (mesh.roleFacts[id]?.cluster != members.shownCluster
+                    || obstacle == .becomesServer)
         }
-        guard hasRival else { return false }
+        let cost = map.cost(of: servers + [joiner])
+        let hasRival =
+            map.facts[joiner] != nil
+            && waiting.contains { id, fact in
+                fact.acceptsServerRole && !fact.isUnsuitable && map.sites[id] != map.sites[joiner]
+                    && map.cost(of: servers + [id]) < cost
+            }
+        guard hasRival || waiting.values.count(where: { $0.preference == .server }) >= freeSlots
+        else { return false }
         // Servers join one at a time, so the rival's time starts when the previous join ends.
         let isJoining = listed.count(where: \.isVoter) < servers.count
         let since = isJoining ? now : slotHeldSince ?? now

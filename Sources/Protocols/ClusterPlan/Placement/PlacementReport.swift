@@ -22,7 +22,7 @@ package struct PlacementReport: Hashable, Sendable {
     package var sites: [NodeID: String] = [:]
     package var issues: [Issue] = []
     /// A note for the operator about each issue. The cluster works.
-    package var findings: [Finding] = []
+    package var findings: [Diagnostic] = []
     /// The moves that resolve the findings; empty if there are none that do.
     package var moves: [ServerMove] = []
 
@@ -41,9 +41,9 @@ extension ClusterHealthState {
         guard !report.issues.isEmpty else { return report }
         report.moves = hasExtra ? removal(from: servers, map) : moves(from: servers, map)
         report.findings = report.issues.map { issue in
-            Finding(
+            Diagnostic(
                 code: issue.code, level: .note, text: text(issue, servers, map),
-                fix: remedy(issue, report.moves))
+                remedy: remedy(issue, report.moves))
         }
         return report
     }
@@ -136,21 +136,20 @@ extension ClusterHealthState {
         }
     }
 
-    private func remedy(_ issue: PlacementReport.Issue, _ moves: [ServerMove]) -> String {
-        let options = moves.map { " --from \(hostname($0.from)) --to \(hostname($0.to))" }
-        let command =
-            moves.isEmpty ? nil : "run `edgevpn-swift cluster move\(options.joined())` on a server"
-        switch issue {
-        case .criticalSite:
-            return command
-                ?? "to survive the loss of any site, the cluster needs machines at three sites, "
-                + "with this release and \"role: auto\"; if the sites are wrong, set --site"
-        case .criticalRelay:
-            return command
-                ?? "add another machine with a public address, or forward a UDP port to each server"
-        case .extraServer:
-            return "unless a move is in progress, "
-                + (command ?? "run `edgevpn-swift cluster leave` on one server")
-        }
+    private func remedy(_ issue: PlacementReport.Issue, _ moves: [ServerMove]) -> Remedy {
+        let withoutMoves =
+            switch issue {
+            case .criticalSite:
+                "to survive the loss of any site, the cluster needs machines at three sites, "
+                    + "with this release and \"role: auto\"; if the sites are wrong, set --site"
+            case .criticalRelay:
+                "add another machine with a public address, or forward a UDP port to each server"
+            case .extraServer: "run `edgevpn-swift cluster leave` on one server"
+            }
+        let move = Remedy.Command.clusterMove(
+            from: moves.map { named($0.from) }, to: moves.map { named($0.to) })
+        return Remedy(
+            moves.isEmpty ? .manual(withoutMoves) : .run(move, on: .server),
+            issue == .extraServer ? "unless a move is in progress" : nil)
     }
 }

@@ -18,6 +18,7 @@ package enum ServerMoveError: Error, Hashable, Sendable {
     /// A server is missing, down or joining.
     case unhealthy
     case extraServer
+    case tokenNotLoaded
     case unknown(String)
     case repeated(String)
     case notServer(String)
@@ -33,6 +34,7 @@ package enum ServerMoveError: Error, Hashable, Sendable {
         case .unhealthy:
             "a server is missing, down or still joining, so a move would risk the quorum"
         case .extraServer: "the cluster has an extra server from an unfinished move"
+        case .tokenNotLoaded: ClusterRejoinError.tokenNotLoaded.text
         case .unknown(let name): "no machine is named \(name)"
         case .repeated(let name): "\(name) is listed more than once"
         case .notServer(let name): "\(name) is not a server"
@@ -48,7 +50,8 @@ package enum ServerMoveError: Error, Hashable, Sendable {
         switch self {
         case .notServing: "run the command on a healthy server"
         case .inProgress: "wait for it to finish"
-        case .unhealthy, .extraServer: "follow the advice of `edgevpn-swift doctor` first"
+        case .unhealthy, .extraServer, .tokenNotLoaded:
+            "follow the advice of `edgevpn-swift doctor` first"
         case .unknown, .notServer, .notAgent:
             "run `edgevpn-swift cluster status` to list the servers and agents"
         case .repeated: "list each machine once"
@@ -87,6 +90,7 @@ extension MemberView {
         guard isReadyServer else { throw .notServing }
         let servers = votingServers
         guard areAllServersReady, servers.count >= mesh.wantedServers else { throw .unhealthy }
+        guard !isServerTokenRejected else { throw .tokenNotLoaded }
         var seen: Set<NodeID> = []
         for id in moves.flatMap({ [$0.from, $0.to] }) where !seen.insert(id).inserted {
             throw .repeated(hostname(id))

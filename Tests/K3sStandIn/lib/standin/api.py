@@ -190,6 +190,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.kubelet(k3s)
         if path == "/v1-k3s/server-bootstrap" and is_server:
             return self.answer(200, bootstrap_files(k3s.tls))
+        if path == "/v1-k3s/encrypt/status" and is_server:
+            return self.answer(200, {})
         if path == "/db/info" and is_server:
             return self.answer(200, {"members": k3s.store.members()})
         if path == "/readyz" and (is_admin or name.startswith("system:node:")):

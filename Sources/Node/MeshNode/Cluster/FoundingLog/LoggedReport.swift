@@ -128,6 +128,7 @@ extension Observation {
         let agents = words(agents) { "\(quoted($0.name)) \($0.node)" }
         let clients = words(clients) { "\(quoted($0.name)) \(word($0.ipv4))" }
         return "\(word(isHealthy)) \(members) \(agents) \(clients)"
+            + (rejectsServerToken ? " \(word(true))" : "")
     }
 
     fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
@@ -147,5 +148,6 @@ extension Observation {
                     name: try words.text(),
                     ipv4: try words.optional { words throws(LogParseError) in try words.address() })
             })
+        rejectsServerToken = try words.lastFlag()
     }
 }

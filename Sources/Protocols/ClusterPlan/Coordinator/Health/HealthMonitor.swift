@@ -90,6 +90,8 @@ struct HealthMonitor: Sendable {
                 isReady: fact?.isReady ?? true, standing: mesh.joinStatuses[id],
                 mayServe: peer.mayServe,
                 mayBeBooting: mesh.mayBeBooting(id, presence, at: now))
+            machines[id]?.rejectsServerToken = fact?.rejectsServerToken ?? false
+            machines[id]?.isLeaving = id != mesh.configuration.node && fact?.isLeaving == true
         }
         let condition = condition(lifecycle, view, at: now)
         if mesh.isParticipating {
@@ -136,6 +138,10 @@ struct HealthMonitor: Sendable {
             }
         }
         evidence.condition = condition
+        evidence.areAgentsSelfReported = !view.canListMembers || observed.last == nil
+        evidence.maintainer = mesh.maintenance.flatMap {
+            now - $0.at < ClusterTiming.bootLimit ? $0.server : nil
+        }
         evidence.siteFacts = mesh.siteFacts
         evidence.isCrashLooping = outage?.isCrashLoop ?? false
         evidence.isOutageLong = outage?.isLong(at: now) ?? false

@@ -5,10 +5,13 @@ package enum ClusterRejoinError: Error, Hashable, Sendable {
     case notInside
     /// The data on this machine may be the only usable copy.
     case noQuorum
+    case tokenNotLoaded
 
     package var text: String {
         switch self {
         case .notInside: "this machine is not a server or an agent of the cluster"
+        case .tokenNotLoaded:
+            "the servers have not loaded the rotated server token, so no server can join"
         case .noQuorum:
             "the other servers have no quorum, so the cluster may need the data on this machine"
         }
@@ -30,6 +33,7 @@ extension Lifecycle {
         switch stage {
         case .running(let cluster, let role), .restarting(let cluster, let role):
             guard members(in: mesh).othersHaveQuorum else { throw .noQuorum }
+            if role == .server, members(in: mesh).isServerTokenRejected { throw .tokenNotLoaded }
             let reason = "an operator ran `cluster rejoin`"
             beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
         case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,

@@ -31,6 +31,11 @@ extension MemberView {
         return servers.filter { $0 != mesh.configuration.node }.sorted()
     }
 
+    /// Whether a new server's join would fail. No machine may then give up its data to join again.
+    var isServerTokenRejected: Bool {
+        readyServers.contains { mesh.roleFacts[$0]?.rejectsServerToken == true }
+    }
+
     /// The IPv4 addresses of the servers to contact.
     var serverAddresses: [IPAddress] {
         (mesh.founding.readyCluster.map(contactableServers) ?? []).compactMap {

@@ -25,6 +25,8 @@ struct MeshView: Sendable {
     private(set) var conflicts: [NodeID: Bytes32] = [:]
     /// When this run started. Peers may be undiscovered shortly afterward.
     var startedAt: BootInstant?
+    /// The last step of planned maintenance. It affects only findings.
+    var maintenance: (server: NodeID, at: BootInstant)?
 
     mutating func replacePeers(with list: [ClusterPeer], at now: BootInstant) {
         peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })

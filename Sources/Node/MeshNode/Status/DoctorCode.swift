@@ -1,9 +1,8 @@
-import HostNetwork
-import MeshNode
+import MeshBase
 
 /// The stable identifier of a finding. Scripts depend on the raw values, so they never change.
 ///
-/// The cluster's own findings keep the codes of ``Finding``.
+/// The cluster's own findings keep the codes of ``ClusterFinding``.
 package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case nodeUnreachable = "node-unreachable"
     case nodeForbidden = "node-forbidden"
@@ -26,6 +25,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case stateNotSaved = "state-not-saved"
     case ledgerQuarantine = "ledger-quarantine"
     case reloadFailed = "reload-failed"
+    case configIgnored = "config-ignored"
     case nodeWarning = "node-warning"
 
     case nodePending = "node-pending"
@@ -47,6 +47,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case policyActive = "policy-active"
     case policyUnreadable = "policy-unreadable"
     case policyIsolates = "policy-isolates"
+    case policyOutdated = "policy-outdated"
     case policyDeniesExit = "policy-denies-exit"
     case policyNotEnforced = "policy-not-enforced"
     case trafficDenied = "traffic-denied"
@@ -146,12 +147,13 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case otherEtcd = "other-etcd"
 
     /// The section that reports the code. A finding about the host specifies its own.
-    var section: String {
+    package var section: String {
         switch self {
         case .nodeUnreachable, .nodeForbidden, .nodeUnresponsive, .nodeRequestFailed, .nodeOutdated,
             .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
+            .configIgnored,
             .nodeWarning, .notJoined:
             "node"
         case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
@@ -159,7 +161,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .adminQuotaExceeded, .adminLogFull, .awaitingOwner, .adminQuotaLow, .secretsNotReplaced,
             .invitationUnused:
             "membership"
-        case .policyActive, .policyUnreadable, .policyIsolates, .policyDeniesExit,
+        case .policyActive, .policyUnreadable, .policyIsolates, .policyOutdated, .policyDeniesExit,
             .policyNotEnforced, .trafficDenied:
             "access"
         case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
@@ -195,37 +197,18 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    init(_ kind: NodeWarning.Kind) {
-        self =
-            switch kind {
-            case .revoked: .nodeRevoked
-            case .duplicateIdentity: .duplicateIdentity
-            case .addressRange: .addressRange
-            case .duplicateAddress: .duplicateAddress
-            case .duplicateHostname: .duplicateHostname
-            case .recordLimit: .dnsZoneFull
-            case .differentMesh: .differentMesh
-            case .notJoined: .notJoined
-            case .unresolvedPeer: .peerUnresolved
-            case .stateNotSaved: .stateNotSaved
-            case .quarantine: .ledgerQuarantine
-            case .unreadablePolicy: .policyUnreadable
-            }
+}
+
+extension Diagnostic {
+    package init(_ code: DoctorCode, _ level: Level, _ text: String, remedy: Remedy) {
+        self.init(
+            code: code.rawValue, section: code.section, level: level, text: text, remedy: remedy)
     }
 
-    init(_ kind: HostFinding.Kind) {
-        self =
-            switch kind {
-            case .changeFailed: .hostChangeFailed
-            case .unreadable: .hostUnreadable
-            case .ipv6Disabled: .ipv6Disabled
-            case .firewallDrops: .forwardingBlocked
-            case .noSubnetRoute: .subnetRouteMissing
-            case .noDefaultRoute: .exitNoDefaultRoute
-            case .noExitDNS: .exitNoDNS
-            case .uplinkNotForwarded: .exitUplinkHosts
-            case .policyRule: .exitPolicyRule
-            case .staticRoute: .exitStaticRoute
-            }
+    /// Creates a finding whose fix, if any, is a ``Remedy/Action/manual(_:)`` step.
+    package init(_ code: DoctorCode, _ level: Level, _ text: String, fix: String? = nil) {
+        self.init(code, level, text, remedy: fix.map { Remedy(.manual($0)) } ?? Remedy())
     }
+
+    package func has(_ code: DoctorCode) -> Bool { self.code == code.rawValue }
 }

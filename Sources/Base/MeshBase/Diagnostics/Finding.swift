@@ -1,7 +1,7 @@
-/// A diagnostic about the cluster. The API publishes it under this name, with these fields.
+/// The form in which the API publishes a ``Diagnostic`` about the cluster.
 package struct Finding: Codable, Hashable, Sendable {
     /// In order of increasing severity.
-    package enum Level: String, Codable, Hashable, Sendable, CaseIterable, Comparable {
+    package enum Level: String, Codable, Hashable, Sendable, CaseIterable {
         /// No action is needed now.
         case note
         /// Something is broken, but the cluster is still available.
@@ -9,9 +9,6 @@ package struct Finding: Codable, Hashable, Sendable {
         /// The cluster is unavailable, or this machine is not part of it.
         case outage
 
-        package static func < (left: Level, right: Level) -> Bool {
-            allCases.prefix { $0 != right }.contains(left)
-        }
     }
 
     /// A machine-readable code, such as `quorum-lost` or `server-down`.
@@ -24,15 +21,4 @@ package struct Finding: Codable, Hashable, Sendable {
     package var text: String
     package var fix: String
 
-    package init(
-        code: String, level: Level, machine: String? = nil, hostname: String? = nil, text: String,
-        fix: String
-    ) {
-        self.code = code
-        self.level = level
-        self.machine = machine
-        self.hostname = hostname
-        self.text = text
-        self.fix = fix
-    }
 }

@@ -1,0 +1,99 @@
+/// What an operator does about a finding. The printed fix derives from it, and the simulator's
+/// operator carries it out.
+package struct Remedy: Hashable, Sendable {
+    package struct Machine: Hashable, Sendable {
+        /// `nil` for a datastore member that is not in the mesh.
+        package var id: NodeID?
+        package var name: String
+
+        package init(_ id: NodeID?, name: String) { (self.id, self.name) = (id, name) }
+    }
+
+    /// Where to act.
+    package enum Target: Hashable, Sendable {
+        /// The machine that reports the finding.
+        case thisMachine
+        case oneOf([Machine])
+        case server
+        case voter
+        /// A member on which the admin key is available.
+        case admin
+
+        package static func machine(_ machine: Machine) -> Target { .oneOf([machine]) }
+    }
+
+    /// A subcommand of `edgevpn-swift`.
+    package enum Command: Hashable, Sendable {
+        case doctor
+        case set(Option)
+        case admit(NodeID)
+        case forget(Machine)
+        case clusterInit, clusterTakeover, clusterRejoin, clusterRestoreSnapshot
+        case clusterReset(evenIfReady: Bool)
+        case clusterKeep(founder: Machine)
+        /// The value is the machine's name in the datastore.
+        case clusterRemove(String)
+        case clusterRestore(without: [Machine])
+        case clusterMove(from: [Machine], to: [Machine])
+    }
+
+    /// An option of `up`, with its new value.
+    package enum Option: Hashable, Sendable {
+        case cluster(String)
+        case automaticRole
+        case hostname(String)
+        case exitNode(String)
+    }
+
+    package enum Token: Hashable, Sendable {
+        /// The token that `token new` printed.
+        case original
+        /// A token that makes this node a voter.
+        case voter(NodeID)
+        case newInvitation
+    }
+
+    package enum Action: Hashable, Sendable {
+        /// The finding ends by itself within this time.
+        case wait(Duration, because: String)
+        case start([Machine])
+        case addMachines(Int)
+        case run(Command, on: Target)
+        /// Changes an option that needs a restart.
+        case configure(Option, on: Target)
+        case useToken(Token, on: Target)
+        case restartDatastore([Machine])
+        case addToAccessPolicy(Machine, list: String)
+        /// Gives these machines and this one the same bootstrap policy.
+        case alignBootstrapPolicy([Machine])
+        /// Replaces the mesh with one whose token is for this many machines.
+        case startOver(machines: Int)
+        /// An instruction that the simulator cannot follow, such as one about the host.
+        case manual(String)
+    }
+
+    package struct Step: Hashable, Sendable {
+        /// When the step applies, as a clause that starts with "if" or "unless".
+        package var condition: String?
+        package var action: Action
+    }
+
+    /// Alternatives, safest first. Each is for when the previous ones are impossible or have failed.
+    package var steps: [Step] = []
+
+    package init() {}
+
+    package init(_ action: Action, _ condition: String? = nil) {
+        steps = [Step(condition: condition, action: action)]
+    }
+
+    package func or(_ action: Action, _ condition: String? = nil) -> Remedy {
+        or(Remedy(action, condition))
+    }
+
+    package func or(_ other: Remedy) -> Remedy {
+        var result = self
+        result.steps += other.steps
+        return result
+    }
+}

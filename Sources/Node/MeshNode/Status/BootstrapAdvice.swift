@@ -1,0 +1,224 @@
+import ClusterPlan
+import Consensus
+import Membership
+import MeshBase
+
+/// Determines what an operator can do about a bootstrap that has not finished, or has an alarm.
+struct BootstrapAdvice {
+    private let node: Node
+    private let founding: FoundingView
+    private let names: [NodeID: String]
+
+    /// A founder that is unresponsive for a shorter time may only be rebooting.
+    private static let rebootLimit: Duration = .seconds(180)
+
+    init(_ node: Node) {
+        self.node = node
+        founding = node.cluster.founding.view
+        names = node.hostnames
+    }
+
+    /// Returns `nil` if the cluster exists, or if this machine runs no datastore.
+    ///
+    /// - Parameter isOverdue: whether machines that were powered on together have had time to boot.
+    func diagnostic(_ cluster: ClusterView, isOverdue: Bool) -> Diagnostic? {
+        guard founding.phase != .ready, cluster.phase != .none else { return nil }
+        let (remedy, reason) = (remedy, cluster.reason.isEmpty ? "" : ": \(cluster.reason)")
+        guard ![.refused, .fenced, .alarm].contains(cluster.phase) else {
+            return Diagnostic(
+                .clusterRefused, .problem,
+                "this node will not bootstrap or join a cluster\(reason)", remedy: remedy)
+        }
+        let isProgressing = if case .wait? = remedy.steps.first?.action { true } else { false }
+        return Diagnostic(
+            .clusterPending, isOverdue && !isProgressing ? .problem : .note,
+            "this node has not joined a cluster yet (\(cluster.phase.rawValue))\(reason)",
+            remedy: remedy)
+    }
+
+    var remedy: Remedy {
+        guard let policy = node.cluster.founding.policy else { return Remedy(startOver) }
+        if founding.hasSplitBrain { return splitBrainRemedy(policy) }
+        if !founding.policyRivals.isEmpty {
+            return Remedy(.alignBootstrapPolicy(founding.policyRivals.map(named)))
+                .or(startOver, "if the alarm persists")
+        }
+        if founding.alarm != nil {
+            return Remedy(
+                .manual("start this node with an empty state directory, as a new machine"),
+                "if you cannot correct that")
+        }
+        if let owner = founding.owner { return remedy(forFounder: owner, policy) }
+        if case .designated(let founder) = policy.mode,
+            policy.quorum == 1 || !isOnline(founder) || !mayServe(founder)
+        {
+            return remedy(forFounder: founder, policy)
+        }
+        return electionRemedy(policy)
+    }
+
+    // MARK: - With a founder
+
+    private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
+        // `cluster keep` selects a cluster by its founder, and copies of one disk have the same ID.
+        guard hasAdminKey, let owner = founding.owner, policy.mode != .designated(owner) else {
+            return Remedy(
+                hasAdminKey ? .run(.clusterReset(evenIfReady: true), on: .admin) : startOver,
+                "once you have a backup of the data that you need")
+        }
+        return Remedy(
+            .run(.clusterKeep(founder: named(owner)), on: .admin),
+            "if you want this machine's cluster"
+        )
+        .or(.manual("run `edgevpn-swift doctor` on a machine of the other cluster"))
+    }
+
+    private func remedy(forFounder founder: NodeID, _ policy: GenesisPolicy) -> Remedy {
+        guard isOnline(founder) else {
+            let start = Remedy(.start([named(founder)]))
+            let condition = "if it is permanently lost or was reinstalled"
+            if policy.mode == .designated(founder) { return start.or(startOver, condition) }
+            guard founding.timeSinceOwnerSeen ?? .zero > Self.rebootLimit else { return start }
+            if founding.takeoverProblem == nil {
+                return start.or(.run(.clusterTakeover, on: .voter), condition)
+            }
+            return start.or(
+                hasAdminKey ? .run(.clusterReset(evenIfReady: false), on: .admin) : startOver,
+                condition)
+        }
+        let changes = changesToVote([founder], policy)
+        guard changes.steps.isEmpty else { return changes }
+        guard founding.owner == nil || electors.count >= founding.quorum else {
+            return quorumRemedy(policy)
+        }
+        return Remedy(
+            .wait(
+                FoundingTiming().hold,
+                because: "\(target([founder]).text) is bootstrapping the cluster"))
+    }
+
+    // MARK: - The election
+
+    private func electionRemedy(_ policy: GenesisPolicy) -> Remedy {
+        let electors = electors
+        let founders = online.filter { mayServe($0) && electors.contains($0) }
+        guard !founders.isEmpty, electors.count >= founding.quorum else {
+            return quorumRemedy(policy)
+        }
+        let allowed = founders.filter { node.access.founders?.contains($0) ?? true }
+        if allowed.isEmpty, let first = founders.first {
+            return Remedy(.addToAccessPolicy(named(first), list: "cluster.servers"))
+        }
+        let occupied = founding.voters.filter(\.hasLocalData).map(\.node)
+        let initialize = Remedy.Action.run(
+            .clusterInit, on: target(allowed.filter { !occupied.contains($0) }))
+        if !occupied.isEmpty {
+            let list = occupied.map(named).names(joinedBy: "and")
+            let move = Remedy(
+                .manual(
+                    "check the datastore data on \(list), move it elsewhere, and restart the node there"
+                ))
+            return Set(allowed).isSubset(of: occupied)
+                ? move : move.or(initialize, "if you want a new cluster anyway")
+        }
+        guard policy.foundsFromTokenAlone else { return Remedy(initialize) }
+        if offlineVoters.count > policy.diskLosses { return quorumRemedy(policy) }
+        return Remedy(
+            .wait(FoundingTiming().hold * 2, because: "the machines are electing the founder"))
+    }
+
+    private func quorumRemedy(_ policy: GenesisPolicy) -> Remedy {
+        let expected =
+            founding.votersSeen + node.configuration.token.voterGrants.map(\.issuer)
+            + node.members.filter { $1.facts.isVoterCandidate }.keys
+        let offline = Set(expected).filter { !isOnline($0) }.sorted()
+        var remedy = offline.isEmpty ? Remedy() : Remedy(.start(offline.map(named)))
+        remedy = remedy.or(changesToVote(online, policy))
+        let missing = founding.quorum - electors.count
+        if missing > 0 { remedy = remedy.or(.addMachines(missing)) }
+        if node.configuration.token.hasLocalPolicy {
+            remedy = remedy.or(
+                .manual(
+                    "set p2p.minimum_nodes to \(max(1, electors.count)) on every machine, with no more servers than that in p2p.auto.ha, and restart the nodes"
+                ))
+        }
+        return remedy.or(startOver, "if you have no more machines")
+    }
+
+    /// The changes that would let these machines vote and be the founder.
+    private func changesToVote(_ machines: [NodeID], _ policy: GenesisPolicy) -> Remedy {
+        let idle = machines.filter { role(of: $0) == .none }
+        let agents = machines.filter { role(of: $0) == .agent }
+        var remedy = Remedy()
+        if !idle.isEmpty {
+            let datastore = node.cluster.datastoreOption(node.records)
+            remedy = remedy.or(
+                .configure(.cluster(datastore), on: target(idle)),
+                "if \(target(idle).text) belongs in the cluster"
+            )
+            .or(.configure(.automaticRole, on: target(idle)), "if it has \"role: none\"")
+        }
+        if !agents.isEmpty {
+            remedy = remedy.or(
+                .configure(.automaticRole, on: target(agents)), "if an agent may become a server")
+        }
+        let electors = electors
+        let barred = machines.filter { mayServe($0) && !electors.contains($0) }
+        guard let first = barred.first else { return remedy }
+        // Only the machine itself knows its token and its disk.
+        guard barred.contains(node.id) else { return remedy.or(.run(.doctor, on: target([first]))) }
+        guard node.configuration.isDurable else {
+            return remedy.or(.manual("set --state-dir to a directory on a disk"))
+        }
+        return remedy.or(
+            .useToken(policy.mode == .voters ? .voter(node.id) : .original, on: .thisMachine))
+    }
+
+    // MARK: - The machines
+
+    private var hasAdminKey: Bool {
+        !node.configuration.token.isDerived && !node.configuration.token.hasLocalPolicy
+    }
+    private var startOver: Remedy.Action {
+        .startOver(machines: max(1, min(online.count(where: mayServe), 3)))
+    }
+
+    /// The machines that are online and could run a datastore, by name.
+    private var online: [NodeID] {
+        ([node.id] + node.members.filter { $1.isPresent && !$1.facts.isEphemeral }.keys)
+            .sorted { (names[$0] ?? "", $0) < (names[$1] ?? "", $1) }
+    }
+
+    /// The online machines that vote, or will when they are needed.
+    private var electors: Set<NodeID> {
+        let (online, bootstrap) = (online, node.cluster.founding)
+        let eligible = online.filter { isVoter($0) || node.machines.facts(of: $0).isVoterCandidate }
+        let hasWitnesses =
+            bootstrap.configuration.hasLocalPolicy
+            && eligible.count { role(of: $0) == .server } * 2 > bootstrap.policy?.servers ?? 0
+        return Set(eligible + online.filter { hasWitnesses && role(of: $0) == .agent })
+    }
+
+    private var offlineVoters: [NodeID] { founding.votersSeen.filter { !isOnline($0) } }
+
+    private func isVoter(_ id: NodeID) -> Bool { founding.votersSeen.contains(id) }
+    private func isOnline(_ id: NodeID) -> Bool {
+        id == node.id || node.members[id]?.isPresent == true
+    }
+    private func mayServe(_ id: NodeID) -> Bool { [.auto, .server].contains(role(of: id)) }
+
+    private func role(of id: NodeID) -> RolePreference {
+        if id == node.id { return node.settings.runsDatastore ? node.settings.clusterRole : .none }
+        // Releases before 0.3.0 do not publish their role.
+        let isUnknown = node.machines.facts(of: id).release < .closesLAN
+        return node.cluster.coordinator.siteFact(of: id)?.preference ?? (isUnknown ? .auto : .none)
+    }
+
+    private func named(_ id: NodeID) -> Remedy.Machine {
+        Remedy.Machine(id, name: names[id] ?? id.short)
+    }
+
+    private func target(_ ids: [NodeID]) -> Remedy.Target {
+        ids == [node.id] ? .thisMachine : .oneOf(ids.map(named))
+    }
+}

@@ -1,0 +1,123 @@
+import AccessPolicy
+import AdminLog
+import ClusterPlan
+import MeshBase
+
+/// The findings that follow from the node's own state. `doctor` adds those about the host.
+extension Node {
+    package var warnings: [String] { problems.map(\.message) }
+
+    package var problems: [Diagnostic] {
+        let isJoining = trust.rules.isJoining && trust.exclusion == nil
+        // A revoked machine announces itself with an outdated secret, which looks like another mesh.
+        let isAlone = members.isEmpty && trust.rules.state.revoked.isEmpty
+        func problem(_ code: DoctorCode, _ text: String?) -> Diagnostic? {
+            text.map { Diagnostic(code, .problem, $0) }
+        }
+        return [
+            trust.exclusion,
+            isJoining ? joins.problem(at: context.now.boot) : nil,
+            problem(.policyUnreadable, access.warning),
+            problem(.duplicateIdentity, identityCheck.warning(reachability.paths)),
+            records.addressProblem(mesh),
+            problem(.duplicateAddress, records.duplicateAddressWarning(among: members)),
+            records.duplicateHostnameProblem(mesh),
+            problem(.dnsZoneFull, records.zoneWarning),
+            problem(
+                .differentMesh, isAlone ? reachability.differentMeshWarning(settings.hostname) : nil
+            ),
+        ].compactMap(\.self)
+    }
+
+    /// Adds the findings that require examining every machine.
+    package func addFindings(to status: inout NodeStatus) {
+        let health = clusterHealth(at: status.takenAt)
+        status.cluster.findings = health.findings
+        status.placement = health.placement
+        if !health.voters.isEmpty { status.servers = (health.voters.count, health.responding) }
+        if status.membershipProblem == nil {
+            status.bootstrap = BootstrapAdvice(self).diagnostic(
+                status.cluster, isOverdue: !health.hasJustStarted)
+        } else if status.cluster.phase != .none {
+            status.cluster.reason = "this machine is not a member of the mesh"
+        }
+        status.accessProblems = accessProblems
+    }
+
+    package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
+        var health = cluster.health(at: now, machines, reachability.paths)
+        health.datastore = cluster.datastoreOption(records)
+        if health.machines[id]?.standing?.obstacle == .alarm {
+            health.alarmRemedy = BootstrapAdvice(self).remedy
+        }
+        return health
+    }
+
+    private var accessProblems: [Diagnostic] {
+        guard let evaluator = access.evaluator, evaluator.failure == nil else { return [] }
+        let (policy, endpoint) = (evaluator.policy, machines.endpoint(of: id))
+        let own = Remedy.Machine(id, name: hostnames[id] ?? settings.hostname)
+        let lists =
+            policy.rules.flatMap { [$0.from, $0.to] } + [
+                policy.servers, policy.agents, policy.exits,
+            ]
+            + policy.networks.values.map(\.via)
+        var result: [Diagnostic] = []
+        if !lists.contains(where: endpoint.matches) {
+            result.append(
+                Diagnostic(
+                    .policyIsolates, .problem,
+                    "no rule of the access policy applies to this machine, so all its traffic is denied",
+                    remedy: Remedy(.addToAccessPolicy(own, list: "a group"))))
+        } else if let group = groupOfPreviousInstallation(in: policy) {
+            result.append(
+                Diagnostic(
+                    .policyOutdated, .problem,
+                    "the access policy lists an offline machine with this hostname, but not this machine",
+                    remedy: Remedy(
+                        .addToAccessPolicy(own, list: "the group \(group)"),
+                        "if this machine was reinstalled")))
+        }
+        if settings.offersExit, !machines.mayBeExit(id) {
+            result.append(
+                Diagnostic(
+                    .policyDeniesExit, .problem,
+                    "the access policy does not allow this machine to be an exit node",
+                    remedy: Remedy(.addToAccessPolicy(own, list: "exits"))))
+        }
+        return result
+    }
+
+    /// A policy lists machines by their keys, and a reinstalled machine has new keys.
+    private func groupOfPreviousInstallation(in policy: ResolvedPolicy) -> String? {
+        guard !policy.groups.values.contains(where: { $0.contains(id) }) else { return nil }
+        let previous = members.filter { !$1.isPresent && $1.record?.hostname == settings.hostname }
+            .keys
+        return policy.groups.filter { !$1.isDisjoint(with: previous) }.keys.min()
+    }
+}
+
+extension NodeStatus {
+    /// Set for a machine that cannot know whether a cluster exists, because members reject it.
+    var membershipProblem: Diagnostic? {
+        founding.phase == .ready
+            ? nil : problems.first { $0.has(.notJoined) || $0.has(.nodeRevoked) }
+    }
+
+    package var clusterDiagnostics: [Diagnostic] {
+        cluster.findings.map(Diagnostic.init) + placement.findings
+    }
+
+    /// All findings of the node, after ``Node/addFindings(to:)``.
+    package var diagnostics: [Diagnostic] {
+        var all = problems + accessProblems + clusterDiagnostics
+        if let bootstrap { all.append(bootstrap) }
+        if let exit, exit.state.families.isEmpty {
+            all.append(
+                Diagnostic(
+                    .exitUnavailable, .problem, exit.state.text(name: exit.name),
+                    remedy: exit.remedy))
+        }
+        return all
+    }
+}
