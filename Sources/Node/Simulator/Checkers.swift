@@ -50,7 +50,7 @@ extension Simulation {
         for machine in machines {
             guard let view = machine.withNode({ $0.cluster.founding.view }) else { continue }
             if view.phase == .ready, let owner = view.owner { founders.insert(owner) }
-            if let alarm = view.alarm, !options.expectsAlarm {
+            if let alarm = view.alarm, !options.expectsAlarm, view.policyRivals.isEmpty {
                 report("\(machine.name) raises an alarm: \(alarm)")
             }
         }
@@ -160,7 +160,7 @@ extension Simulation {
 
     /// Whether a disk that the bootstrap or a datastore member depended on was lost, so that an
     /// operator must intervene.
-    package var needsOperator: Bool {
+    private var needsOperator: Bool {
         lostClaim || !lostIdentities.isDisjoint(with: datastores.known)
     }
 

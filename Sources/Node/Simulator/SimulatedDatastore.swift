@@ -26,6 +26,8 @@ package struct SimulatedDatastores {
         var pause: StartFailure?
         /// Whether a reset waits for its commit.
         var isReset: Bool = false
+        /// Whether the server has run since before a rotation of the server token.
+        var hasOutdatedToken: Bool = false
         private(set) var version: String = "v1.30.0+k3s1"
         private var previous: (version: String, until: BootInstant) = ("", .zero)
 
@@ -49,6 +51,8 @@ package struct SimulatedDatastores {
     /// The invariants that host commands have violated.
     private(set) var violations: [String] = []
 
+    /// Counts the restores, each of which may lose writes.
+    private(set) var restores: Int = 0
     private var installations: [NodeID: Installation] = [:]
 
     subscript(node: NodeID) -> Installation {
@@ -107,7 +111,10 @@ package struct SimulatedDatastores {
             for cluster in clusters.keys {
                 clusters[cluster]?.outdated.removeAll { $0.id == node.bytes.prefix64 }
             }
-            self[node].pause = nil
+            if case .agent(let cluster) = data, rejectsServers(cluster) {
+                violations.append("\(node.short) stops being an agent, although no server can join")
+            }
+            (self[node].pause, self[node].hasOutdatedToken) = (nil, false)
             data = .none
             isRunning = false
             return .asideSet
@@ -123,13 +130,14 @@ package struct SimulatedDatastores {
             if let failure = self[node].pause ?? (isRemoved(node, from: data) ? .removed : nil) {
                 return .startFailed(failure, reason: "paused or removed")
             }
+            self[node].hasOutdatedToken = false
             return restart(data, isRunning: &isRunning)
         case .probe:
             let report = observe(data)
-            if case .observed(let found) = report {
-                self[node].servers = found.members.filter(\.isStarted).compactMap(\.ipv4)
-            }
-            return report
+            guard case .observed(var found) = report else { return report }
+            self[node].servers = found.members.filter(\.isStarted).compactMap(\.ipv4)
+            found.rejectsServerToken = self[node].hasOutdatedToken
+            return .observed(found)
         case .evict(let memberID):
             for cluster in clusters.keys {
                 clusters[cluster]?.members.removeAll { $0.id == memberID && !$0.isStarted }
@@ -137,7 +145,9 @@ package struct SimulatedDatastores {
             return .evicted(memberID: memberID)
         case .expel(let leaver, let nonce, _):
             for cluster in clusters.keys {
-                clusters[cluster]?.members.removeAll { $0.name == leaver.name }
+                clusters[cluster]?.members.removeAll {
+                    leaver.isMember(named: $0.name, at: $0.ipv4)
+                }
                 clusters[cluster]?.agents.removeAll {
                     $0.name == leaver.name || $0.node == leaver.node
                 }
@@ -154,9 +164,17 @@ package struct SimulatedDatastores {
     mutating func commitReset(of identity: ClusterIdentity, on node: NodeID) {
         guard self[node].isReset, let cluster = clusters[identity] else { return }
         self[node].isReset = false
+        restores += 1
         let all = cluster.members.filter(\.isStarted) + cluster.outdated
         clusters[identity]?.members = all.filter { $0.id == node.bytes.prefix64 }
         clusters[identity]?.outdated = all.filter { $0.id != node.bytes.prefix64 }
+    }
+
+    func rejectsServers(_ cluster: ClusterIdentity) -> Bool {
+        installations.contains { node, installation in
+            installation.hasOutdatedToken
+                && clusters[cluster]?.members.contains { $0.id == node.bytes.prefix64 } == true
+        }
     }
 
     private func isOutdated(_ node: NodeID) -> Bool {
@@ -208,6 +226,13 @@ package struct SimulatedDatastores {
             violations.append("\(server.short) admits \(joiner.node.short) before READY")
             return .refused(joiner: joiner.node, nonce: admission.nonce, .wrongCluster)
         }
+        let predecessor = admission.predecessor(among: cluster.members.map(\.name))
+        if needsQuorum, admission.preference != .agent, let predecessor {
+            if !admission.liveSameHostnameMembers.contains(predecessor) {
+                clusters[admission.cluster]?.members.removeAll { $0.name == predecessor }
+            }
+            return .postponed(joiner: joiner.node, nonce: admission.nonce, .busy)
+        }
         let isMember = cluster.members.contains { $0.id == joiner.node.bytes.prefix64 }
         let isTaken = cluster.members.contains {
             $0.ipv4 == joiner.ipv4 && $0.id != joiner.node.bytes.prefix64
@@ -257,7 +282,9 @@ package struct SimulatedDatastores {
             data = .server(delivery.cluster)
         case .agent:
             let agent = ClusterAgent(name: identity.name, node: identity.node)
-            if clusters[delivery.cluster]?.agents.contains(agent) == false {
+            if clusters[delivery.cluster]?.agents.contains(where: { $0.node == agent.node })
+                == false
+            {
                 clusters[delivery.cluster]?.agents.append(agent)
             }
             data = .agent(delivery.cluster)
@@ -292,7 +319,8 @@ package struct SimulatedDatastores {
 }
 
 extension Simulation {
-    /// Makes probes fail while no majority of the servers runs. Partitions have no effect on that.
+    /// Makes probes and membership changes fail while no majority of the servers runs, and lets a
+    /// reinstalled server replace its previous member. Partitions have no effect on the majority.
     package func requireDatastoreQuorum() { datastores.needsQuorum = true }
 
     var lacksQuorum: Bool {

@@ -138,7 +138,11 @@ extension Simulation {
                 return .foundingFailed(generation: generation, reason: "the deadline passed")
             }
         }
-        if case .probe = command, lacksQuorum { return .unobservable(reason: "no quorum") }
+        switch command {
+        case .probe where lacksQuorum: return .unobservable(reason: "no quorum")
+        case .admit where lacksQuorum, .expel where lacksQuorum: return .failed(reason: "no quorum")
+        default: break
+        }
         let wasRunning = machine.host.isRunning
         let report = datastores.execute(
             command, of: node, data: &machine.disk.datastore, isRunning: &machine.host.isRunning,

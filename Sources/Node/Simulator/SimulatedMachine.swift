@@ -10,6 +10,8 @@ import WireGuard
 final class SimulatedMachine {
     let index: Int
     var token: NetworkToken
+    /// Increases when the operator gives the machine another token.
+    var certificateSerial: UInt64 = 1
     /// What the operator has configured. It survives restarts.
     var settings: NodeSettings
     var address: SocketAddress
@@ -128,7 +130,7 @@ final class SimulatedMachine {
             let certificate = disk.certificate
                 ?? (try? MembershipCertificate.issue(
                     nodeID: identity.node, staticKey: identity.staticKey.publicKey, roles: roles,
-                    serial: 1, meshID: token.meshID, delegation: issuer.delegation,
+                    serial: certificateSerial, meshID: token.meshID, delegation: issuer.delegation,
                     issuerKey: issuer.key))
         else { preconditionFailure("the simulation's token issues certificates") }
         var configuration = NodeParameters(

@@ -27,7 +27,10 @@ struct SubmittedMaintenance {
 extension Simulation {
     /// Runs `cluster restore` on a machine, with `--without` for each of the `excluded` machines.
     package func restore(on index: Int, without excluded: [Int] = []) {
-        let names = excluded.map { machines[$0].settings.hostname }
+        restore(on: index, excluding: excluded.map { machines[$0].settings.hostname })
+    }
+
+    func restore(on index: Int, excluding names: [String]) {
         submit(
             .restore(RestoreCommand(snapshot: nil, without: names, allowsForeign: false)), on: index
         )
@@ -165,7 +168,7 @@ extension Simulation {
         return .done
     }
 
-    private func stopDatastore(of machine: SimulatedMachine, reason: String) {
+    func stopDatastore(of machine: SimulatedMachine, reason: String) {
         order(.stop(reason: reason), on: machine)
         machine.host.isRunning = false
         step(machine, .host(.exited(reason: reason)))

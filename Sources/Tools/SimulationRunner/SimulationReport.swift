@@ -26,7 +26,8 @@ extension SimulationReport {
     init(_ run: DeploymentRun) {
         headline = "seed \(run.deployment.seed): \(run.deployment.machines.count) complete nodes"
         lines = run.simulation.story
-        standing = run.deployment.summary
+        standing =
+            run.deployment.summary + (run.knownFailure.map { ["known failure: \($0)"] } ?? [])
         events = run.simulation.steps
         violation = run.failure?.text
     }

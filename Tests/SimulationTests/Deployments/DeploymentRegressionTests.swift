@@ -85,34 +85,37 @@ struct DeploymentRegressionTests {
     }
 
     @Test("Two new machines that restart with the same address still resolve the conflict")
-    func restartDuringProbation() { expectPasses(Deployment(seed: 3_484), through: .boot) }
+    func restartDuringProbation() { expectPasses(.restartDuringProbation, through: .boot) }
 
     @Test("A node without UDP connects to a second relay that starts late")
-    func lateRelay() { expectPasses(Deployment(seed: 1_310), through: .events) }
+    func lateRelay() { expectPasses(.lateRelay, through: .events) }
 
     @Test("A metered node learns the states of members that it admits late")
-    func lateMembers() { expectPasses(Deployment(seed: 1_425), through: .boot) }
+    func lateMembers() { expectPasses(.lateMembers, through: .boot) }
 
     @Test("A metered node without UDP uses its idle streams to reach a new peer")
-    func idleStreams() { expectPasses(Deployment(seed: 2_725)) }
+    func idleStreams() { expectPasses(.idleStreams) }
 
     @Test("A node reopens a stream that closed before its opening was reported")
-    func streamClosesEarly() { expectPasses(Deployment(seed: 701), through: .boot) }
+    func streamClosesEarly() { expectPasses(.streamClosesEarly, through: .boot) }
 
     @Test("The packet threads learn every new address of a relay")
-    func relayAddressIsPublished() { expectPasses(Deployment(seed: 992), through: .boot) }
+    func relayAddressIsPublished() { expectPasses(.relayAddressIsPublished, through: .boot) }
 
     @Test("A metered node keeps the path to the relay that carries its traffic")
-    func relayPathStaysAlive() { expectPasses(Deployment(seed: 1_318), through: .calm) }
+    func relayPathStaysAlive() { expectPasses(.relayPathStaysAlive, through: .calm) }
 
     @Test("A relay keeps an extra socket open while only the metered peer probes it")
-    func probedSocketStaysOpen() { expectPasses(Deployment(seed: 4_380), through: .calm) }
+    func probedSocketStaysOpen() { expectPasses(.probedSocketStaysOpen, through: .calm) }
 
     @Test("A metered node learns that an ephemeral node that it has forgotten is back")
-    func ephemeralNodeReturns() { expectPasses(Deployment(seed: 4_072), through: .boot) }
+    func ephemeralNodeReturns() { expectPasses(.ephemeralNodeReturns, through: .boot) }
 
     @Test("A metered node without UDP reopens its streams to the configured peers")
-    func meteredStreamsReturnToHubs() { expectPasses(Deployment(seed: 4_065)) }
+    func meteredStreamsReturnToHubs() { expectPasses(.meteredStreamsReturnToHubs) }
+
+    @Test("An agent that is being promoted is not reported as failing")
+    func promotionAfterFaults() { expectPasses(.promotionAfterFaults, through: .calm) }
 
     @Test("Ordinary packet loss does not move traffic between relays")
     func relaysAreStable() {

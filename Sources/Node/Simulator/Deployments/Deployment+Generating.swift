@@ -21,8 +21,10 @@ extension Deployment {
             propose { $0.access = AccessMatrix(bits: random.pick(AccessMatrix.allBits)) }
         }
         for trait in traits {
+            // Without an exit node, this is a mistyped name.
+            if trait == .usesExit, exitNode == nil, !random.oneIn(6) { continue }
             add(trait, &random)
-            if trait == .subnetRouter { add(.acceptsRoutes, &random) }
+            if trait == .subnetRouter || trait == .branchRouter { add(.acceptsRoutes, &random) }
             if trait == .exitNode { add(.usesExit, &random) }
         }
         for source in machines.indices.shuffled(using: &random).prefix(8) {
@@ -76,6 +78,11 @@ extension Deployment {
                 if rank < 3 { hasServers ? .server : .auto } else if hasOutsiders && random.oneIn(2)
                 { .none } else { hasServers || hasAgents && random.oneIn(2) ? .agent : .auto }
         }
+        if random.oneIn(3) {
+            let roles = RolePreference.allCases.filter { _ in random.oneIn(2) } + [.agent]
+            for index in machines.indices { machines[index].role = random.pick(roles) }
+            machines[random.pick(machines.indices)].role = random.pick([.auto, .server])
+        }
         for _ in 0..<2 { propose { $0.token = random.pick(Token.allCases + [.counted]) } }
     }
 
@@ -90,6 +97,7 @@ extension Deployment {
         of kinds: [DeploymentEvent.Kind], _ random: inout SeededGenerator
     ) {
         let count = kinds.isEmpty ? 0 : random.pick(1...5)
+        let hasOverlaps = random.oneIn(3)
         for _ in 0..<count * 4 where events.count < count {
             var event = DeploymentEvent(random.pick(kinds), random.pick(machines.indices))
             // Faults at the relays affect the most pairs.
@@ -99,6 +107,7 @@ extension Deployment {
             if event.kind == .cut || event.kind == .oneWayCut {
                 event.argument = random.oneIn(2) ? random.pick(0...1) : random.pick(sites.indices)
             }
+            event.overlaps = hasOverlaps && !event.kind.isPlanned
             propose { $0.events.append(event) }
         }
     }

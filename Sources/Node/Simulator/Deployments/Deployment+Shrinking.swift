@@ -50,7 +50,7 @@ extension Deployment {
         }
     }
 
-    private mutating func change(_ machine: Machine, _ change: (inout Machine) -> Void) {
+    mutating func change(_ machine: Machine, _ change: (inout Machine) -> Void) {
         guard let position = machines.firstIndex(where: { $0.index == machine.index }) else {
             return
         }

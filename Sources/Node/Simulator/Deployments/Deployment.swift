@@ -40,6 +40,8 @@ package struct Deployment: Hashable, Sendable {
         }
 
         func has(_ trait: Trait) -> Bool { traits.contains(trait) }
+        /// The operator works on the first machine, and the hubs connect the sites.
+        var isIndispensable: Bool { index == 0 || has(.hub) }
         var mayServe: Bool { role == .auto || role == .server }
         var mayVote: Bool { mayServe && !has(.invited) && !has(.growthToken) }
     }
@@ -51,6 +53,10 @@ package struct Deployment: Hashable, Sendable {
         case late
         case invited, growthToken, metered, ephemeral, noRelay
         case subnetRouter, acceptsRoutes, exitNode, usesExit
+        /// Advertises a second subnet, and accepts the first.
+        case branchRouter
+        /// Its cloud-config specifies another bootstrap policy.
+        case otherPolicy
     }
 
     package enum Token: String, CaseIterable, Sendable {
@@ -64,6 +70,10 @@ package struct Deployment: Hashable, Sendable {
         case manualInit
         /// Derived from an edgevpn token, without an admin key.
         case edgevpn
+        /// The same with Kairos' default `minimum_nodes`, on any number of machines.
+        case kairos
+
+        var isDerived: Bool { self == .edgevpn || self == .kairos }
     }
 
     /// A property of the whole deployment.
@@ -96,10 +106,12 @@ package struct Deployment: Hashable, Sendable {
     package init(
         seed: UInt64, token: Token, sites: [Site] = [Site(nat: .portRestricted)],
         machines: [Machine],
-        options: Set<Option> = [], events: [DeploymentEvent] = []
+        options: Set<Option> = [], access: AccessMatrix? = nil, events: [DeploymentEvent] = []
     ) {
         (self.seed, self.token, self.sites) = (seed, token, sites)
-        (self.machines, self.options, self.events) = (machines, options, events)
+        (self.machines, self.options, self.access, self.events) = (
+            machines, options, access, events
+        )
     }
 
     func machine(_ index: Int) -> Machine? { machines.first { $0.index == index } }
@@ -114,6 +126,7 @@ package struct Deployment: Hashable, Sendable {
         case .meshOnly, .founder: nil
         case .counted, .edgevpn: GenesisPolicy(voterLimit: voters.count)
         case .threeNodes: GenesisPolicy(voterLimit: 3)
+        case .kairos: GenesisPolicy(voterLimit: voters.count < 3 ? 2 : 3)
         case .namedVoters: GenesisPolicy(mode: .voters, voterLimit: voters.count)
         case .manualInit:
             GenesisPolicy(mode: voters.count == 1 ? .single : .external, voterLimit: voters.count)
@@ -122,12 +135,40 @@ package struct Deployment: Hashable, Sendable {
 
     var wantedServers: Int { token == .meshOnly ? 0 : policy?.servers ?? 3 }
 
+    var exitNode: Machine? { machines.first { $0.has(.exitNode) } }
+
+    /// Whether the documentation promises that the deployment starts to work without an operator.
+    var startsUnattended: Bool {
+        let hasExit = exitNode != nil || !machines.contains { $0.has(.usesExit) }
+        guard hasExit, token != .meshOnly else { return hasExit }
+        let early = machines.filter { !$0.has(.late) }
+        let (founders, servers) = (early.filter(\.mayVote), machines.filter { $0.role == .server })
+        // A server slot is held only for a machine that is online.
+        let areServersFirst =
+            !hasBootFaults && !options.contains(.staggeredStart) && usedSites.count == 1
+            && servers.allSatisfy(founders.contains) && token != .founder && token != .manualInit
+        guard servers.count <= wantedServers,
+            servers.isEmpty || areServersFirst
+                || machines.count(where: \.mayServe) <= wantedServers,
+            token != .namedVoters || servers.allSatisfy(\.mayVote),
+            voters.first?.has(.late) == false, !founders.contains(where: { $0.has(.otherPolicy) })
+        else { return false }
+        guard let policy else { return true }
+        let hasWitnesses =
+            token.isDerived && founders.count { $0.role == .server } * 2 > policy.servers
+        let witnesses = early.count { hasWitnesses && $0.role == .agent && !$0.has(.growthToken) }
+        return founders.count + witnesses >= policy.quorum
+            && (policy.foundsFromTokenAlone || token == .manualInit)
+    }
+
     /// The names of the features that occur, for the coverage table.
     package var features: Set<String> {
         var names = ["token \(token)"] + options.map(\.rawValue) + events.map(\.kind.rawValue)
         names += machines.flatMap(\.traits).map(\.rawValue)
         if token != .meshOnly { names += machines.map { "role \($0.role)" } }
         if access != nil { names.append("accessPolicy") }
+        if !startsUnattended { names.append("misconfigured") }
+        if events.contains(where: \.overlaps) { names.append("overlappingFaults") }
         if machines.count >= 10 { names.append("tenOrMoreMachines") }
         for site in usedSites.map({ sites[$0] }) where usedSites.count > 1 {
             names.append("nat \(site.nat?.rawValue ?? "none")")
@@ -164,6 +205,8 @@ package struct Deployment: Hashable, Sendable {
 package struct AccessMatrix: Hashable, Sendable {
     /// One bit for each source group and destination.
     var bits: Int
+
+    package init(bits: Int) { self.bits = bits }
 
     static let groups = 3
     /// The destinations that follow the groups.

@@ -1,8 +1,14 @@
-/// A fault or an operator command. The deployment converges before the next event begins.
+/// A fault or an operator command. Unless it overlaps, the deployment converges before the next event.
 package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
     package enum Kind: String, CaseIterable, Sendable {
         // Faults of a machine
         case powerCut, restart, slowCPU, newAddress
+        /// The machine restarts with an empty disk and the same configuration.
+        case reinstall
+        /// The machine never returns.
+        case destroy
+        // Operator mistakes
+        case copyHostname, dropClusterOption
         // Faults of the machine's site
         case sitePowerCut, isolation, natForgets, secondUplink
         // Faults between the sites of two machines
@@ -11,10 +17,20 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case setHostname, setMetered, setRelay, addGuest, accessApply
         case revoke, withdraw, forget, clusterLeave, clusterRemove
         // Operator commands for which `machine` selects one of the current servers
-        case clusterRestore, clusterUpgrade, clusterMove
+        case clusterRestore, clusterUpgrade, clusterMove, rotateServerToken
 
-        var removesFromMesh: Bool { [.revoke, .withdraw, .forget, .clusterRemove].contains(self) }
-        var removesFromCluster: Bool { removesFromMesh || self == .clusterLeave }
+        var removesFromMesh: Bool {
+            [.revoke, .withdraw, .forget, .clusterRemove, .destroy].contains(self)
+        }
+        /// Whether the command needs a deployment that works, so that no fault overlaps it.
+        var isPlanned: Bool {
+            needsAdminKey || isMaintenance || [.clusterRemove, .addGuest].contains(self)
+        }
+        /// Whether no node may log a warning about the cluster.
+        var isMaintenance: Bool {
+            [.clusterLeave, .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken]
+                .contains(self)
+        }
         var needsAdminKey: Bool { [.revoke, .withdraw, .forget, .accessApply].contains(self) }
         var hasDuration: Bool {
             [.powerCut, .restart, .slowCPU, .sitePowerCut, .isolation, .cut, .oneWayCut].contains(
@@ -27,13 +43,19 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
     /// The second machine of a cut, or the bits of an ``AccessMatrix``.
     package var argument: Int?
     package var seconds: Int
+    /// Whether the next event begins before this one has ended or has been repaired.
+    package var overlaps: Bool
 
-    package init(_ kind: Kind, _ machine: Int, _ argument: Int? = nil, seconds: Int = 0) {
+    package init(
+        _ kind: Kind, _ machine: Int, _ argument: Int? = nil, seconds: Int = 0,
+        overlaps: Bool = false
+    ) {
+        self.overlaps = overlaps
         (self.kind, self.machine, self.argument, self.seconds) = (kind, machine, argument, seconds)
     }
 
     package var description: String {
         "\(kind) n\(machine)" + (argument.map { " \($0)" } ?? "")
-            + (seconds > 0 ? " for \(seconds) s" : "")
+            + (seconds > 0 ? " for \(seconds) s" : "") + (overlaps ? ", overlapping" : "")
     }
 }

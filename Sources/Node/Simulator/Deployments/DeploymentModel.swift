@@ -1,11 +1,12 @@
 import ClusterPlan
+import MeshBase
 
 /// What must work at the moment. It follows from the deployment and its events, and never reads a
 /// node.
 struct DeploymentModel {
     enum Target: Hashable {
         case machine(Int)
-        case subnet, internet, guest
+        case subnet, branch, internet, guest
     }
 
     /// The deployment with the operator's changes so far.
@@ -20,10 +21,20 @@ struct DeploymentModel {
     var guestHost: Int?
     /// Whether a machine of the cluster was revoked.
     var mustClosePorts = false
+    /// Whether a mistake or a loss has occurred that the nodes need not repair by themselves.
+    var mayNeedOperator: Bool
+    /// The exit node of each machine that uses one.
+    var exits: [Int: Int] = [:]
+    /// The role with which the access policy lists each identity.
+    var listedRoles: [NodeID: RolePreference] = [:]
 
     init(_ deployment: Deployment) {
         self.deployment = deployment
         absent = Set(deployment.machines.filter { $0.has(.late) }.map(\.index))
+        mayNeedOperator = !deployment.startsUnattended
+        for machine in deployment.machines where machine.has(.usesExit) {
+            exits[machine.index] = deployment.exitNode?.index
+        }
     }
 
     var present: [Deployment.Machine] { deployment.machines.filter { !absent.contains($0.index) } }
@@ -34,7 +45,11 @@ struct DeploymentModel {
 
     /// The destinations other than machines that a machine is configured to use.
     func gateways(of machine: Deployment.Machine) -> [Target] {
-        (machine.has(.acceptsRoutes) ? [.subnet] : []) + (machine.has(.usesExit) ? [.internet] : [])
+        var targets: [Target] = exits[machine.index] == nil ? [] : [.internet]
+        guard machine.has(.acceptsRoutes) || machine.has(.branchRouter) else { return targets }
+        if !machine.has(.subnetRouter) { targets.append(.subnet) }
+        if !machine.has(.branchRouter) { targets.append(.branch) }
+        return targets
     }
 
     /// Whether the access policy allows a ping.
@@ -46,7 +61,7 @@ struct DeploymentModel {
             access.allows(group: group, to: index % AccessMatrix.groups)
                 || deployment.isInCluster(source)
                     && deployment.machine(index).map(deployment.isInCluster) == true
-        case .subnet: access.allows(group: group, to: AccessMatrix.subnet)
+        case .subnet, .branch: access.allows(group: group, to: AccessMatrix.subnet)
         case .internet: access.allows(group: group, to: AccessMatrix.internet)
         case .guest: false
         }
@@ -54,13 +69,14 @@ struct DeploymentModel {
 
     /// Whether pings must get replies.
     func reaches(_ source: Deployment.Machine, _ target: Target) -> Bool {
-        let exit = deployment.exitNode?.index
+        let exit = exits[source.index]
         return allows(source, to: target)
             && deployment.machines.contains { machine in
                 let serves =
                     switch target {
                     case .machine(let index): machine.index == index
                     case .subnet: machine.has(.subnetRouter)
+                    case .branch: machine.has(.branchRouter)
                     case .internet: machine.index == exit
                     case .guest: machine.index == guestHost
                     }
@@ -78,7 +94,7 @@ struct DeploymentModel {
             }
     }
 
-    private func isWorking(_ machine: Deployment.Machine) -> Bool {
+    func isWorking(_ machine: Deployment.Machine) -> Bool {
         !absent.contains(machine.index) && !victims.contains(machine.index)
     }
 

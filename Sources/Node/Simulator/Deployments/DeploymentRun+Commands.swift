@@ -24,32 +24,52 @@ extension DeploymentRun {
         }
     }
 
-    /// Signs a command with the admin key, and submits it on the first machine.
+    func require(on index: Int, _ command: (inout Node) throws -> Void) throws(DeploymentFailure) {
+        if let failure = execute(on: index, command) { throw failure }
+    }
+
+    /// The first machine that is a member. A reinstalled one may have to be admitted first.
+    var adminMachine: Int {
+        model.present.map(\.index).first { index in
+            simulation.machines[index].withNode { $0.ownStatus == .member && !$0.members.isEmpty }
+                == true
+        } ?? 0
+    }
+
+    /// Signs a command with the admin key, and submits it.
     func administer(_ sign: (AdminSigner) throws -> AdminCommand) throws(DeploymentFailure) {
-        guard let state = simulation.node(of: 0)?.adminLog.state,
+        guard let state = simulation.node(of: adminMachine)?.adminLog.state,
             let command = try? sign(
                 AdminSigner(
                     key: adminKey, meshID: token.meshID, state: state,
-                    now: simulation.clock(of: 0).wall)),
-            simulation.perform(on: 0, { $0.trust.submit(command, &$0.context) })?.rejected.isEmpty
+                    now: simulation.clock(of: adminMachine).wall)),
+            simulation.perform(on: adminMachine, { $0.trust.submit(command, &$0.context) })?
+                .rejected.isEmpty
                 == true
-        else { throw DeploymentFailure(.command, "n0 rejects an admin command") }
+        else { throw DeploymentFailure(.command, "n\(adminMachine) rejects an admin command") }
     }
 
     /// Repeats `cluster init` until the node accepts it.
     func initializeClusterIfManual() {
-        guard deployment.token == .manualInit, simulation.datastores.clusters.isEmpty else {
+        guard deployment.token == .manualInit, deployment.startsUnattended,
+            simulation.diskLosses == 0, simulation.datastores.clusters.isEmpty
+        else {
             return
         }
         _ = execute(on: deployment.voters[0].index) { try $0.cluster.execute(.found, &$0.context) }
     }
 
     func apply(_ access: AccessMatrix) throws(DeploymentFailure) {
+        let deployment = model.deployment
         func selectors(_ isListed: (Deployment.Machine) -> Bool) -> [AccessSelector] {
             deployment.machines.filter(isListed).map { .machine(id(of: $0.index)) }
         }
         var policy = ResolvedPolicy(
-            networks: ["plant": PolicyNetwork(ranges: [Deployment.subnet], via: [.everyone])],
+            networks: [
+                "plant": PolicyNetwork(
+                    ranges: [Deployment.subnet, Deployment.branch],
+                    via: selectors { $0.has(.subnetRouter) || $0.has(.branchRouter) })
+            ],
             servers: selectors { deployment.isInCluster($0) && $0.mayServe },
             agents: selectors(deployment.isInCluster), exits: selectors { $0.has(.exitNode) })
         let groups = (0..<AccessMatrix.groups).map { "g\($0)" }
@@ -65,15 +85,18 @@ extension DeploymentRun {
         }
         try administer { try $0.setPolicy(policy.encoded()) }
         model.deployment.access = access
+        model.listedRoles = Dictionary(deployment.machines.map { (id(of: $0.index), $0.role) }) {
+            $1
+        }
     }
 
     func addGuest(on index: Int) throws(DeploymentFailure) {
         let key = StaticPrivateKey(newSecret())
-        let failure = execute(on: index) {
+        try require(on: index) {
             guestAddress = try $0.addGuest("phone", key: key.publicKey).addresses
                 .first(where: \.isIPv4)
         }
-        if let failure { throw failure }
+
         simulation.connectGuest(key, to: simulation.machines[index])
         model.guestHost = index
     }
@@ -102,18 +125,18 @@ extension DeploymentRun {
         exclude(index)
     }
 
-    func forget(_ index: Int) throws(DeploymentFailure) {
-        try decommission(index)
-        let node = id(of: index)
-        let version = simulation.node(of: 0)?.records.ledger.version(of: node) ?? 0
+    func forget(_ node: NodeID) throws(DeploymentFailure) {
+        let version = simulation.node(of: adminMachine)?.records.ledger.version(of: node) ?? 0
         try administer { try $0.forget(node, through: version) }
     }
 
     func leaveCluster(_ index: Int) throws(DeploymentFailure) {
-        if let failure = execute(on: index, { try $0.cluster.leave(&$0.context) }) {
-            throw failure
+        let mayLeave = servers != [index] && !model.retired.contains(index)
+        let failure = execute(on: index) { try $0.cluster.leave(&$0.context) }
+        guard mayLeave == (failure == nil) else {
+            throw failure ?? DeploymentFailure(.command, "n\(index) must not leave the cluster")
         }
-        model.retired.insert(index)
+        if mayLeave { model.retired.insert(index) }
     }
 
     /// Switches a machine off permanently, and removes it from the datastore.
@@ -121,36 +144,41 @@ extension DeploymentRun {
         let isListed = model.clusterMachines.contains { $0.index == index }
         simulation.crash(index)
         exclude(index)
-        guard isListed, let server = servers.first else { return }
+        guard isListed, !simulation.lacksQuorum, let server = servers.first else { return }
         try wait(seconds: Self.retrySeconds) {
-            execute(on: server) { _ = try $0.cluster.remove("n\(index)", &$0.context) }
+            execute(on: server) { _ = try $0.cluster.remove(hostname(index), &$0.context) }
         }
     }
+
+    func hostname(_ index: Int) -> String { simulation.machines[index].settings.hostname }
 
     func server(selectedBy index: Int) -> Int { servers[index % servers.count] }
 
     /// Runs a restore or an upgrade to its end. An upgrade restarts one machine at a time.
-    func maintain(on server: Int, _ start: (Int) -> Void) throws(DeploymentFailure) {
+    func maintain(on server: Int, needsLease: Bool = false, _ start: (Int) -> Void)
+        throws(DeploymentFailure)
+    {
         start(server)
         try wait(seconds: Self.retrySeconds + 40 * deployment.machines.count) {
             guard let outcome = simulation.maintenanceOutcome(on: server), outcome != .done else {
                 return nil
             }
             if case .rejected = outcome { start(server) }
-            return DeploymentFailure(.command, "the maintenance on n\(server) is \(outcome)")
+            return DeploymentFailure(
+                needsLease ? .leases : .command, "the maintenance on n\(server) is \(outcome)")
         }
     }
 
+    /// Does nothing if the roles allow no move.
     func moveServer(_ server: Int) throws(DeploymentFailure) {
         let runner = servers[0]
-        guard
-            let agent = model.clusterMachines.last(where: {
-                $0.role == .auto && !servers.contains($0.index)
-            })?.index
-        else { throw DeploymentFailure(.command, "no agent can become a server") }
+        guard model.deployment.machine(server)?.role == .auto,
+            let agent = eligibleServers.last(where: { !servers.contains($0) })
+        else { return }
         try wait(seconds: Self.retrySeconds) {
             execute(on: runner) {
-                try $0.cluster.moveServers([("n\(server)", "n\(agent)")], $0.machines, &$0.context)
+                try $0.cluster.moveServers(
+                    [(hostname(server), hostname(agent))], $0.machines, &$0.context)
             }
         }
         try wait(seconds: Self.retrySeconds * 2) {
@@ -160,11 +188,16 @@ extension DeploymentRun {
             }
             if case .done = state, servers.contains(agent), !servers.contains(server) { return nil }
             return DeploymentFailure(
-                .command, "the move from n\(server) to n\(agent) is \(state ?? .running)")
+                servers.contains(server) ? .command : .leases,
+                "the move from n\(server) to n\(agent) is \(state ?? .running)")
         }
     }
 
-    private func exclude(_ index: Int) {
+    func exclude(_ index: Int) {
+        // One of two servers takes the quorum with it, and an exit node is never replaced automatically.
+        if servers.contains(index) && servers.count < 3 || model.exits.values.contains(index) {
+            model.mayNeedOperator = true
+        }
         simulation.machines[index].isExcluded = true
         model.absent.insert(index)
         updateSparedFlows()

@@ -1,3 +1,4 @@
+import ClusterPlan
 import MeshBase
 import MeshNode
 
@@ -5,24 +6,54 @@ extension DeploymentRun {
     /// An event that has no duration shows its effects within this time.
     private static let observationSeconds = 4
     private static let briefSeconds = 2
+    /// Services and calls must work again during a fault that lasts this long.
+    private static let failoverSeconds: Int = 25
 
-    func run(_ event: DeploymentEvent) throws(DeploymentFailure) {
+    func runEvents() throws(DeploymentFailure) {
+        // The mistakes of the setup have been corrected.
+        model.mayNeedOperator = simulation.diskLosses > 0
+        for (position, event) in deployment.events.enumerated() {
+            try run(event)
+            let next = deployment.events.dropFirst(position + 1).first
+            if !event.overlaps || next?.kind.isPlanned ?? true { try recover() }
+        }
+        // A promotion that is still due is no reason for a warning.
+        watchLogs()
+        try converge(completely: true)
+        restartMonitoring()
+        watchedLogs = [:]
+    }
+
+    private func run(_ event: DeploymentEvent) throws(DeploymentFailure) {
+        if event.kind == .clusterMove { try converge(completely: true) }
+        let isFirstFault = !isDisturbed
+        let service =
+            isFirstFault && event.seconds >= Self.failoverSeconds ? try publishService() : nil
+        if event.kind.isMaintenance { watchLogs() }
         simulation.tell("event: \(event)")
+        isDisturbed = true
         try begin(event)
         simulation.cuts = model.cuts
         // A brief loss of packets is no excuse for a long outage.
-        if event.seconds <= Self.briefSeconds { model.cuts = [] }
+        if event.seconds <= Self.briefSeconds, isFirstFault, !event.overlaps { model.cuts = [] }
         updateSparedFlows()
         try run(seconds: event.seconds)
         try checkDoctorDuringFault(event)
+        if let service { try checkFailover(of: service) }
+        if isFirstFault, event.seconds >= Self.failoverSeconds { try checkCallDuringFault() }
+    }
+
+    private func recover() throws(DeploymentFailure) {
 
         (model.victims, model.cuts, simulation.cuts) = ([], [], [])
-        simulation.machines[event.machine].serviceTime = .zero
-        simulation.machines[event.machine].timerLateness = .zero
+        for machine in simulation.machines {
+            (machine.serviceTime, machine.timerLateness) = (.zero, .zero)
+        }
         simulation.heal()
         try run(seconds: Self.observationSeconds)
         try converge()
         restartMonitoring()
+        (watchedLogs, isDisturbed) = ([:], false)
     }
 
     private func begin(_ event: DeploymentEvent) throws(DeploymentFailure) {
@@ -30,16 +61,17 @@ extension DeploymentRun {
         let neighbors = model.present.filter { $0.site == machine.site }.map(\.index)
         switch event.kind {
         case .powerCut, .sitePowerCut:
-            model.victims = event.kind == .powerCut ? [index] : Set(neighbors)
-            for victim in model.victims.sorted() { simulation.crash(victim) }
+            let victims = event.kind == .powerCut ? [index] : neighbors
+            model.victims.formUnion(victims)
+            for victim in victims { simulation.crash(victim) }
             if event.kind == .sitePowerCut {
                 simulation.rebootRouter(of: index, renumbering: false)
             }
         case .restart:
-            model.victims = [index]
+            model.victims.insert(index)
             simulation.shutDown(index)
         case .slowCPU:
-            model.victims = [index]
+            model.victims.insert(index)
             machine.serviceTime = .milliseconds(40)
             machine.timerLateness = .milliseconds(300)
         case .newAddress:
@@ -62,7 +94,29 @@ extension DeploymentRun {
             if event.kind == .secondUplink {
                 simulation.uplinks[machine.site]?.delay += .milliseconds(20)
             }
-        case .setHostname: simulation.changeSettings(of: index) { $0.hostname += "x" }
+        case .reinstall:
+            model.mayNeedOperator = true
+            model.victims.insert(index)
+            model.retired.remove(index)
+            if model.guestHost == index { model.guestHost = nil }
+            simulation.crash(index)
+            simulation.loseDisk(of: index)
+        case .destroy:
+            model.mayNeedOperator = true
+            simulation.crash(index)
+            exclude(index)
+        case .setHostname: try rename(index, to: hostname(index) + "x")
+        case .copyHostname:
+            model.mayNeedOperator = true
+            try rename(index, to: hostname(0))
+        case .dropClusterOption:
+            model.mayNeedOperator = true
+            try restart(index) { $0.settings.clusterKind = .none }
+        case .rotateServerToken:
+            model.mayNeedOperator = true
+            for server in servers { simulation.datastores[id(of: server)].hasOutdatedToken = true }
+            // Each server notices the rotation at its next probe.
+            try run(seconds: 15)
         case .setMetered: simulation.changeSettings(of: index) { $0.isMetered.toggle() }
         case .setRelay:
             simulation.changeSettings(of: index) { $0.relay = $0.relay == .off ? .usual : .off }
@@ -70,14 +124,26 @@ extension DeploymentRun {
         case .accessApply: try apply(AccessMatrix(bits: event.argument ?? 0))
         case .revoke: try revoke(index, closingCredential: true)
         case .withdraw: try revoke(index, closingCredential: false)
-        case .forget: try forget(index)
+        case .forget:
+            try decommission(index)
+            try forget(id(of: index))
         case .clusterLeave: try leaveCluster(index)
         case .clusterRemove: try decommission(index)
         case .clusterRestore:
             try maintain(on: server(selectedBy: index)) { simulation.restore(on: $0) }
         case .clusterUpgrade:
-            try maintain(on: server(selectedBy: index)) { simulation.upgrade(on: $0) }
+            try maintain(on: server(selectedBy: index), needsLease: true) {
+                simulation.upgrade(on: $0)
+            }
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
+    }
+
+    private func rename(_ index: Int, to name: String) throws(DeploymentFailure) {
+        if model.exits.values.contains(index) { model.mayNeedOperator = true }
+        guard simulation.machines[index].settings.runsDatastore else {
+            return simulation.changeSettings(of: index) { $0.hostname = name }
+        }
+        try restart(index) { $0.settings.hostname = name }
     }
 }

@@ -10,7 +10,7 @@ extension DeploymentRun {
 
     var convergenceProblem: DeploymentFailure? {
         clusterProblem ?? simulation.outstandingProblems.first.map { DeploymentFailure(.mesh, $0) }
-            ?? livenessProblem ?? revocationProblem ?? doctorProblem
+            ?? livenessProblem ?? revocationProblem ?? policyProblem ?? doctorProblem
     }
 
     private var revocationProblem: DeploymentFailure? {
@@ -44,13 +44,42 @@ extension DeploymentRun {
         }
     }
 
-    /// After a server has departed, an agent replaces it only much later.
-    private var departedServers: Int {
-        deployment.machines.count { $0.mayServe && !model.clusterMachines.contains($0) }
+    /// The machines that their role, their token and the access policy allow to be servers.
+    var eligibleServers: [Int] {
+        model.clusterMachines.filter(\.mayServe).map(\.index).filter { index in
+            let isVoter = simulation.machines[index].token.voterGrants.contains {
+                $0.issuer == id(of: index)
+            }
+            return (isVoter || deployment.token != .namedVoters)
+                && model.listedRoles[id(of: index)] != .agent
+        }
+    }
+
+    /// With different policies, the founder's decides.
+    private var wantedServers: Int {
+        guard deployment.machines.contains(where: { $0.has(.otherPolicy) }),
+            let server = servers.first
+        else { return deployment.wantedServers }
+        return simulation.status(of: server)?.policy?.servers ?? 0
+    }
+
+    var serverSlotProblem: DeploymentFailure? {
+        if simulation.datastores.released.contains(where: simulation.datastores.rejectsServers) {
+            return DeploymentFailure(.cluster, "no server can join")
+        }
+        return servers.count >= min(wantedServers, eligibleServers.count)
+            ? nil : DeploymentFailure(.cluster, "only \(servers) are servers")
+    }
+
+    private var policyProblem: DeploymentFailure? {
+        model.present.first {
+            model.deployment.access != nil && model.listedRoles[id(of: $0.index)] == nil
+        }
+        .map { DeploymentFailure(.reachability, "the access policy does not list n\($0.index)") }
     }
 
     private var clusterProblem: DeploymentFailure? {
-        guard deployment.token != .meshOnly, !simulation.needsOperator else { return nil }
+        guard !model.clusterMachines.isEmpty else { return nil }
         let expected = model.clusterMachines
         if let waiting = expected.first(where: { !simulation.machines[$0.index].host.isRunning }) {
             let reason = simulation.status(of: waiting.index)?.cluster.reason ?? "it is down"
@@ -60,30 +89,53 @@ extension DeploymentRun {
             simulation.datastores.clusters[$0]
         }
         let listed = (servers: cluster?.members.count ?? 0, agents: cluster?.agents.count ?? 0)
-        let wanted = deployment.wantedServers
+
         guard listed.servers + listed.agents == expected.count, listed == simulation.clusterMembers,
-            (wanted - departedServers...wanted).contains(listed.servers)
+            listed.servers <= wantedServers
         else {
             return DeploymentFailure(
                 .cluster, "the datastore lists \(listed) of \(expected.count) machines")
         }
-        return nil
+        // After a server has departed, an agent replaces it only minutes later.
+        return stage == .boot ? serverSlotProblem : nil
     }
 
     var doctorProblem: DeploymentFailure? {
         for machine in model.present {
-            var problems = simulation.machines[machine.index].withNode { $0.warnings } ?? []
-            for finding in findings(on: machine.index) where !simulation.needsOperator {
-                if case .serversMissing = finding.issue, servers.count < deployment.wantedServers {
-                    continue
-                }
-                problems.append("\(finding.issue) \(finding.name)")
-            }
-            if let problem = problems.first {
-                return DeploymentFailure(.doctor, "n\(machine.index) reports \(problem)")
+            for finding in diagnostics(on: machine.index)
+            where finding.level >= .problem && !isIntended(finding, on: machine.index) {
+                return DeploymentFailure(.doctor, "n\(machine.index) reports: \(finding.text)")
             }
         }
         return nil
+    }
+
+    /// Whether a finding only describes what the operator has planned.
+    func isIntended(_ finding: Diagnostic, on index: Int) -> Bool {
+        if finding.has(.policyIsolates) { return model.listedRoles[id(of: index)] != nil }
+        if finding.has(.exitUnavailable) {
+            return stage == .boot && model.exits[index].map(model.absent.contains) == true
+        }
+        return ["critical-site", "critical-relay", "servers-missing"].contains(finding.code)
+    }
+
+    /// Every observation examines every machine, so larger deployments are sampled.
+    func watchLogs() {
+        for index in servers + model.present.suffix(4).map(\.index) {
+            watchedLogs[index] = ClusterChanges()
+        }
+    }
+
+    func checkLogs() throws(DeploymentFailure) {
+        for index in watchedLogs.keys.sorted() {
+            let now = simulation.clock(of: index).boot
+            let messages = simulation.machines[index].withNode {
+                watchedLogs[index]?.observe($0, at: now)
+            }
+            for message in messages ?? [] where [.warning, .error].contains(message.level) {
+                throw DeploymentFailure(.doctor, "n\(index) warns without a fault: \(message.text)")
+            }
+        }
     }
 
     func checkDoctorDuringFault(_ event: DeploymentEvent) throws(DeploymentFailure) {

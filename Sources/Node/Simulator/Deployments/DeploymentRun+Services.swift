@@ -11,44 +11,83 @@ extension DeploymentRun {
         simulation.machines.filter { $0.isUp && !model.absent.contains($0.index) }
     }
 
-    /// Every member routes a Service to a machine that serves it, and resolves it if it has access.
-    func checkServices() throws(DeploymentFailure) {
-        guard let server = servers.first,
-            let environment = simulation.node(of: server)?.serviceEnvironment,
+    /// Publishes a Service on two machines, and waits until every member has a route to it.
+    ///
+    /// - Returns: its address; `nil` without a cluster or a free address.
+    func publishService() throws(DeploymentFailure) -> IPAddress? {
+        guard let environment = servers.first.flatMap(simulation.node)?.serviceEnvironment,
             case .v4(let network) = environment.range.address,
             let address = (1...254).map({ IPAddress.v4(network + $0) }).first(where: {
-                !environment.reserved.contains($0)
-            }),
-            let name = DNSName("web.default.svc.\(environment.zone)")
-        else { return }
+                environment.range.contains($0) && !environment.reserved.contains($0)
+            })
+        else { return nil }
         var service = MeshService(kind: .balanced, namespace: "default", name: "web")
-        (service.prefixes, service.machines) = (
-            [IPPrefix(host: address)], [id(of: server).bytes.prefix64]
-        )
-        _ = simulation.perform(on: server) { $0.publish(services: [service]) }
-        let key = simulation.node(of: server)?.configuration.certificate.staticKey
+        service.prefixes = [IPPrefix(host: address)]
+        service.machines = backends.map { id(of: $0.index).bytes.prefix64 }
+        for server in servers {
+            _ = simulation.perform(on: server) { $0.publish(services: [service]) }
+        }
+        try wait(seconds: 120) { routeProblem(to: address) }
+        return address
+    }
+
+    private var backends: [Deployment.Machine] { Array(model.clusterMachines.prefix(2)) }
+
+    /// A machine that reaches a backend must route the Service to one that is running.
+    private func routeProblem(to address: IPAddress) -> DeploymentFailure? {
+        let backends = backends
+        let keys = backends.compactMap { simulation.machines[$0.index].staticKey }
+        return model.present.first { machine in
+            guard !backends.contains(machine),
+                backends.contains(where: { model.canCommunicate(machine, $0) })
+            else { return false }
+            let peers = simulation.machines[machine.index].withNode { $0.forwarding } ?? []
+            return !peers.contains {
+                keys.contains($0.key) && $0.prefixes.contains(IPPrefix(host: address))
+            }
+        }.map { DeploymentFailure(.reachability, "n\($0.index) has no route to a Service") }
+    }
+
+    func checkFailover(of address: IPAddress) throws(DeploymentFailure) {
+        try wait(seconds: 10) { routeProblem(to: address) }
+        for server in servers { _ = simulation.perform(on: server) { $0.publish(services: []) } }
+    }
+
+    /// Every member routes a Service, and resolves it if it has access.
+    func checkServices() throws(DeploymentFailure) {
+        guard let address = try publishService() else { return }
         try wait(seconds: 120) {
-            for machine in members where machine.index != server {
-                guard let node = machine.node else { continue }
-                guard
-                    node.forwarding.first(where: { $0.prefixes.contains(IPPrefix(host: address)) })?
-                        .key == key
-                else {
-                    return DeploymentFailure(
-                        .reachability, "\(machine.name) has no route to a Service")
-                }
-                let hasAccess =
-                    model.deployment.access == nil
-                    || deployment.isInCluster(deployment.machines[machine.index])
+            model.present.first { machine in
+                guard let node = simulation.node(of: machine.index),
+                    let name = DNSName("web.default.svc.\(node.configuration.zone)")
+                else { return true }
+                let hasAccess = model.deployment.access == nil || deployment.isInCluster(machine)
                 let records = node.names.filtered(by: node.packetFilter(), at: node.ipv6).answer(
                     DNSQuestion(name, .a))?.answers
-                guard records?.map(\.data) == (hasAccess ? [.address(address)] : []) else {
-                    return DeploymentFailure(
-                        .dns, "\(machine.name) has the wrong records for a Service")
-                }
-            }
-            return nil
+                return records?.map(\.data) != (hasAccess ? [.address(address)] : [])
+            }.map { DeploymentFailure(.dns, "n\($0.index) has the wrong records for a Service") }
         }
+    }
+
+    /// A call between two machines that the fault spares gets a response.
+    func checkCallDuringFault() throws(DeploymentFailure) {
+        guard let caller = model.present.first(where: model.isWorking),
+            let target = model.present.last(where: {
+                $0 != caller && model.canCommunicate(caller, $0)
+            })
+        else { return }
+        var call: UInt64 = 0
+        let node = id(of: target.index)
+        try require(on: caller.index) {
+            call = try $0.calls.begin([0], to: $0.members[node], &$0.context)
+        }
+        try wait(seconds: 30) {
+            simulation.callResults[call] == .failure(.denied)
+                ? nil
+                : DeploymentFailure(
+                    .command, "a call from n\(caller.index) to n\(target.index) gets no response")
+        }
+        simulation.callResults[call] = nil
     }
 
     /// A call to the last machine is denied without a grant, and is served with one.
@@ -65,7 +104,7 @@ extension DeploymentRun {
         flows = []
         try expect(.failure(.denied))
         // A token of edgevpn has no admin key, so nothing can grant access.
-        guard deployment.token != .edgevpn else { return }
+        guard !deployment.token.isDerived else { return }
         try administer { try $0.grant(MachineAccess.read.rawValue, to: caller) }
         try expect(.success(25_000))
     }

@@ -9,6 +9,8 @@ import NetAddress
 extension Deployment {
     static let subnetHost = IPAddress.v4(0x0AC8_0005)
     static let subnet = IPPrefix(subnetHost, length: 24) ?? IPPrefix(host: subnetHost)
+    static let branchHost: IPAddress = .v4(0x0AC9_0005)
+    static let branch: IPPrefix = IPPrefix(branchHost, length: 24) ?? IPPrefix(host: branchHost)
     static let internetHost = IPAddress.v4(0x2D63_0001)
 
     var simulationOptions: SimulationOptions {
@@ -55,7 +57,9 @@ extension Deployment {
         return faults
     }
 
-    func makeToken(in simulation: Simulation) -> (token: NetworkToken, adminKey: SigningKey) {
+    func makeToken(_ policy: GenesisPolicy?, in simulation: Simulation) -> (
+        token: NetworkToken, adminKey: SigningKey
+    ) {
         var random = SeededGenerator(seed: seed)
         var request = SimulationOptions(seed: seed, machines: machines.count, policy: policy)
         if options.contains(.smallAddressRange) {
@@ -65,12 +69,13 @@ extension Deployment {
         var made = SimulationToken(
             options: request, founder: token == .founder ? voters[0] : nil, random: &random)
         for voter in voters where token == .namedVoters { made.name(voter: voter) }
-        guard token == .edgevpn else { return (made.token, made.rootKey) }
+        guard token.isDerived else { return (made.token, made.rootKey) }
         let file = Array(EdgevpnToken.newFile(random: &random).utf8).base64
-        guard let derived = try? EdgevpnToken.token(from: file, request: request.tokenRequest)
+        guard var derived = try? EdgevpnToken.token(from: file, request: request.tokenRequest)
         else {
             preconditionFailure("a generated edgevpn token is valid")
         }
+        derived.hasLocalPolicy = true
         return (derived, made.rootKey)
     }
 }
@@ -79,6 +84,7 @@ extension Deployment {
 extension DeploymentRun {
     func setUp() throws(DeploymentFailure) {
         for machine in simulation.machines { (machine.isExcluded, machine.site) = (true, -1) }
+        simulation.requireDatastoreQuorum()
         for site in deployment.usedSites { build(site) }
         for machine in deployment.machines { configure(machine) }
         simulation.start(simulation.machines[0])
@@ -86,19 +92,24 @@ extension DeploymentRun {
 
         let invited = deployment.machines.filter { $0.has(.invited) }
         guard !invited.isEmpty else { return }
-        let issuer = SigningKey(seed: newSecret())
+
         // A machine that leaves later must not take the machines that it sponsored with it.
         let sponsor = deployment.events.filter(\.kind.removesFromMesh).compactMap {
             deployment.machine($0.machine)
         }
         .first { $0.traits.isDisjoint(with: [.invited, .late]) }
+        try invite(invited.map(\.index), sponsor: sponsor?.index ?? 0)
+    }
+
+    func invite(_ machines: [Int], sponsor: Int) throws(DeploymentFailure) {
+        let issuer = SigningKey(seed: newSecret())
         try administer {
             try $0.invite(
-                issuer: issuer.publicKey, uses: invited.count, lifetime: nil,
-                sponsors: [id(of: sponsor?.index ?? 0)])
+                issuer: issuer.publicKey, uses: machines.count, lifetime: nil,
+                sponsors: [id(of: sponsor)])
         }
-        for machine in invited {
-            simulation.machines[machine.index].token = token.invitation(
+        for index in machines {
+            simulation.machines[index].token = token.invitation(
                 issuerKey: issuer, owner: token.root)
         }
     }
@@ -136,11 +147,15 @@ extension DeploymentRun {
         machine.isExcluded = planned.has(.late)
         machine.canOpenSockets = true
         machine.token = planned.has(.growthToken) ? token.grown() : token
+        if planned.has(.otherPolicy) {
+            let policy = GenesisPolicy(voterLimit: deployment.policy?.voterLimit == 2 ? 3 : 2)
+            machine.token = deployment.makeToken(policy, in: simulation).token
+        }
         machine.peers = deployment.machines.filter { $0.has(.hub) && $0 != planned }.map {
             simulation.machines[$0.index].address
         }
         machine.settings.clusterKind = deployment.isInCluster(planned) ? .etcd : .none
-        machine.settings.clusterRole = planned.role
+        machine.settings.clusterRole = planned.role == .none ? .auto : planned.role
         machine.settings.dhtMode = deployment.options.contains(.dht) ? .private : .off
         machine.settings.guessesPorts = deployment.options.contains(.birthdayPunching)
         machine.settings.isMetered = planned.has(.metered)
@@ -148,9 +163,12 @@ extension DeploymentRun {
         machine.settings.offersExit = planned.has(.exitNode)
         if planned.has(.noRelay) { machine.settings.relay = .off }
         if planned.has(.subnetRouter) { machine.settings.offeredNetworks = [Deployment.subnet] }
-        if planned.has(.acceptsRoutes) { machine.settings.acceptedNetworks = [Deployment.subnet] }
+        if planned.has(.branchRouter) { machine.settings.offeredNetworks.append(Deployment.branch) }
+        if planned.has(.acceptsRoutes) || planned.has(.branchRouter) {
+            machine.settings.acceptedNetworks = [Deployment.subnet, Deployment.branch]
+        }
         if planned.has(.usesExit) {
-            machine.settings.exitNode = deployment.exitNode.map { "n\($0.index)" }
+            machine.settings.exitNode = deployment.exitNode.map { "n\($0.index)" } ?? "mistyped"
         }
     }
 }

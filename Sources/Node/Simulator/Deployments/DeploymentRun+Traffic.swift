@@ -29,7 +29,7 @@ extension DeploymentRun {
     private static let pingedPairs = 30
 
     func startFlows() throws(DeploymentFailure) {
-        for machine in deployment.machines {
+        for machine in model.deployment.machines {
             let targets = model.gateways(of: machine) + (machine.pings.map { [.machine($0)] } ?? [])
             flows += targets.map { newFlow(from: machine, to: $0) }
         }
@@ -57,6 +57,14 @@ extension DeploymentRun {
         }
     }
 
+    /// Excuses the flows that involve a machine, until the deployment has converged.
+    func excuseFlows(of index: Int) {
+        let victims = model.victims
+        model.victims.insert(index)
+        updateSparedFlows()
+        model.victims = victims
+    }
+
     func ping(_ flow: MonitoredFlow) {
         let machine = simulation.machines[flow.source.index]
         guard let source = machine.withNode({ $0.ipv4 }), let destination = address(of: flow.target)
@@ -69,6 +77,7 @@ extension DeploymentRun {
         switch target {
         case .machine(let index): simulation.machines[index].withNode { $0.ipv4 }
         case .subnet: Deployment.subnetHost
+        case .branch: Deployment.branchHost
         case .internet: Deployment.internetHost
         case .guest: guestAddress
         }
@@ -95,7 +104,8 @@ extension DeploymentRun {
 
     /// Without a fault, no flow moves to a relay, or from one relay to another.
     func checkCalm() throws(DeploymentFailure) {
-        let returnEnd = simulation.now + .seconds(Self.returnSeconds)
+        let slowestClock = 1 - simulation.options.faults.clockDrift
+        let returnEnd = simulation.now + .seconds(Self.returnSeconds) / slowestClock
         let hadFaults = deployment.hasBootFaults || !deployment.events.isEmpty
         let relayed = relayedMembers
         try run(seconds: Self.settlingSeconds)
@@ -159,9 +169,11 @@ extension DeploymentRun {
     func checkReachability() throws(DeploymentFailure) {
         simulation.tell("idle pairs start to ping")
         var pairs: [MonitoredFlow] = []
-        for source in deployment.machines where simulation.machines[source.index].isUp {
+        for source in model.deployment.machines where simulation.machines[source.index].isUp {
             var targets = model.gateways(of: source)
-            targets += deployment.machines.filter { $0 != source }.map { .machine($0.index) }
+            targets += deployment.machines.filter { $0.index != source.index }.map {
+                .machine($0.index)
+            }
             if let host = model.guestHost, host != source.index { targets.append(.guest) }
             // Revoked machines may still reach each other.
             if model.absent.contains(source.index) {
@@ -194,7 +206,9 @@ extension DeploymentRun {
             let found = answer?.answers.map(\.data) ?? []
             var expected: [RecordData] = []
             let isClient =
-                deployment.machine(target.index).map { model.reaches($0, .machine(source.index)) }
+                model.deployment.machine(target.index).map {
+                    model.reaches($0, .machine(source.index))
+                }
                 == true
             if isClient || model.reaches(source, .machine(target.index)),
                 let address = address(of: .machine(target.index))

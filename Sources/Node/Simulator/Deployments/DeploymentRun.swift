@@ -1,3 +1,4 @@
+import ClusterPlan
 import Cryptography
 import MeshBase
 import MeshNode
@@ -6,7 +7,8 @@ import NetAddress
 /// The first invariant that a deployment violated.
 package struct DeploymentFailure: Error, Hashable, Sendable {
     package enum Invariant: String, Sendable {
-        case safety, mesh, cluster, doctor, reachability, dns, outage, stability, command
+        case safety, mesh, cluster, doctor, reachability, dns, outage, stability, command, leases,
+            remedy
     }
 
     package let invariant: Invariant
@@ -34,6 +36,18 @@ package final class DeploymentRun {
     package let deployment: Deployment
     package let simulation: Simulation
     package private(set) var failure: DeploymentFailure?
+    /// Set instead of ``failure`` if the run has ended in a known dead end.
+    package private(set) var knownFailure: KnownFailure?
+    /// What the operator has done, in order.
+    package internal(set) var remedies: [Remedy.Action] = []
+    /// Lets a test falsify the advice.
+    let editRemedy: (Remedy) -> Remedy
+    /// The deployment with which the operator has started over.
+    var replacement: Deployment?
+    /// Whether an event has begun since the deployment last converged.
+    var isDisturbed: Bool = false
+    /// The cluster logs of some nodes, while no warning is allowed.
+    var watchedLogs: [Int: ClusterChanges] = [:]
 
     private(set) var stage = Stage.boot
     var model: DeploymentModel
@@ -46,25 +60,34 @@ package final class DeploymentRun {
 
     static let tick = Duration.milliseconds(500)
     private static let bootFaultSeconds = 60
-    private static let convergenceSeconds = 180
+
     /// The runtime resolves the configured peers again at this interval.
     private static let lookupTicks = 120
 
     /// - Parameter configure: turns on logs or hashes.
     package init(
         _ deployment: Deployment, through last: Stage = .reachability,
-        configure: (inout SimulationOptions) -> Void = { _ in }
+        configure: (inout SimulationOptions) -> Void = { _ in },
+        editRemedy: @escaping (Remedy) -> Remedy = { $0 }
     ) {
-        precondition(deployment.isValid, "the deployment is one that the documentation supports")
+        self.editRemedy = editRemedy
+        precondition(deployment.isValid, "the deployment can exist")
         self.deployment = deployment
         model = DeploymentModel(deployment)
         var options = deployment.simulationOptions
         configure(&options)
         simulation = Simulation(options: options)
-        (token, adminKey) = deployment.makeToken(in: simulation)
+        (token, adminKey) = deployment.makeToken(deployment.policy, in: simulation)
         do throws(DeploymentFailure) {
             for next in Stage.allCases where next <= last { try run(next) }
-        } catch { failure = error }
+        } catch {
+            if let replacement {
+                failure = DeploymentRun(replacement, through: .boot).failure
+            } else {
+                knownFailure = knownFailure(explaining: error)
+                if knownFailure == nil { failure = error }
+            }
+        }
     }
 
     private func run(_ next: Stage) throws(DeploymentFailure) {
@@ -73,7 +96,7 @@ package final class DeploymentRun {
         case .boot: try boot()
         case .events:
             try startFlows()
-            for event in deployment.events { try run(event) }
+            try runEvents()
         case .calm: try checkCalm()
         case .reachability:
             try checkReachability()
@@ -92,25 +115,25 @@ package final class DeploymentRun {
 
     private func boot() throws(DeploymentFailure) {
         try setUp()
+        if deployment.startsUnattended, !deployment.hasBootFaults { watchLogs() }
+        defer { watchedLogs = [:] }
         try run(
             seconds: deployment.hasBootFaults
                 ? Self.bootFaultSeconds : Int(simulation.options.startSpread.components.seconds))
         simulation.heal()
+        if simulation.diskLosses > 0 { model.mayNeedOperator = true }
         try converge()
         guard !model.absent.isEmpty else { return }
+        startLateMachines()
+        try converge()
+    }
+
+    func startLateMachines() {
         for machine in model.absent.sorted().map({ simulation.machines[$0] }) {
             machine.isExcluded = false
             simulation.start(machine)
         }
         model.absent = []
-        try converge()
-    }
-
-    func converge() throws(DeploymentFailure) {
-        try wait(seconds: Self.convergenceSeconds) {
-            initializeClusterIfManual()
-            return flowProblem ?? convergenceProblem
-        }
     }
 
     /// Runs until there is no problem, and throws the one that remains at the time limit.
@@ -136,8 +159,12 @@ package final class DeploymentRun {
                 throw DeploymentFailure(.safety, violation)
             }
             try checkOutages()
+            if ticks.isMultiple(of: 2) { try checkLogs() }
         }
     }
+
+    /// The machine in the mesh that has this identity.
+    func index(of node: NodeID?) -> Int? { model.present.first { id(of: $0.index) == node }?.index }
 
     func id(of index: Int) -> NodeID {
         let machine = simulation.machines[index]

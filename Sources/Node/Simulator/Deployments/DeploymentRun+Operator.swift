@@ -1,0 +1,146 @@
+import ClusterPlan
+import MeshBase
+import MeshNode
+
+/// The invariant that there are no dead ends.
+///
+/// 1. The deployment gets time to converge. Without a mistake or a loss, it must.
+/// 2. The operator reads the findings of all nodes, and takes the first possible step of a remedy.
+/// 3. The step must be accepted, must announce any loss of data, and must not be needed again.
+/// 4. After a few steps for each machine, the deployment must work.
+///
+/// The operator has the token and the admin key, and knows which machines exist.
+extension DeploymentRun {
+    private static let convergenceSeconds: Int = 180
+    /// The operator reads the findings at this interval, and acts on those that persist.
+    private static let readingSeconds: Int = 30
+    /// Destructive steps are advised only three minutes after a start, by a clock that may be slow.
+    private static let adviceSeconds: Int = 300
+    /// An agent is promoted after two minutes.
+    private static let promotionSeconds: Int = 150
+
+    /// - Parameter isComplete: whether all server slots must be in use, as far as the roles allow.
+    func converge(completely isComplete: Bool = false) throws(DeploymentFailure) {
+        func problem() -> DeploymentFailure? {
+            initializeClusterIfManual()
+            return flowProblem ?? convergenceProblem ?? (isComplete ? serverSlotProblem : nil)
+        }
+        let extra = isComplete ? Self.promotionSeconds * 2 : 0
+        guard model.mayNeedOperator else {
+            return try wait(seconds: Self.convergenceSeconds + extra, for: problem)
+        }
+
+        var (taken, seen): (Set<Advice>, Set<Advice>) = ([], [])
+        var lastStep = simulation.now
+        while true {
+            let reading = simulation.now + .seconds(Self.readingSeconds)
+            try wait(seconds: Self.readingSeconds) { simulation.now < reading ? problem() : nil }
+            if areAllServersLost { throw DeploymentFailure(.cluster, "all servers are lost") }
+            guard let remaining = problem() else { return }
+
+            let (advice, waited) = (currentAdvice, simulation.now - lastStep)
+            let repeated = advice.first(where: taken.contains)
+            let next = advice.first { $0.waitLimit == nil && seen.contains($0) }
+            let limits =
+                advice.compactMap(\.waitLimit) + taken.map(\.duration) + [
+                    .seconds(Self.adviceSeconds + extra)
+                ]
+            seen = Set(advice)
+            if repeated == nil, let next,
+                !next.isStartOver || waited >= .seconds(Self.convergenceSeconds)
+            {
+                guard taken.count < 4 + 2 * deployment.machines.count else {
+                    throw deadEnd("the advice does not end", remaining)
+                }
+                try follow(next)
+                taken.insert(next)
+                lastStep = simulation.now
+            } else if limits.allSatisfy({ waited > $0 }) {
+                throw deadEnd(
+                    repeated.map { "\"\($0)\" changes nothing" }
+                        ?? "no finding has a possible remedy", remaining)
+            }
+        }
+    }
+
+    func diagnostics(on index: Int) -> [Diagnostic] {
+        guard var status = simulation.status(of: index) else { return [] }
+        simulation.machines[index].withNode { $0.addFindings(to: &status) }
+        return status.diagnostics
+    }
+
+    /// The first possible step of each finding. Steps that lose nothing come first.
+    private var currentAdvice: [Advice] {
+        let all = model.present.flatMap { machine in
+            diagnostics(on: machine.index).filter { !isIntended($0, on: machine.index) }
+                .compactMap {
+                    firstPossibleStep(of: editRemedy($0.remedy), reportedBy: machine.index)
+                }
+        }
+        return all.filter { $0.action.loss == nil } + all.filter { $0.action.loss != nil }
+    }
+
+    private func firstPossibleStep(of remedy: Remedy, reportedBy reporter: Int) -> Advice? {
+        let canStartMore = stage == .boot && !model.absent.isEmpty
+        for action in remedy.steps.map(\.action) {
+            var machine: Int? = adminMachine
+            switch action {
+            case .manual, .run(.doctor, _), .run(.clusterRestoreSnapshot, _): continue
+            case .start(let machines):
+                // The remaining steps are for machines that are gone.
+                if machines.contains(where: { index(of: $0.id) != nil }) { return nil }
+                guard canStartMore else { continue }
+            case .addMachines: guard canStartMore else { continue }
+            case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
+            case .run(_, let target), .configure(_, let target), .useToken(_, let target):
+                machine = resolve(target, reportedBy: reporter)
+            case .alignBootstrapPolicy: machine = reporter
+            case .wait, .restartDatastore, .addToAccessPolicy, .startOver: break
+            }
+            if let machine { return Advice(action: action, machine: machine) }
+        }
+        return nil
+    }
+
+    private func resolve(_ target: Remedy.Target, reportedBy reporter: Int) -> Int? {
+        switch target {
+        case .thisMachine: reporter
+        case .oneOf(let machines): machines.lazy.compactMap { self.index(of: $0.id) }.first
+        case .server: servers.first { simulation.status(of: $0)?.cluster.isServing == true }
+        case .voter:
+            simulation.status(of: reporter)?.founding.votersSeen.lazy.compactMap(index).first
+        case .admin: deployment.token.isDerived ? nil : adminMachine
+        }
+    }
+
+    /// Also adds all findings to the trace.
+    private func deadEnd(_ cause: String, _ problem: DeploymentFailure) -> DeploymentFailure {
+        for machine in model.present {
+            for finding in diagnostics(on: machine.index) {
+                simulation.tell("doctor on n\(machine.index): \(finding.message)")
+            }
+        }
+        return DeploymentFailure(.remedy, "\(cause): \(problem.text)")
+    }
+}
+
+/// A step of a remedy, with the machine on which the operator takes it.
+struct Advice: Hashable, CustomStringConvertible {
+    let action: Remedy.Action
+    let machine: Int
+
+    var description: String { "n\(machine): \(Remedy(action).text)" }
+
+    fileprivate var waitLimit: Duration? {
+        if case .wait(let limit, _) = action { limit } else { nil }
+    }
+    fileprivate var isStartOver: Bool { if case .startOver = action { true } else { false } }
+
+    /// The voters wait for 20 minutes by their own clocks before they replace a founder.
+    fileprivate var duration: Duration {
+        switch action {
+        case .run(.clusterTakeover, _), .run(.clusterReset, _): .seconds(30 * 60)
+        default: .zero
+        }
+    }
+}

@@ -1,0 +1,164 @@
+import AdminLog
+import ClusterPlan
+import Consensus
+import Cryptography
+import MeshBase
+import MeshNode
+
+/// Carries out the steps of remedies, as the commands and the configuration files would.
+extension DeploymentRun {
+    func follow(_ advice: Advice) throws(DeploymentFailure) {
+        simulation.tell("the operator acts on \(advice)")
+        remedies.append(advice.action)
+        let restores = simulation.datastores.restores
+        do throws(DeploymentFailure) {
+            try perform(advice.action, on: advice.machine)
+        } catch {
+            guard error.invariant == .command else { throw error }
+            throw DeploymentFailure(.remedy, "\"\(advice)\" is refused: \(error.text)")
+        }
+        if simulation.datastores.restores != restores, advice.action.loss == nil {
+            throw DeploymentFailure(.remedy, "\"\(advice)\" loses data without a warning")
+        }
+    }
+
+    private func perform(_ action: Remedy.Action, on index: Int) throws(DeploymentFailure) {
+        switch action {
+        case .wait, .manual: break
+        case .start, .addMachines: startLateMachines()
+        case .run(let command, _): try run(command, on: index)
+        case .configure(let option, _): try restart(index) { _ in set(option, on: index) }
+        case .useToken(let kind, _): try use(kind, on: index)
+        case .restartDatastore(let machines):
+            for server in machines.compactMap({ self.index(of: $0.id) }) {
+                simulation.stopDatastore(of: simulation.machines[server], reason: "restarted")
+                try run(seconds: 10)
+            }
+        case .addToAccessPolicy: if let access = model.deployment.access { try apply(access) }
+        case .alignBootstrapPolicy(let rivals):
+            for machine in [index] + rivals.compactMap({ self.index(of: $0.id) })
+            where simulation.machines[machine].token.policy != token.policy {
+                try restart(machine) { $0.token = token }
+            }
+        case .startOver: try startOver()
+        }
+    }
+
+    private func run(_ command: Remedy.Command, on index: Int) throws(DeploymentFailure) {
+        let generation = simulation.status(of: index)?.founding.generation ?? 1
+        let (meshID, policy) = (token.meshID, token.policy?.hash ?? .zero)
+        func sign(_ bytes: [UInt8]) -> [UInt8] { adminKey.sign(bytes).bytes }
+        func order(_ order: OperatorCommand) throws(DeploymentFailure) {
+            try require(on: index) { try $0.cluster.execute(order, &$0.context) }
+        }
+        switch command {
+        case .doctor, .clusterRestoreSnapshot: break
+        case .set(let option):
+            if case .hostname = option, simulation.machines[index].settings.runsDatastore {
+                throw DeploymentFailure(.command, "the hostname of n\(index) needs a restart")
+            }
+            set(option, on: index)
+        case .admit(let node): try administer { try $0.admit([node]) }
+        case .forget(let machine): try forget(try member(named: machine.name, on: index))
+        case .clusterInit: try order(.found)
+        case .clusterTakeover: try order(.takeOver)
+        case .clusterReset:
+            try order(
+                .reset(
+                    FoundingReset(
+                        generation: generation + 1, meshID: meshID, policyHash: policy, sign: sign
+                    ).encoded))
+        case .clusterKeep(let machine):
+            let founder = try member(named: machine.name, on: index)
+            try order(
+                .reset(
+                    SplitBrainChoice(
+                        generation: generation, founder: founder, meshID: meshID,
+                        policyHash: policy, sign: sign
+                    ).encoded))
+        case .clusterRejoin: try require(on: index) { try $0.cluster.rejoin(&$0.context) }
+        case .clusterRemove(let name):
+            try require(on: index) { _ = try $0.cluster.remove(name, &$0.context) }
+        case .clusterRestore(let lost):
+            try maintain(on: index) { simulation.restore(on: $0, excluding: lost.map(\.name)) }
+        case .clusterMove(let from, let to):
+            let moves = zip(from, to).map { (from: $0.name, to: $1.name) }
+            try require(on: index) { try $0.cluster.moveServers(moves, $0.machines, &$0.context) }
+        }
+    }
+
+    private func member(named name: String, on index: Int) throws(DeploymentFailure) -> NodeID {
+        guard let node = simulation.node(of: index)?.machines.member(named: name) else {
+            throw DeploymentFailure(.command, "no member is named \(name)")
+        }
+        return node
+    }
+
+    private func set(_ option: Remedy.Option, on index: Int) {
+        simulation.changeSettings(of: index) {
+            switch option {
+            case .cluster(let choice):
+                $0.clusterKind = DatastoreKind.etcd.chosen(by: choice) ?? .none
+            case .automaticRole: $0.clusterRole = .auto
+            case .hostname(let name): $0.hostname = name
+            case .exitNode(let name): $0.exitNode = name == "off" ? nil : name
+            }
+        }
+        let settings = simulation.machines[index].settings
+        if settings.runsDatastore, let planned = model.deployment.machine(index) {
+            model.deployment.change(planned) { $0.role = settings.clusterRole }
+        }
+        if case .exitNode(let name) = option {
+            excuseFlows(of: index)
+            model.exits[index] = self.index(of: try? member(named: name, on: index))
+        }
+    }
+
+    private func use(_ kind: Remedy.Token, on index: Int) throws(DeploymentFailure) {
+        let machine = simulation.machines[index]
+        switch kind {
+        case .original: machine.token = token
+        case .voter(let node):
+            machine.token = (try? token.granting(voter: node, rootKey: adminKey)) ?? token
+        case .newInvitation: try invite([index], sponsor: adminMachine)
+        }
+        try restart(index) { $0.certificateSerial += 1 }
+    }
+
+    /// Stops a node, changes its machine, and starts the node again unless the machine is off.
+    func restart(_ index: Int, _ change: (SimulatedMachine) -> Void) throws(DeploymentFailure) {
+        let machine = simulation.machines[index]
+        guard machine.isUp else { return change(machine) }
+        excuseFlows(of: index)
+        simulation.shutDown(index)
+        change(machine)
+        try run(seconds: 1)
+        simulation.start(machine)
+    }
+
+    /// Ends this run. A new token would hide any dead end, so it counts only if the present token
+    /// cannot give a cluster.
+    private func startOver() throws(DeploymentFailure) {
+        let isTooLarge =
+            model.present.count { !$0.has(.ephemeral) } < simulation.machines[0].token.policy?
+            .quorum ?? 0
+        let hasRivals = model.present.contains {
+            simulation.status(of: $0.index)?.founding.policyRivals.isEmpty == false
+        }
+        if simulation.datastores.released.isEmpty,
+            isTooLarge || hasRivals || simulation.diskLosses > 0
+        {
+            replacement = model.deployment.changing {
+                $0.token = .counted
+                $0.events = []
+                $0.options.subtract(Deployment.Option.bootFaults)
+                for position in $0.machines.indices {
+                    $0.machines[position].traits.subtract([
+                        .invited, .growthToken, .otherPolicy, .late,
+                    ])
+                }
+            }
+        }
+        throw DeploymentFailure(.remedy, "the advice is to start over")
+    }
+}

@@ -1,0 +1,136 @@
+import ClusterPlan
+import MeshBase
+import Simulator
+import Testing
+
+@Suite("An operator who follows the remedies")
+struct RemedyTests {
+    private typealias Machine = Deployment.Machine
+
+    private static func site(
+        _ roles: [RolePreference], _ token: Deployment.Token = .threeNodes, seed: UInt64 = 1,
+        _ events: [DeploymentEvent] = []
+    ) -> Deployment {
+        Deployment(
+            seed: seed, token: token, machines: roles.enumerated().map { Machine($0, role: $1) },
+            events: events)
+    }
+
+    private static let three: [RolePreference] = [.server, .server, .server]
+
+    /// Each deployment, by a part of the advice that repairs it.
+    private static let repairs: [String: Deployment] = [
+        #""cluster: etcd" in the configuration of n2"#: site([.auto, .auto, .none]),
+        #""cluster: etcd" in the configuration of n1"#: site(
+            three, .counted, [.init(.dropClusterOption, 1)]),
+        #""role: auto""#: site(three + [.server]),
+        "token new --nodes 2": site([.auto, .auto]),
+        "cluster remove n2": site(three, .counted, [.init(.destroy, 2)]),
+        "cluster restore --without n1 --without n2": site(
+            three, .counted, [.init(.destroy, 1, overlaps: true), .init(.destroy, 2)]),
+        "cluster restore --without n2-": site(
+            three, .counted, [.init(.clusterLeave, 1), .init(.revoke, 2)]),
+        "restart the datastore on n0 and n1": site(
+            three + [.auto], .threeNodes, [.init(.revoke, 2), .init(.rotateServerToken, 0)]),
+        "edgevpn-swift admit": site(three, .meshOnly, [.init(.revoke, 2), .init(.reinstall, 1)]),
+        #""hostname: n0-"#: site(three, .counted, [.init(.copyHostname, 1)]),
+        "p2p.auto.ha": Deployment(
+            seed: 1, token: .kairos, machines: [Machine(0), Machine(1), Machine(2, [.otherPolicy])]),
+        "set --exit-node": Deployment(
+            seed: 1, token: .meshOnly,
+            machines: [Machine(0, [.usesExit]), Machine(1, [.exitNode])],
+            events: [.init(.reinstall, 1)]),
+        "access apply": Deployment(
+            seed: 1, token: .meshOnly, machines: [Machine(0), Machine(1)],
+            access: AccessMatrix(bits: 511), events: [.init(.reinstall, 1)]),
+    ]
+
+    @Test("The advice repairs the deployment", arguments: repairs.keys.sorted())
+    func adviceRepairs(advice: String) throws {
+        let run = DeploymentRun(try #require(Self.repairs[advice]), through: .events)
+        #expect(run.failure == nil && run.knownFailure == nil, "\(run.report)")
+        #expect(run.remedies.contains { Remedy($0).text.contains(advice) }, "\(run.remedies)")
+    }
+
+    @Test(
+        "A run fails if a remedy is refused, changes nothing, is missing or starts over needlessly",
+        arguments: [
+            (Remedy(.run(.clusterRemove("n9"), on: .server)), "is refused"),
+            (Remedy(.run(.set(.exitNode("off")), on: .server)), "changes nothing"),
+            (Remedy(.run(.doctor, on: .thisMachine)), "no finding has a possible remedy"),
+            (Remedy(.startOver(machines: 2)), "start over"),
+        ])
+    func wrongAdviceFails(remedy: Remedy, failure: String) {
+        let run = DeploymentRun(
+            Self.site(Self.three, .counted, [.init(.destroy, 2)]), editRemedy: { _ in remedy })
+        #expect(
+            run.failure?.invariant == .remedy && run.failure?.text.contains(failure) == true,
+            "\(run.report)")
+    }
+
+    @Test("A machine outside the cluster does not advise removing an agent that has been removed")
+    func removedAgent() {
+        let machines = [
+            Machine(0, role: .none, [.usesExit]), Machine(1), Machine(2, role: .agent, [.exitNode]),
+        ]
+        expectPasses(
+            Deployment(seed: 1, token: .founder, machines: machines, events: [.init(.destroy, 2)]),
+            through: .events)
+    }
+
+    @Test("`cluster init` is advised only on a machine that can vote")
+    func initNeedsVoter() {
+        expectPasses(
+            Deployment(
+                seed: 1, token: .counted, machines: [Machine(0, [.growthToken]), Machine(1)]),
+            through: .boot)
+    }
+
+    @Test("Agents forget a founder that was removed and forgotten")
+    func forgottenFounder() {
+        let run = DeploymentRun(
+            Self.site([.agent] + Self.three, .founder, [.init(.forget, 1)]), through: .calm)
+        #expect(
+            run.failure == nil && run.simulation.node(of: 0)?.members.count == 2, "\(run.report)")
+    }
+
+    @Test("The loss of the only server is a known failure")
+    func knownFailure() {
+        let run = DeploymentRun(Self.site([.server, .agent], .founder, [.init(.reinstall, 0)]))
+        #expect(run.knownFailure == .allServersLost, "\(run.report)")
+    }
+
+    @Test(
+        "Machines with `role: server` get their slots without an operator",
+        arguments: UInt64(1)...4, 2...3)
+    func serverRoleWins(seed: UInt64, servers: Int) {
+        let run = DeploymentRun(
+            Self.site((0..<7).map { $0 < servers ? .server : .auto }, seed: seed), through: .boot)
+        #expect(run.failure == nil && run.remedies.isEmpty, "\(run.report)")
+    }
+
+    @Test(
+        "Kairos masters form a cluster with workers that have other settings", arguments: [1, 3],
+        [2, 14])
+    func kairosRoles(masters: Int, workers: Int) {
+        let machines = (0..<masters + workers).map {
+            $0 < masters
+                ? Machine($0, role: .server)
+                : Machine($0, role: .agent, $0 == masters ? [.otherPolicy, .late] : [.otherPolicy])
+        }
+        let run = DeploymentRun(
+            Deployment(seed: 1, token: .kairos, machines: machines), through: .boot)
+        #expect(run.failure == nil && run.remedies.isEmpty, "\(run.report)")
+    }
+
+    @Test(
+        "Planned maintenance logs no warning",
+        arguments: [
+            DeploymentEvent.Kind.clusterRestore, .clusterUpgrade, .clusterMove, .clusterLeave,
+        ])
+    func maintenanceIsQuiet(kind: DeploymentEvent.Kind) {
+        expectPasses(
+            Self.site([.auto, .auto, .auto, .auto, .none], .counted, [.init(kind, 1)]),
+            through: .events)
+    }
+}
