@@ -154,11 +154,12 @@ struct PeerPaths {
     }
 
     /// Whether the peer is reached through an extra socket. A path that only the peer probes goes
-    /// stale here, and the peer's next probe revalidates it.
+    /// stale here, and the peer's next probe revalidates it. The peer may use it for its relay
+    /// channels although this node has selected another.
     func usesExtraSocket(at now: BootInstant) -> Bool {
         paths.contains { address, path in
             guard address.isExtraSocket else { return false }
-            let isProbed = address == selected && probedUntil > now
+            let isProbed = (address == selected || address == unrelayedPath) && probedUntil > now
             return path.isUsable(at: now) || isProbed && path.state(at: now) == .stale
         }
     }
