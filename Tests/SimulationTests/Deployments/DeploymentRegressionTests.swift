@@ -117,6 +117,14 @@ struct DeploymentRegressionTests {
     @Test("An agent that is being promoted is not reported as failing")
     func promotionAfterFaults() { expectPasses(.promotionAfterFaults, through: .calm) }
 
+    @Test("A restore does not wait for a server that was admitted but has no data")
+    func restoreWithUnstartedServer() {
+        let run = DeploymentRun(.underBootFaults(seed: 1), through: .boot) {
+            $0.startsWithStoredKeys = true
+        }
+        #expect(run.failure == nil && run.remedies.contains { $0.loss != nil }, "\(run.report)")
+    }
+
     @Test("Ordinary packet loss does not move traffic between relays")
     func relaysAreStable() {
         expectPasses(relayed(seed: 1, loss: 15, []), through: .calm)

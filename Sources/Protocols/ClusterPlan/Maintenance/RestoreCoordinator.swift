@@ -238,7 +238,16 @@ package struct RestoreCoordinator: Sendable {
             .respond(ClusterRestoreResponse(restorer: owner, number: request.number, state: state))
         }
         switch nextStep(for: request, of: owner, in: local.cluster, view) {
-        case .ignore: return []
+        case .ignore:
+            // The datastore lists a server before it has any data, and then there is nothing to stop.
+            if request.phase == .stop, request.members.contains(view.node), local.cluster == nil,
+                view.cluster.phase == .joining, view.cluster.role == nil
+            {
+                let response = ClusterRestoreResponse(
+                    restorer: owner, number: request.number, state: .stopped)
+                actions.append(.publish(key: RestoreKey.answer, value: response.encoded))
+            }
+            return []
         case _ where !local.authentic.contains(owner):
             actions.append(
                 .warning("ignoring a restore request from \(owner.short), which is not a server"))
