@@ -41,13 +41,15 @@ struct LocalPolicyTests {
         #expect(mesh.voters.count == policy.quorum)
     }
 
-    @Test("Workers give a quorum only to a majority of the masters", arguments: 0...2)
-    func minorityWaits(masters: Int) {
+    @Test(
+        "Workers give a quorum only to all three masters, because one may lose its disk",
+        arguments: 0...3)
+    func tooFewMastersWait(masters: Int) {
         var mesh = Mesh()
-        add(0..<masters, highlyAvailable, to: &mesh)
+        add(0..<masters, GenesisPolicy(voterLimit: 5), to: &mesh)
         add(3..<8, highlyAvailable, areMasters: false, to: &mesh)
         mesh.run(seconds: 60)
-        #expect(mesh.voters.count == (masters == 2 ? 3 : 0))
+        #expect(mesh.voters.count == (masters == 3 ? 4 : 0))
     }
 
     @Test("Newcomers adopt the certified cluster's policy, and keep it after a restart")

@@ -14,7 +14,9 @@ extension Founding {
             alarm: alarm, takeoverDue: takeoverDue,
             takeoverProblem: policy == nil ? nil : takeoverProblem, votingProblem: votingProblem,
             timeSinceOwnerSeen: claimOwner.flatMap { $0 == node ? nil : latest - ownerLastSeenAt },
-            policyRivals: policyRivals, hasSplitBrain: record.hasContradiction)
+            policyRivals: policyRivals, hasSplitBrain: record.hasContradiction,
+            witnesses: voterSelection.witnesses.union(isWitness ? [node] : []),
+            isInitRequested: operatorWantsInit)
     }
 
     package var generation: UInt32 { record.generation }

@@ -4,10 +4,10 @@ import MeshBase
 /// machine that can be the founder.
 ///
 /// 1. An agent with a policy from its configuration advertises itself as a *witness*.
-/// 2. Machines with `role: server` that are a majority of the servers, but no quorum, become voters.
+/// 2. Machines with `role: server` become voters once they are a ``GenesisPolicy/serverQuorum``.
 /// 3. They request votes from as many witnesses as the quorum lacks.
 ///
-/// The majority keeps the servers of one cluster from each bootstrapping with their own agents. The
+/// Step 2 keeps the servers of one cluster from each bootstrapping with their own agents. The
 /// number of machines with `role: auto` is unknown, so they use no witnesses.
 extension Founding {
     /// Whether this node becomes a voter at another voter's request.
@@ -19,7 +19,7 @@ extension Founding {
         let founders =
             1 + freshReports(at: now).count { $0.status.mustServe }
             + presentCandidates(at: now).count { $0.status.mustServe }
-        guard founders * 2 > policy.servers else { return [] }
+        guard founders >= policy.serverQuorum else { return [] }
         return voterSelection.witnesses.filter { isReachable($0) && !isVoter($0) }
             .map { (rendezvousWeight(of: $0), $0) }.sorted(by: <).map(\.1)
     }

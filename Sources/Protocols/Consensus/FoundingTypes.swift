@@ -261,6 +261,10 @@ package struct FoundingView: Hashable, Sendable {
     /// The nodes that may bootstrap a cluster under another policy.
     package var policyRivals: [NodeID]
     package var hasSplitBrain: Bool
+    /// The agents that have offered to vote on request.
+    package var witnesses: Set<NodeID>
+    /// Whether an operator has run `cluster init` on this node.
+    package var isInitRequested: Bool
 
     /// The contents of the ready certificate.
     package var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {

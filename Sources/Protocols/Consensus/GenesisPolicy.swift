@@ -69,6 +69,10 @@ package struct GenesisPolicy: Hashable, Sendable {
     /// q = ⌊(T+f)/2⌋ + 1, the smallest size at which any two subsets of T + f voters intersect.
     package var quorum: Int { identityLimit / 2 + 1 }
 
+    /// How many machines with `role: server` may bootstrap with the votes of agents. Any two such
+    /// groups share a server that has kept its disk, unless there is only one server.
+    package var serverQuorum: Int { min(servers, (servers + diskLosses) / 2 + 1) }
+
     /// Returns the quorum when `known` identities, live or dead, have become voters.
     ///
     /// Up to T + f, it is ``quorum``. Beyond that, two groups of q voters that know of each other

@@ -73,11 +73,11 @@ row violated founding.pml -DN=3 -DQ=2 -DR=1 -DMUTANT=2
 row violated founding.pml -DN=3 -DQ=2 -DR=1 -DRESTARTS=1 -DMUTANT=3
 row violated founding.pml -DN=3 -DQ=2 -DR=1 -DMUTANT=4
 row violated founding.pml -DN=3 -DQ=2 -DR=1 -DMUTANT=5
-row holds policies.pml -DN=6 -DM=3 -DS=3 -DQ0=3 -DQ1=4
+row holds policies.pml -DN=5 -DM=3 -DS=3 -DQ0=3 -DQ1=4
 row holds policies.pml -DN=5 -DM=1 -DS=1 -DQ0=2 -DQ1=3
 row violated policies.pml -DN=4 -DM=2 -DS=1 -DQ0=2 -DQ1=3
 row violated policies.pml -DN=3 -DM=1 -DS=1 -DQ0=2 -DQ1=3 -DMUTANT=1
-row violated policies.pml -DN=6 -DM=3 -DS=3 -DQ0=3 -DQ1=4 -DMUTANT=2
+row violated policies.pml -DN=5 -DM=3 -DS=3 -DQ0=3 -DQ1=4 -DMUTANT=2
 row violated policies.pml -DN=3 -DM=3 -DS=3 -DQ0=3 -DQ1=3 -DMUTANT=3
 row holds lease.pml -DN=3 -DR=1
 row holds lease.pml -DN=2 -DR=1 -DCHANGE=1

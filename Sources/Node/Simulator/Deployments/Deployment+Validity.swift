@@ -37,7 +37,7 @@ extension Deployment {
         return voters.count > policy.voterLimit || others.count > 1
             || usesWitnesses
                 && (masters.count > policy.servers || !others.isEmpty
-                    || voters.count - policy.servers / 2 > policy.quorum)
+                    || voters.count - policy.serverQuorum >= policy.quorum)
     }
 
     /// The small range has 13 addresses, and a guest needs one.

@@ -155,7 +155,7 @@ package struct Deployment: Hashable, Sendable {
         else { return false }
         guard let policy else { return true }
         let hasWitnesses =
-            token.isDerived && founders.count { $0.role == .server } * 2 > policy.servers
+            token.isDerived && founders.count { $0.role == .server } >= policy.serverQuorum
         let witnesses = early.count { hasWitnesses && $0.role == .agent && !$0.has(.growthToken) }
         return founders.count + witnesses >= policy.quorum
             && (policy.foundsFromTokenAlone || token == .manualInit)
