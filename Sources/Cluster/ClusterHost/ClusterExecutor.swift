@@ -69,7 +69,8 @@ package final class ClusterExecutor: Sendable {
             let rollback = RollbackDetector()
             let host = settings.runner.make(settings, mailbox) { outcome in
                 if case .exited(let reason) = outcome {
-                    settings.log("the datastore stopped: \(reason)")
+                    // A member also exits when it leaves. The node warns if an outage follows.
+                    settings.inform("the datastore stopped: \(reason)")
                 }
                 rollback.note(outcome)
                 report(outcome)

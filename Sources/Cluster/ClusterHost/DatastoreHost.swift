@@ -223,9 +223,9 @@ extension DatastoreHost {
                 !before.contains($0) && $0.contains(".fenced-g")
             })
         else { return }
-        log(
+        settings.inform(
             "moved this machine's \(serviceName) data to a backup location (\(parent)/\(name), "
-                + "and anything else named *fenced-g\(generation)): \(reason)")
+                + "and anything else named *fenced-g\(generation)*): \(reason)")
     }
 
     // MARK: - Helpers

@@ -125,7 +125,7 @@ extension DriverHost {
         // Logged first, because a removal that fails halfway has already deleted something.
         if !node.isLeaving {
             let role = node.isServer ? "server" : "agent"
-            log(
+            settings.inform(
                 "removing the \(role) \(node.name) and its credentials from \(serviceName): \(reason)"
             )
         }

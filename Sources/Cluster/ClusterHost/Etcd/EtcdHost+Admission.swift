@@ -116,13 +116,14 @@ extension EtcdHost {
             return
         }
         try control.removeAgent(identity.node, at: endpoint)
-        log("removed the agent \(identity.name) from etcd: \(reason)")
+        settings.inform("removed the agent \(identity.name) from etcd: \(reason)")
     }
 
     func moveLeader(_ move: LeaderMove) {
         for address in move.from where (try? control.moveLeader(from: address, to: move.to)) != nil
         {
-            return log("took over etcd's leadership from \(address), which is about to be revoked")
+            return settings.inform(
+                "took over etcd's leadership from \(address), which is about to be revoked")
         }
     }
 
@@ -143,6 +144,7 @@ extension EtcdHost {
     ) throws(HostFailure) {
         guard try control.remove(id, at: endpoint) else { return }
         let label = name.isEmpty ? "without a name" : name
-        log("removed the member \(label) (ID \(String(id, radix: 16))) from etcd: \(reason)")
+        settings.inform(
+            "removed the member \(label) (ID \(String(id, radix: 16))) from etcd: \(reason)")
     }
 }
