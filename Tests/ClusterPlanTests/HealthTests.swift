@@ -206,6 +206,17 @@ struct HealthTests {
         #expect(evidence.findings[0].issue == .quorumLost(answering: 1, voters: 3))
     }
 
+    @Test(
+        "The only server is not advised to leave for a machine that waits for its slot",
+        arguments: [1, 3])
+    func slotAdvice(servers: Int) {
+        var evidence = HealthTests.healthy()
+        (evidence.serverLimit, evidence.agents) = (servers, [])
+        evidence.machines[HealthTests.node(5)]?.standing = ClusterJoinStatus(
+            preference: .server, obstacle: .noPlace)
+        #expect(evidence.findings.map { $0.remedy.text.contains("cluster leave") } == [servers > 1])
+    }
+
     @Test("No agent is promoted while a server is down or another machine is joining")
     func promotionWaitsForHealthyDatastore() {
         var evidence = HealthTests.healthy()

@@ -9,7 +9,7 @@ import Testing
         mesh.crash(1)
         mesh.foundByNode0()
         mesh.wait(20)
-        #expect(mesh.findings(0).map(\.remedy.text) == ["add a machine to the cluster"])
+        #expect(mesh.findings(0).map(\.remedy.text) == ["add 2 machines to the cluster"])
         mesh.hosts[1].damage = .inProgress
         mesh.restart(1)
         mesh.wait(2)

@@ -106,6 +106,22 @@ struct StartupProgressTests {
         #expect(wait.report.lines.contains { $0.contains("cluster init") }, "\(wait.report.lines)")
     }
 
+    @Test("A machine outside a running cluster is told how to enter it")
+    func explainsHowToEnter() throws {
+        let machines: [Deployment.Machine] = [.init(0), .init(1, role: .none), .init(2)]
+        let world = DeploymentRun(
+            Deployment(
+                seed: 1, token: .founder, machines: machines, events: [.init(.clusterLeave, 2)]),
+            through: .events
+        ).simulation
+        for (index, advice) in [(1, "cluster: etcd"), (2, "delete cluster.left")] {
+            var status = try #require(world.status(of: index))
+            world.node(of: index)?.addFindings(to: &status)
+            #expect(
+                status.explanation.next.first?.contains(advice) == true, "\(status.explanation)")
+        }
+    }
+
     @Test("A bootstrap that lacks a voter names the machine that runs without a datastore")
     func namesIdleMachine() throws {
         let world = Simulation(

@@ -326,7 +326,7 @@ extension Simulation {
     var lacksQuorum: Bool {
         guard datastores.needsQuorum, let cluster = datastores.released.last else { return false }
         let voters = datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
-        let running = machines.filter(\.host.isRunning).compactMap { $0.id?.bytes.prefix64 }
+        let running = included.filter(\.host.isRunning).compactMap { $0.id?.bytes.prefix64 }
         return voters.count { running.contains($0.id) } * 2 <= voters.count
     }
 }

@@ -110,7 +110,9 @@ package struct ConditionWait {
         case .cluster:
             let cluster = status.cluster
             if cluster.works { return nil }
-            if cluster.phase == .none { return "this node runs without a cluster (--cluster none)" }
+            if cluster.phase == .none {
+                return "this node runs without a cluster (--cluster none), or has left it"
+            }
             if let outage = cluster.findings?.first(where: { $0.level == .outage }) {
                 return outage.text
             }

@@ -102,7 +102,7 @@ extension TroubleshootingAdviceTests {
             for name in ["n2-", "n3-"] { try await removeLost(name, by: operators[0]) }
             try await cluster.nodes[0].waitForK3sAPI()
             let note = try await operators[0].reads("edgevpn-swift doctor")
-            #expect(note.words.contains("add a machine"), "\(note.words)")
+            #expect(note.words.contains("add 2 machines"), "\(note.words)")
             try cluster.nodes[1].wipe()
             try cluster.nodes[1].start(Self.options)
             try await cluster.settle(

@@ -67,7 +67,9 @@ import Testing
         let loaded = server.text(of: file)
         try loaded.write(toFile: file + ".previous", atomically: true, encoding: .utf8)
         for token in ["rotated-server-token\n", loaded] {
-            try token.write(toFile: file, atomically: true, encoding: .utf8)
+            for path in ["\(server.k3sData)/server/token", file] {
+                try token.write(toFile: path, atomically: true, encoding: .utf8)
+            }
             try await eventually("the finding follows the token", within: .seconds(60)) {
                 try await server.ask(["status", "--json"]).output.contains(
                     "server-token-not-loaded") == (token != loaded)

@@ -32,7 +32,7 @@ struct RemedyTests {
             three, .counted, [.init(.clusterLeave, 1), .init(.revoke, 2)]),
         "restart the datastore on n0 and n1": site(
             three + [.auto], .threeNodes, [.init(.revoke, 2), .init(.rotateServerToken, 0)]),
-        "edgevpn-swift admit": site(three, .meshOnly, [.init(.revoke, 2), .init(.reinstall, 1)]),
+        "peers --pending": site(three, .meshOnly, [.init(.revoke, 2), .init(.reinstall, 1)]),
         #""hostname: n0-"#: site(three, .counted, [.init(.copyHostname, 1)]),
         "p2p.auto.ha": Deployment(
             seed: 1, token: .kairos, machines: [Machine(0), Machine(1), Machine(2, [.otherPolicy])]),

@@ -17,7 +17,7 @@ extension Remedy.Action {
         switch self {
         case .run(let command, _): command.loss
         case .startOver: "this creates a new mesh with an empty cluster"
-        case .wait, .start, .addMachines, .configure, .useToken, .restartDatastore,
+        case .wait, .start, .addMachines, .admitPending, .configure, .useToken, .restartDatastore,
             .addToAccessPolicy, .alignBootstrapPolicy, .manual:
             nil
         }
@@ -46,6 +46,8 @@ extension Remedy.Action {
         case .startOver(let count):
             "create a token with `edgevpn-swift token new --nodes \(count)`, and start every "
                 + "machine with that token and an empty state directory"
+        case .admitPending:
+            "run `edgevpn-swift peers --pending`, and admit only the IDs that you have verified"
         case .manual(let text): text
         }
     }

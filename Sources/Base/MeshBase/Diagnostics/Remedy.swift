@@ -58,6 +58,8 @@ package struct Remedy: Hashable, Sendable {
         case wait(Duration, because: String)
         case start([Machine])
         case addMachines(Int)
+        /// Admits the pending nodes that the operator recognizes.
+        case admitPending
         case run(Command, on: Target)
         /// Changes an option that needs a restart.
         case configure(Option, on: Target)

@@ -21,15 +21,7 @@ extension Diagnosis {
                     fix: "run `edgevpn-swift admit \(trust.node)` on a member that has the admin "
                         + "key, or start this node with a new invitation"))
         }
-        if !trust.pending.isEmpty {
-            findings.append(
-                Diagnostic(
-                    .peersPending, .note,
-                    "\(counted(trust.pending.count, "node has", "nodes have")) tried to join with "
-                        + "a token or invitation that is no longer valid",
-                    fix: "run `edgevpn-swift peers --pending`, and admit only the IDs that you "
-                        + "have verified"))
-        }
+
         let outdated = trust.members.filter(\.outdated).map(\.label).sorted()
         if !outdated.isEmpty {
             findings.append(

@@ -11,8 +11,8 @@ package struct Diagnosis: Sendable {
         package var warnings: [Diagnostic] = []
         /// See ``NodeStatus/bootstrap``.
         var bootstrap: Diagnostic?
-        /// See ``NodeStatus/accessProblems``.
-        var accessProblems: [Diagnostic] = []
+        /// See ``NodeStatus/accessFindings``.
+        var accessFindings: [Diagnostic] = []
         var exitRemedy: Remedy = Remedy()
         /// The values of `--peer` and `--accept-routes`.
         package var peers: [String] = []
@@ -55,8 +55,7 @@ package struct Diagnosis: Sendable {
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
             serviceFindings,
-            trustFindings,
-            policyFindings, sandboxFindings,
+            trustFindings, details?.accessFindings ?? [], policyFindings, sandboxFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.
         let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
@@ -95,7 +94,7 @@ package struct Diagnosis: Sendable {
         return details.warnings.filter { !$0.has(.nodeRevoked) || trust?.status != .pending }
             .map {
                 $0.has(.differentMesh)
-                    ? Diagnostic(.differentMesh, .problem, $0.text, fix: tokenAdvice) : $0
+                    ? Diagnostic(.differentMesh, .problem, $0.text, remedy: tokenRemedy) : $0
             }
     }
 
@@ -104,6 +103,14 @@ package struct Diagnosis: Sendable {
             .nodeOutdated, .note,
             "the running node (\(status.node.version)) is an earlier release than this command",
             fix: "before you change an option, \(probes.service.restartAdvice)")
+    }
+
+    /// Once a token is closed, its members look like another mesh to a new machine.
+    private var tokenRemedy: Remedy {
+        Remedy(
+            .manual("run `edgevpn-swift admit \(status.node.id)` on a member"),
+            "if this machine has that mesh's token, but the token is closed"
+        ).or(.manual(tokenAdvice))
     }
 
     private var tokenAdvice: String {

@@ -39,7 +39,7 @@ extension RunningNode {
         var details = Diagnosis.NodeDetails()
         details.warnings = status.problems
         details.bootstrap = status.bootstrap
-        details.accessProblems = status.accessProblems
+        details.accessFindings = status.accessFindings
         details.exitRemedy = status.exit?.remedy ?? Remedy()
         details.peers = options.peers.map(\.description)
         details.acceptedRoutes = options.acceptedNetworks.map(\.description)

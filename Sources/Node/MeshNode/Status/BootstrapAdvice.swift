@@ -57,6 +57,19 @@ struct BootstrapAdvice {
         return electionRemedy(policy)
     }
 
+    /// How a machine that runs no datastore can enter the cluster.
+    var entryRemedy: Remedy {
+        let condition = "if this machine belongs in the cluster"
+        guard node.settings.runsDatastore else {
+            let option: Remedy.Option =
+                node.settings.clusterKind == .none
+                ? .cluster(node.cluster.datastoreOption(node.records)) : .automaticRole
+            return Remedy(.configure(option, on: .thisMachine), condition)
+        }
+        return Remedy(
+            .manual("delete cluster.left in its state directory and restart its node"), condition)
+    }
+
     // MARK: - With a founder
 
     private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
@@ -112,7 +125,7 @@ struct BootstrapAdvice {
         let occupied = founding.voters.filter(\.hasLocalData).map(\.node)
         let initialize = Remedy.Action.run(
             .clusterInit, on: target(allowed.filter { !occupied.contains($0) }))
-        if !occupied.isEmpty {
+        if !occupied.isEmpty, !founding.isInitRequested {
             let list = occupied.map(named).names(joinedBy: "and")
             let move = Remedy(
                 .manual(
@@ -121,7 +134,9 @@ struct BootstrapAdvice {
             return Set(allowed).isSubset(of: occupied)
                 ? move : move.or(initialize, "if you want a new cluster anyway")
         }
-        guard policy.foundsFromTokenAlone else { return Remedy(initialize) }
+        guard policy.foundsFromTokenAlone || founding.isInitRequested else {
+            return Remedy(initialize)
+        }
         if offlineVoters.count > policy.diskLosses { return quorumRemedy(policy) }
         return Remedy(
             .wait(FoundingTiming().hold * 2, because: "the machines are electing the founder"))
@@ -133,6 +148,13 @@ struct BootstrapAdvice {
             + node.members.filter { $1.facts.isVoterCandidate }.keys
         let offline = Set(expected).filter { !isOnline($0) }.sorted()
         var remedy = offline.isEmpty ? Remedy() : Remedy(.start(offline.map(named)))
+        let electors = electors
+        let agents = online.filter { role(of: $0) == .agent && !electors.contains($0) }
+        if mayUseWitnesses, !agents.isEmpty {
+            remedy = remedy.or(
+                .manual("upgrade \(agents.map(named).names(joinedBy: "and"))"),
+                "if the agents run a release before 0.4.0, which cannot vote")
+        }
         remedy = remedy.or(changesToVote(online, policy))
         let missing = founding.quorum - electors.count
         if missing > 0 { remedy = remedy.or(.addMachines(missing)) }
@@ -156,11 +178,14 @@ struct BootstrapAdvice {
                 .configure(.cluster(datastore), on: target(idle)),
                 "if \(target(idle).text) belongs in the cluster"
             )
-            .or(.configure(.automaticRole, on: target(idle)), "if it has \"role: none\"")
+            .or(
+                .configure(.automaticRole, on: target(idle)),
+                "if the configuration has \"role: none\"")
         }
         if !agents.isEmpty {
             remedy = remedy.or(
-                .configure(.automaticRole, on: target(agents)), "if an agent may become a server")
+                .configure(.automaticRole, on: target(agents)),
+                "if agents may become servers, and until \(founding.quorum) machines can vote")
         }
         let electors = electors
         let barred = machines.filter { mayServe($0) && !electors.contains($0) }
@@ -191,12 +216,18 @@ struct BootstrapAdvice {
 
     /// The online machines that vote, or will when they are needed.
     private var electors: Set<NodeID> {
-        let (online, bootstrap) = (online, node.cluster.founding)
-        let eligible = online.filter { isVoter($0) || node.machines.facts(of: $0).isVoterCandidate }
-        let hasWitnesses =
-            bootstrap.configuration.hasLocalPolicy
-            && eligible.count { role(of: $0) == .server } * 2 > bootstrap.policy?.servers ?? 0
-        return Set(eligible + online.filter { hasWitnesses && role(of: $0) == .agent })
+        let witnesses = mayUseWitnesses ? founding.witnesses : []
+        return Set(online.filter { isEligible($0) || witnesses.contains($0) })
+    }
+
+    private var mayUseWitnesses: Bool {
+        guard node.configuration.token.hasLocalPolicy, let policy = node.cluster.founding.policy
+        else { return false }
+        return online.count { isEligible($0) && role(of: $0) == .server } >= policy.serverQuorum
+    }
+
+    private func isEligible(_ id: NodeID) -> Bool {
+        isVoter(id) || node.machines.facts(of: id).isVoterCandidate
     }
 
     private var offlineVoters: [NodeID] { founding.votersSeen.filter { !isOnline($0) } }

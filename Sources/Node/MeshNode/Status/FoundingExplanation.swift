@@ -26,6 +26,7 @@ extension NodeStatus {
                 "Create a token with `edgevpn-swift token new --nodes 3` and start over with it.")
             return text
         }
+        text.next += clusterEntry.instructions.map(Self.sentence)
         for finding in cluster.findings {
             let mark = finding.level == .note ? "Note" : "PROBLEM"
             text.facts.append("\(mark): \(finding.text).")
@@ -63,7 +64,8 @@ extension NodeStatus {
                 "The cluster exists: \(owner) bootstrapped it. The decision is final and has "
                     + (votes == 1 ? "1 signature." : "\(votes) signatures."))
             text.next.append(
-                "To add machines, start them with the same token. They join this cluster.")
+                "To add machines, start them with the same token and cluster option. They join this cluster."
+            )
         case .starting, .claiming, .fenced:
             text.facts.append(
                 founding.owner == nil
@@ -98,10 +100,10 @@ extension NodeStatus {
             text.facts.append(
                 "The token designates \(name(founder)) as the founder; no other node votes.")
         } else if policy.voterLimit == 1 {
-            text.facts.append("The token is for 1 machine, which becomes the founder.")
+            text.facts.append("The bootstrap policy is for 1 machine, which becomes the founder.")
         } else {
             text.facts.append(
-                "The token is for \(policy.voterLimit) machines that elect the founder: "
+                "The bootstrap policy is for \(policy.voterLimit) machines that elect the founder: "
                     + "\(founding.quorum) must agree, which tolerates "
                     + "\(policy.diskLosses) lost \(policy.diskLosses == 1 ? "disk" : "disks").")
         }

@@ -41,7 +41,10 @@ extension Node {
         } else if status.cluster.phase != .none {
             status.cluster.reason = "this machine is not a member of the mesh"
         }
-        status.accessProblems = accessProblems
+        if status.cluster.phase == .none, ownStatus == .member {
+            status.clusterEntry = BootstrapAdvice(self).entryRemedy
+        }
+        status.accessFindings = pendingFindings + accessProblems
     }
 
     package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
@@ -51,6 +54,17 @@ extension Node {
             health.alarmRemedy = BootstrapAdvice(self).remedy
         }
         return health
+    }
+
+    private var pendingFindings: [Diagnostic] {
+        let count = trust.pendingNodes.count
+        guard count > 0 else { return [] }
+        return [
+            Diagnostic(
+                .peersPending, .note,
+                "\(count == 1 ? "1 node has" : "\(count) nodes have") tried to join with a token "
+                    + "or invitation that is no longer valid", remedy: Remedy(.admitPending))
+        ]
     }
 
     private var accessProblems: [Diagnostic] {
@@ -110,7 +124,7 @@ extension NodeStatus {
 
     /// All findings of the node, after ``Node/addFindings(to:)``.
     package var diagnostics: [Diagnostic] {
-        var all = problems + accessProblems + clusterDiagnostics
+        var all = problems + accessFindings + clusterDiagnostics
         if let bootstrap { all.append(bootstrap) }
         if let exit, exit.state.families.isEmpty {
             all.append(

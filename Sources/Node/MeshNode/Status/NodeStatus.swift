@@ -59,8 +59,10 @@ package struct NodeStatus: Sendable {
     package var placement: PlacementReport = PlacementReport()
     /// Why there is no cluster yet. Set together with the cluster's findings.
     package var bootstrap: Diagnostic?
-    /// What the access policy denies this machine. Set together with the cluster's findings.
-    package var accessProblems: [Diagnostic] = []
+    /// Empty if this machine runs a datastore. Set together with the cluster's findings.
+    var clusterEntry: Remedy = Remedy()
+    /// The findings about the access policy and pending nodes. Set together with the cluster's.
+    package var accessFindings: [Diagnostic] = []
 }
 
 package struct MemberStatus: Sendable {

@@ -42,7 +42,7 @@ extension Trust {
         }
     }
 
-    private var pendingNodes: [TrustReport.Pending] {
+    var pendingNodes: [TrustReport.Pending] {
         rejected.sorted.compactMap { entry in
             let status = rules.status(of: entry.certificate)
             guard status == .pending || status == .unknownInvitation else { return nil }

@@ -37,7 +37,10 @@ extension DeploymentRun {
     }
 
     /// Signs a command with the admin key, and submits it.
-    func administer(_ sign: (AdminSigner) throws -> AdminCommand) throws(DeploymentFailure) {
+    func administer(on member: Int? = nil, _ sign: (AdminSigner) throws -> AdminCommand)
+        throws(DeploymentFailure)
+    {
+        let adminMachine = member ?? adminMachine
         guard let state = simulation.node(of: adminMachine)?.adminLog.state,
             let command = try? sign(
                 AdminSigner(

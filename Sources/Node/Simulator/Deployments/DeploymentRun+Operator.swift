@@ -95,6 +95,7 @@ extension DeploymentRun {
             case .run(_, let target), .configure(_, let target), .useToken(_, let target):
                 machine = resolve(target, reportedBy: reporter)
             case .alignBootstrapPolicy: machine = reporter
+            case .admitPending: machine = ownPendingNodes(on: reporter).isEmpty ? nil : reporter
             case .wait, .restartDatastore, .addToAccessPolicy, .startOver: break
             }
             if let machine { return Advice(action: action, machine: machine) }

@@ -26,6 +26,9 @@ extension DeploymentRun {
         switch action {
         case .wait, .manual: break
         case .start, .addMachines: startLateMachines()
+        case .admitPending:
+            let nodes = ownPendingNodes(on: index)
+            try administer(on: index) { try $0.admit(nodes) }
         case .run(let command, _): try run(command, on: index)
         case .configure(let option, _): try restart(index) { _ in set(option, on: index) }
         case .useToken(let kind, _): try use(kind, on: index)
@@ -85,6 +88,12 @@ extension DeploymentRun {
             let moves = zip(from, to).map { (from: $0.name, to: $1.name) }
             try require(on: index) { try $0.cluster.moveServers(moves, $0.machines, &$0.context) }
         }
+    }
+
+    /// The pending nodes that run on the operator's machines.
+    func ownPendingNodes(on member: Int) -> Set<NodeID> {
+        let pending = simulation.node(of: member)?.trustReport.pending ?? []
+        return Set(pending.map(\.id).filter { index(of: $0) != nil })
     }
 
     private func member(named name: String, on index: Int) throws(DeploymentFailure) -> NodeID {

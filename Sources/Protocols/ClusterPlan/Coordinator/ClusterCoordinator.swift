@@ -273,9 +273,11 @@ package struct ClusterCoordinator: Sendable {
         guard let value else { return }
         let role = key == ClusterFactKey.role ? try? RoleFact(decoding: value) : nil
         let isRestart = role.map { $0.rejectsServerToken && !$0.isReady } ?? false
-        // Before the datastore has worked in this run, the entry may be years old.
-        guard isRestart || key == RestoreKey.order || key == ClusterUpgradeRequest.key,
-            mesh.confirmedList != nil || !isParticipating || lifecycle.stage == .retired,
+        // An entry that is read at a start or during a join may be years old.
+        let isLive =
+            mesh.livenessPeriods[server] != nil
+            && (mesh.confirmedList != nil || !isParticipating || lifecycle.stage == .retired)
+        guard isRestart || key == RestoreKey.order || key == ClusterUpgradeRequest.key, isLive,
             members.votingServers.contains(server)
         else { return }
         mesh.maintenance = (server, now)

@@ -37,13 +37,15 @@ extension ClusterHealthState {
         case .leaving: wait(because: "another server removes this machine as soon as one is ready")
         case .notConfigured:
             Remedy(.configure(.cluster(datastore), on: target))
-                .or(.configure(.automaticRole, on: target), "if it has \"role: none\"")
+                .or(
+                    .configure(.automaticRole, on: target),
+                    "if the configuration has \"role: none\"")
         case .serverStalled, .agentFails:
             Remedy(.manual("check the datastore's log on \(target.text)"))
         case .serverListedAsAgent: Remedy(.restartDatastore([machine]))
         case .tokenNotLoaded: Remedy(.restartDatastore(serversRejectingToken.map(named)))
         case .memberRevoked:
-            canRemove ? Remedy() : Remedy(.manual("make sure that the other servers are ready"))
+            canRemove ? Remedy() : Remedy(.manual("restore the datastore's quorum first"))
         case .joinFails(let obstacle): remedy(for: obstacle, finding)
         case .revoked:
             Remedy(
@@ -61,8 +63,13 @@ extension ClusterHealthState {
         case .none, .becomesServer: Remedy()
         case .noServer, .postponed: Remedy(.run(.doctor, on: .server))
         case .noPlace:
-            Remedy(.configure(.automaticRole, on: target), "if it may be an agent")
-                .or(.manual("free a slot with `edgevpn-swift cluster leave` on a server"))
+            Remedy(.configure(.automaticRole, on: target), "if \(target.text) may be an agent")
+                .or(
+                    .manual(
+                        serverLimit > 1
+                            ? "free a slot with `edgevpn-swift cluster leave` on a server"
+                            : "bootstrap a new cluster with more servers, because this one's policy is fixed at one"
+                    ))
         case .notNamed: Remedy(.useToken(.voter(finding.machine ?? node), on: target))
         case .deniedByPolicy:
             Remedy(.addToAccessPolicy(finding.subject, list: "cluster.servers or cluster.agents"))
@@ -94,7 +101,7 @@ extension ClusterHealthState {
             let agent = id == node ? "this agent" : "agent \(hostname(id))"
             return wait(because: "\(agent) will be promoted in a few minutes")
         case .postponed where !agents.isEmpty:
-            return wait(because: "an agent can be promoted once all servers are ready")
+            return Remedy(.manual("an agent can be promoted once all servers are ready"))
         case .postponed, .nobody:
             let fixed = agents.map(\.node).filter { id in
                 siteFacts[id]?.preference == .agent
