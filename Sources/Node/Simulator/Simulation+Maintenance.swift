@@ -121,7 +121,8 @@ extension Simulation {
         case .checkSnapshot:
             if cluster == nil { return .failed("this machine is not a server of the cluster") }
         case .checkStopped(let address):
-            if machines.contains(where: { $0.host.isRunning && $0.node?.ipv4 == address }) {
+            // The check connects through the mesh, so it cannot reach a revoked machine.
+            if included.contains(where: { $0.host.isRunning && $0.node?.ipv4 == address }) {
                 return .failed("the datastore runs")
             }
         case .proveRestore(let cluster, let number, let restorer):

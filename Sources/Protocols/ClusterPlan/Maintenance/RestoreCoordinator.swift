@@ -52,6 +52,8 @@ package struct RestoreCoordinator: Sendable {
     var heldFor: RestoreCheckpoint?
     /// The number of the restore for which this run of the node has stopped the datastore.
     private var heldNumber: UInt32?
+    /// The restores that were complete before this machine had data, with which it can verify them.
+    private var precedingData: [NodeID: ClusterRestoreRequest] = [:]
     private var hasUnreadRequests: Bool = true
     private var followAt: BootInstant = .zero
     private var checkAt: BootInstant = .zero
@@ -240,9 +242,11 @@ package struct RestoreCoordinator: Sendable {
         switch nextStep(for: request, of: owner, in: local.cluster, view) {
         case .ignore:
             // The datastore lists a server before it has any data, and then there is nothing to stop.
-            if request.phase == .stop, request.members.contains(view.node), local.cluster == nil,
+            guard request.members.contains(view.node), local.cluster == nil,
                 view.cluster.phase == .joining, view.cluster.role == nil
-            {
+            else { return [] }
+            if request.phase == .restored { precedingData[owner] = request }
+            if request.phase == .stop {
                 let response = ClusterRestoreResponse(
                     restorer: owner, number: request.number, state: .stopped)
                 actions.append(.publish(key: RestoreKey.answer, value: response.encoded))
@@ -262,6 +266,7 @@ package struct RestoreCoordinator: Sendable {
                 respond(.stopping), save(.held), .run(.hold(reason: reason), .followAgain),
                 respond(.stopped),
             ]
+        case .join where precedingData[owner] == request: return [save(.joined)]
         case .join:
             actions.append(
                 .notice(
