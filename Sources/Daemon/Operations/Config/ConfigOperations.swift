@@ -13,7 +13,7 @@ package protocol SettingsManager: Sendable {
     func reload() async throws(APIError) -> ConfigChangeModel
     func check() async -> ConfigCheckModel
     func show() async -> ConfigModel
-    /// Why the last reload failed; `nil` if it succeeded.
+    /// Why some of the configuration on disk is not in effect.
     var warning: Diagnostic? { get async }
 }
 

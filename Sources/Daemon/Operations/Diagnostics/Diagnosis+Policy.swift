@@ -17,7 +17,6 @@ extension Diagnosis {
                 "access policy version \(policy.version) is in force; this machine's groups: "
                     + own.groups.joined(separator: ", "))
         ]
-
         let outdated = access.machines.filter { !$0.enforces }.map(\.label).sorted()
         if !outdated.isEmpty {
             findings.append(

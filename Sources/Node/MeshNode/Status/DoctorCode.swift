@@ -196,7 +196,6 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .otherEtcd: "etcd"
         }
     }
-
 }
 
 extension Diagnostic {

@@ -110,7 +110,6 @@ extension Members {
 }
 
 extension Node {
-
     package func status(at now: BootInstant) -> NodeStatus {
         let names = hostnames
         let peers = members.keys.sorted().compactMap {

@@ -44,7 +44,6 @@ extension DeploymentRun {
     }
 
     private func recover() throws(DeploymentFailure) {
-
         (model.victims, model.cuts, simulation.cuts) = ([], [], [])
         for machine in simulation.machines {
             (machine.serviceTime, machine.timerLateness) = (.zero, .zero)

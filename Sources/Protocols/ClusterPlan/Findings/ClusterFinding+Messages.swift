@@ -75,7 +75,6 @@ extension ClusterFinding {
 
     private var location: String { target.text }
     private var listed: String { memberName ?? "a member without a name" }
-
 }
 
 extension MachinePresence {
@@ -108,7 +107,6 @@ extension JoinObstacle {
         case .other: "cannot join the datastore"
         }
     }
-
 }
 
 extension Diagnostic {
