@@ -95,7 +95,7 @@ protocol DatastoreCredentials: AnyObject {
     func followSecretRotation(received: [UInt8]?, isStarting: Bool) throws(HostFailure) -> Bool
     /// The server secret, if it has been rotated since this machine joined.
     var rotatedSecret: [UInt8]? { get }
-    /// Whether the running server rejects ``rotatedSecret``, which it loads only when it starts.
+    /// Whether the running server may reject ``rotatedSecret``, which it loads only when it starts.
     func rejectsRotatedSecret(_ record: HostRecord) -> Bool
 }
 

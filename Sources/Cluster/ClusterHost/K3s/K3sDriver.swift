@@ -237,7 +237,7 @@ final class K3sDriver: DatastoreDriver {
         guard let secret = serverToken.rotated, let authority = try? readFile(k3s.authority) else {
             return false
         }
-        return K3sSupervisor(address: record.address, interrupt: interrupt).rejects(
+        return !K3sSupervisor(address: record.address, interrupt: interrupt).accepts(
             serverSecret: secret, authority: authority)
     }
 

@@ -27,14 +27,14 @@ struct K3sSupervisor {
                 ?? "Basic \(Array("node:\(secret)".utf8).base64)")
     }
 
-    /// Whether a server that joins with this secret would get "not authorized". The route needs the
+    /// Whether the server confirms that a join with this secret is authorized. The route needs the
     /// same role as the one that a join uses, but returns no keys.
-    func rejects(serverSecret: String, authority: [UInt8]) -> Bool {
+    func accepts(serverSecret: String, authority: [UInt8]) -> Bool {
         let response = get(
             "/v1-k3s/encrypt/status",
             TLSCredentials(authority: String(decoding: authority, as: UTF8.self)),
             authorization: "Basic \(Array("server:\(serverSecret)".utf8).base64)")
-        return [401, 403].contains(response?.status)
+        return response.map { ![401, 403].contains($0.status) } ?? false
     }
 
     private func get(_ path: String, _ credentials: TLSCredentials, authorization: String?)
