@@ -41,6 +41,30 @@ struct ClusterChangesTests {
         #expect(log.allSatisfy { $0.level == .notice }, "\(log)")
     }
 
+    @Test(
+        "A rebooted server and an agent that switches servers get a warning only if they do not recover",
+        arguments: [(ClusterFinding.Issue.serverFails, 60), (.agentFails, 30)])
+    func recoveryIsQuiet(issue: ClusterFinding.Issue, seconds: Int) throws {
+        let world = Simulation(
+            options: SimulationOptions(seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+        var observers = [ClusterChanges()]
+        _ = messages(&observers, in: world, seconds: 60)
+        world.crash(1, downTime: .seconds(600))
+        _ = messages(&observers, in: world, seconds: 30)
+
+        let (node, now) = (try #require(world.node(of: 0)), world.clock(of: 0).boot)
+        var view = node.status(at: now).cluster
+        var finding = try #require(node.clusterHealth(at: now).findings.first)
+        finding.issue = issue
+        view.findings = [finding]
+        let firstWarning = (0...90).first { second in
+            observers[0].observe(view, names: [:], at: now + .seconds(second)).contains {
+                $0.level == .warning
+            }
+        }
+        #expect(firstWarning == seconds)
+    }
+
     @Test("A server and an agent each log a lost quorum and its return once, and a start is quiet")
     func outageAndRecovery() throws {
         let world = Simulation(

@@ -13,6 +13,8 @@ package struct ClusterChanges: Sendable {
     package static let settlingTime: Duration = .seconds(2)
     /// The same until the cluster has worked once, because every start passes through problems.
     package static let startupSettlingTime: Duration = .seconds(30)
+    /// K3s needs about half of this from a boot to its first response.
+    private static let rebootSettlingTime: Duration = .seconds(60)
     /// The number of machines that one message names.
     private static let nameLimit: Int = 8
 
@@ -116,8 +118,7 @@ package struct ClusterChanges: Sendable {
         var messages: [Message] = []
         for (subject, since) in changedAt.sorted(by: { $0.key < $1.key }) {
             let finding = current[subject]
-            let isUsual = finding.map { isUsuallyBrief($0, at: now) } ?? false
-            guard now - since >= (isUsual ? Self.startupSettlingTime : Self.settlingTime) else {
+            guard now - since >= finding.map({ delay(of: $0, at: now) }) ?? Self.settlingTime else {
                 continue
             }
             changedAt[subject] = nil
@@ -134,11 +135,20 @@ package struct ClusterChanges: Sendable {
         return messages
     }
 
-    /// A growing cluster lacks servers, and datastores need a moment after the quorum returns.
+    private func delay(of finding: ClusterFinding, at now: BootInstant) -> Duration {
+        if finding.issue == .serverFails, case .serverAbsent? = logged[Subject(finding)] {
+            return Self.rebootSettlingTime
+        }
+        return isUsuallyBrief(finding, at: now) ? Self.startupSettlingTime : Self.settlingTime
+    }
+
+    /// A growing cluster lacks servers, datastores need a moment after the quorum returns, and a K3s
+    /// agent needs 20 s to switch from a lost server to another.
     private func isUsuallyBrief(_ finding: ClusterFinding, at now: BootInstant) -> Bool {
         let isRecovering = quorumReturnedAt.map { now - $0 < Self.startupSettlingTime } ?? false
-        return !hasWorked || Subject(finding) == .size || finding.issue == .starting
-            || isRecovering && [.serverFails, .agentFails].contains(finding.issue)
+        return !hasWorked || Subject(finding) == .size
+            || [.starting, .agentFails].contains(finding.issue)
+            || isRecovering && finding.issue == .serverFails
     }
 
     /// Whether the absence of a finding is no proof of a recovery.
