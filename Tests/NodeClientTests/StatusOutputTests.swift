@@ -119,6 +119,18 @@ struct StatusOutputTests {
                 """#)
     }
 
+    @Test("On a terminal, doctor prints each alternative of a fix on its own line")
+    func doctorAlternatives() {
+        let fix = "start b; it rejoins; if it is lost, remove it; otherwise, wait"
+        let report = DoctorReport(
+            hostname: "a", findings: [DoctorFinding(.noPeers, .note, "no peer", fix: fix)])
+        let lines = DoctorText.text(report, terminal).split(separator: "\n").dropFirst(2).map {
+            $0.drop(while: \.isWhitespace)
+        }
+        #expect(lines == ["start b; it rejoins", "if it is lost, remove it", "otherwise, wait"])
+        #expect(DoctorText.text(report, pipe).hasSuffix(fix))
+    }
+
     @Test(
         "wait-for reports what keeps a condition from being met",
         arguments: [

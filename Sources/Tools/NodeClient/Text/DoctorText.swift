@@ -15,12 +15,26 @@ package enum DoctorText {
         let rows = marks.flatMap { level, mark in
             report.findings.filter { $0.level == level }.flatMap { finding in
                 [(mark, Cell("\(finding.section): \(finding.text)"))]
-                    + (finding.fix.map { [(Cell(""), Cell($0))] } ?? [])
+                    + (finding.fix.map { paragraphs(of: $0, layout) } ?? []).map {
+                        (Cell(""), Cell($0))
+                    }
             }
         }
         let lines =
             layout.paragraph(Cell("\(report.hostname) \(verdict):"))
             + layout.labeled(rows, minimumWidth: "PROBLEM".count)
         return lines.joined(separator: "\n")
+    }
+
+    /// On a terminal, each alternative of a fix starts a line.
+    private static func paragraphs(of fix: String, _ layout: TextLayout) -> [String] {
+        guard layout.wraps else { return [fix] }
+        return fix.split(separator: "; ").reduce(into: []) { lines, clause in
+            if lines.isEmpty || clause.hasPrefix("if ") || clause.hasPrefix("otherwise, ") {
+                lines.append(String(clause))
+            } else {
+                lines[lines.count - 1] += "; \(clause)"
+            }
+        }
     }
 }
