@@ -47,7 +47,7 @@ extension NodeOption {
 
     package static let hostname = NodeOption(
         "hostname", "name",
-        "Set the node's hostname in the mesh. (default: the machine's hostname)",
+        "Set the node's hostname in the mesh (in a cluster, from the next start). (default: the machine's hostname)",
         takes: "one DNS label", hostLabel
     ) { $0.hostname = $1 }
 

@@ -18,6 +18,19 @@ struct RemedyTests {
 
     private static let three: [RolePreference] = [.server, .server, .server]
 
+    /// Two public machines, and a machine behind each of two symmetric NATs.
+    private static func sites(hub: Set<Deployment.Trait>, _ events: [DeploymentEvent] = [])
+        -> Deployment
+    {
+        Deployment(
+            seed: 1, token: .meshOnly,
+            sites: [nil, nil, .symmetric, .symmetric].map { .init(nat: $0) },
+            machines: [
+                Machine(0, hub), Machine(1, site: 1), Machine(2, site: 2, pings: 3),
+                Machine(3, site: 3),
+            ], events: events)
+    }
+
     /// Each deployment, by a part of the advice that repairs it.
     private static let repairs: [String: Deployment] = [
         #""cluster: etcd" in the configuration of n2"#: site([.auto, .auto, .none]),
@@ -25,6 +38,18 @@ struct RemedyTests {
             three, .counted, [.init(.dropClusterOption, 1)]),
         #""role: auto""#: site(three + [.server]),
         "token new --nodes 2": site([.auto, .auto]),
+        "set --peer": sites(hub: []),
+        "set --address": site(three, .counted, [.init(.setAddress, 1)]),
+        "set --relay 10M` on 45.32.0.10": Deployment(
+            seed: 1, token: .meshOnly,
+            sites: [.init(nat: nil), .init(nat: .symmetric, blocksUDP: true)],
+            machines: [Machine(0, [.hub, .noRelay]), Machine(1, site: 1)]),
+        "forget n1": site([.auto, .auto], .meshOnly, [.init(.destroy, 1)]),
+        "set --peer HOST": sites(hub: [.hub], [.init(.destroy, 0)]),
+        "set --peer HOST:PORT": sites(hub: [.hub], [.init(.newAddress, 0)]),
+        "start or reconnect 45.32.0.10": sites(hub: [.hub, .late]),
+        "set --relay 10M": sites(hub: [.hub], [.init(.setRelay, 0)]),
+        "set --no-metered": sites(hub: [.hub, .metered]),
         "cluster remove n2": site(three, .counted, [.init(.destroy, 2)]),
         "cluster restore --without n1 --without n2": site(
             three, .counted, [.init(.destroy, 1, overlaps: true), .init(.destroy, 2)]),

@@ -29,7 +29,9 @@ extension Remedy.Action {
         case .start(let machines): "start or reconnect \(machines.names(joinedBy: "and"))"
         case .addMachines(let count):
             "add \(count == 1 ? "a machine" : "\(count) machines") to the cluster"
-        case .run(let command, let target): "run \(command.text) on \(target.text)"
+        case .run(let command, let target):
+            "run \(command.text) on \(target.text)"
+                + (command.needsRestart ? " and restart its node" : "")
         case .configure(let option, let target):
             "set \"\(option.setting.key): \(option.setting.value)\" in the configuration of "
                 + "\(target.text) and restart its node"
@@ -54,6 +56,8 @@ extension Remedy.Action {
 }
 
 extension Remedy.Command {
+    package var needsRestart: Bool { if case .set(.address) = self { true } else { false } }
+
     fileprivate var loss: String? {
         switch self {
         case .clusterRestore: "this discards the writes that only the other servers have"
@@ -70,7 +74,7 @@ extension Remedy.Command {
     fileprivate var text: String {
         switch self {
         case .doctor: "`edgevpn-swift doctor`"
-        case .set(let option): "`edgevpn-swift set \(option.arguments)`"
+        case .set(let option): option.command
         case .admit(let node): "`edgevpn-swift admit \(node)`"
         case .forget(let machine): "`edgevpn-swift forget \(machine.name)`"
         case .clusterInit: "`edgevpn-swift cluster init`"
@@ -95,13 +99,23 @@ extension Remedy.Option {
         switch self {
         case .cluster(let datastore): ("cluster", datastore)
         case .automaticRole: ("role", "auto")
-
         case .hostname(let name): ("hostname", name)
         case .exitNode(let name): ("exit-node", name)
+        case .address(let address): ("address", address)
+        case .additionalPeer: ("peer", "HOST:PORT")
+        case .defaultRelay: ("relay", "10M")
+        case .notMetered: ("metered", "off")
         }
     }
 
-    fileprivate var arguments: String { "--\(setting.key) \(setting.value)" }
+    fileprivate var command: String {
+        switch self {
+        case .additionalPeer(let current): setCommand(setting.key, current + [setting.value])
+        case .notMetered: "`edgevpn-swift set --no-metered`"
+        case .cluster, .automaticRole, .hostname, .address, .exitNode, .defaultRelay:
+            setCommand(setting.key, [setting.value])
+        }
+    }
 }
 
 extension Remedy.Token {
@@ -133,4 +147,12 @@ extension [Remedy.Machine] {
         let last = names.popLast() ?? ""
         return names.isEmpty ? last : "\(names.joined(separator: ", ")) \(conjunction) \(last)"
     }
+}
+
+/// Returns the backticked `set` command that gives a list option exactly these values. `set`
+/// replaces a list as a whole, so `values` must include the ones to keep.
+package func setCommand(_ option: String, _ values: [String]) -> String {
+    // A shell would expand the brackets of an IPv6 address.
+    let words = values.map { "--\(option) " + ($0.contains("[") ? "'\($0)'" : $0) }
+    return "`edgevpn-swift set \(words.joined(separator: " "))`"
 }

@@ -42,7 +42,11 @@ package struct Remedy: Hashable, Sendable {
         case cluster(String)
         case automaticRole
         case hostname(String)
+        case address(String)
         case exitNode(String)
+        /// These peers, and the address of a member that every site can reach.
+        case additionalPeer(to: [String])
+        case defaultRelay, notMetered
     }
 
     package enum Token: Hashable, Sendable {

@@ -8,8 +8,8 @@ extension Diagnosis {
     var pathFindings: [Diagnostic] {
         var findings = [nat()]
         if let gateway = gateway() { findings.append(gateway) }
-        findings += reach()
         let alive = status.peers.filter { $0.state == .alive }
+        findings += contactFindings(alive) + udpFindings(alive)
         if let failure = details?.httpProxyFailure {
             findings.append(
                 Diagnostic(
@@ -81,31 +81,19 @@ extension Diagnosis {
             "no port mapping on the gateway (\"port-mapping: auto\" requests one)")
     }
 
+    private func contactFindings(_ alive: [PeerModel]) -> [Diagnostic] {
+        let contact =
+            details?.contact
+            ?? MeshContact(knownPeers: status.peers.count, onlinePeers: alive.count)
+        return contact.findings(
+            addPeer: details.map { .run(.set(.additionalPeer(to: $0.peers)), on: .thisMachine) }
+                ?? .manual(advice(adding: "HOST:PORT", to: "peer", nil)))
+    }
+
     /// Checks whether UDP works at all.
-    private func reach() -> [Diagnostic] {
-        let alive = status.peers.filter { $0.state == .alive }
-        if status.peers.isEmpty {
-            return [
-                // This is normal for a mesh's first machine.
-                Diagnostic(
-                    .noPeers, .note, "no peers discovered",
-                    fix:
-                        "if another member is running, "
-                        + advice(adding: "HOST:PORT", to: "peer", details?.peers)
-                        + ", or use DHT or multicast discovery; allow outbound traffic from \(port())"
-                )
-            ]
-        }
+    private func udpFindings(_ alive: [PeerModel]) -> [Diagnostic] {
         let streams = alive.filter { $0.via != nil }
         let direct = alive.filter { $0.path == .direct && $0.via == nil && $0.pathState != .idle }
-        if alive.isEmpty {
-            return [
-                Diagnostic(
-                    .peersUnreachable, .problem, "no peer responds over UDP or TCP",
-                    fix: "check that the other nodes are running and that this network allows "
-                        + "outbound traffic from \(port())")
-            ]
-        }
         guard direct.isEmpty, !streams.isEmpty else { return [] }
         let names = streams.map(\.displayName).joined(separator: ", ")
         return [

@@ -14,11 +14,11 @@ package struct Diagnosis: Sendable {
         /// See ``NodeStatus/accessFindings``.
         var accessFindings: [Diagnostic] = []
         var exitRemedy: Remedy = Remedy()
+        var contact: MeshContact?
         /// The values of `--peer` and `--accept-routes`.
         package var peers: [String] = []
         package var acceptedRoutes: [String] = []
         package var hasInterface: Bool = true
-
         package var ingress: IngressIntent?
         var dnsUpstreams: [DNSUpstream] = []
         var httpProxyFailure: String?

@@ -40,6 +40,7 @@ extension RunningNode {
         details.warnings = status.problems
         details.bootstrap = status.bootstrap
         details.accessFindings = status.accessFindings
+        details.contact = status.contact
         details.exitRemedy = status.exit?.remedy ?? Remedy()
         details.peers = options.peers.map(\.description)
         details.acceptedRoutes = options.acceptedNetworks.map(\.description)

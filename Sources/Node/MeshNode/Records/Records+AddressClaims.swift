@@ -124,7 +124,9 @@ extension Records {
         address.isChosen = true
         let former = storedRecord
         address.priority = hasClusterData ? .used : min(former?.priority ?? .requested, .promised)
-        guard fixedIPv4 == nil, let kept = former?.ipv4, isUsable(kept) else {
+        // The datastore's certificates and member list contain the address.
+        let isPinned = hasClusterData && former?.priority == .used && former?.ipv4 != fixedIPv4
+        guard fixedIPv4 == nil || isPinned, let kept = former?.ipv4, isUsable(kept) else {
             return claimAddress(mesh, &context)
         }
         address.ipv4 = kept
@@ -252,6 +254,18 @@ extension Records {
     func conflictingClaimant(in members: [NodeID: Member]) -> NodeID? {
         guard let ipv4 = address.ipv4 else { return nil }
         return members.filter { $0.value.isPresent && $0.value.record?.ipv4 == ipv4 }.keys.min()
+    }
+
+    /// Reports an `address` option that has changed since the machine joined the cluster.
+    var ignoredAddressProblem: Diagnostic? {
+        guard let fixedIPv4, let kept = address.ipv4, kept != fixedIPv4 else { return nil }
+        return Diagnostic(
+            .addressIgnored, .problem,
+            "this machine keeps \(kept) instead of \(fixedIPv4), because it joined the cluster with that address",
+            remedy: Remedy(.run(.set(.address(kept.description)), on: .thisMachine))
+                .or(
+                    .manual("run `edgevpn-swift cluster leave` and restart the node"),
+                    "if you need the new address"))
     }
 
     // MARK: - Claim priority

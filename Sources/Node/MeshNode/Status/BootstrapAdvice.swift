@@ -54,7 +54,14 @@ struct BootstrapAdvice {
         {
             return remedy(forFounder: founder, policy)
         }
-        return electionRemedy(policy)
+        // With a quorum of one, a machine that is only cut off could bootstrap a second cluster.
+        guard founding.quorum == 1, online == [node.id], !isEligible(node.id) else {
+            return electionRemedy(policy)
+        }
+        return Remedy(
+            .manual("connect this machine to them first, because they may have a cluster"),
+            "if the mesh has other machines"
+        ).or(electionRemedy(policy))
     }
 
     /// How a machine that runs no datastore can enter the cluster.
@@ -74,9 +81,9 @@ struct BootstrapAdvice {
 
     private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
         // `cluster keep` selects a cluster by its founder, and copies of one disk have the same ID.
-        guard hasAdminKey, let owner = founding.owner, policy.mode != .designated(owner) else {
+        guard node.hasAdminKey, let owner = founding.owner, policy.mode != .designated(owner) else {
             return Remedy(
-                hasAdminKey ? .run(.clusterReset(evenIfReady: true), on: .admin) : startOver,
+                node.hasAdminKey ? .run(.clusterReset(evenIfReady: true), on: .admin) : startOver,
                 "once you have a backup of the data that you need")
         }
         return Remedy(
@@ -88,7 +95,10 @@ struct BootstrapAdvice {
 
     private func remedy(forFounder founder: NodeID, _ policy: GenesisPolicy) -> Remedy {
         guard isOnline(founder) else {
-            let start = Remedy(.start([named(founder)]))
+            let name =
+                names[founder] ?? "the founder \(founder.short)"
+                + (policy.mode == .designated(founder) ? ", which created the token" : "")
+            let start = Remedy(.start([Remedy.Machine(founder, name: name)]))
             let condition = "if it is permanently lost or was reinstalled"
             if policy.mode == .designated(founder) { return start.or(startOver, condition) }
             guard founding.timeSinceOwnerSeen ?? .zero > Self.rebootLimit else { return start }
@@ -96,7 +106,7 @@ struct BootstrapAdvice {
                 return start.or(.run(.clusterTakeover, on: .voter), condition)
             }
             return start.or(
-                hasAdminKey ? .run(.clusterReset(evenIfReady: false), on: .admin) : startOver,
+                node.hasAdminKey ? .run(.clusterReset(evenIfReady: false), on: .admin) : startOver,
                 condition)
         }
         let changes = changesToVote([founder], policy)
@@ -201,9 +211,6 @@ struct BootstrapAdvice {
 
     // MARK: - The machines
 
-    private var hasAdminKey: Bool {
-        !node.configuration.token.isDerived && !node.configuration.token.hasLocalPolicy
-    }
     private var startOver: Remedy.Action {
         .startOver(machines: max(1, min(online.count(where: mayServe), 3)))
     }

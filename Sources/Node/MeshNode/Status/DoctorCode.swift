@@ -16,6 +16,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case nodeRevoked = "node-revoked"
     case duplicateIdentity = "duplicate-identity"
     case addressRange = "address-range"
+    case addressIgnored = "address-ignored"
     case duplicateAddress = "duplicate-address"
     case duplicateHostname = "duplicate-hostname"
     case dnsZoneFull = "dns-zone-full"
@@ -66,6 +67,9 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case portNotMapped = "port-not-mapped"
     case noPeers = "no-peers"
     case peersUnreachable = "peers-unreachable"
+    case staticPeersUnreachable = "static-peers-unreachable"
+    case peersLocal = "peers-local"
+    case relayDisabled = "relay-disabled"
     case udpBlocked = "udp-blocked"
     case httpProxyFailed = "http-proxy-failed"
     case peerDirect = "peer-direct"
@@ -153,8 +157,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
-            .configIgnored,
-            .nodeWarning, .notJoined:
+            .configIgnored, .addressIgnored, .nodeWarning, .notJoined:
             "node"
         case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
             .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,
@@ -168,7 +171,8 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             "interface"
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
             .noPeers, .peersUnreachable, .udpBlocked, .peerDirect, .peerOverTCP, .peerRelayed,
-            .peerUnresponsive, .segmentationOff, .httpProxyFailed:
+            .peerUnresponsive, .segmentationOff, .httpProxyFailed, .staticPeersUnreachable,
+            .peersLocal, .relayDisabled:
             "paths"
         case .routeActive, .routeNotAccepted, .routeUnused, .routeRejected, .routeUnreachable,
             .routeDetached, .subnetRouteMissing:

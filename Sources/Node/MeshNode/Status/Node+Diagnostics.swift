@@ -20,6 +20,7 @@ extension Node {
             problem(.policyUnreadable, access.warning),
             problem(.duplicateIdentity, identityCheck.warning(reachability.paths)),
             records.addressProblem(mesh),
+            records.ignoredAddressProblem,
             problem(.duplicateAddress, records.duplicateAddressWarning(among: members)),
             records.duplicateHostnameProblem(mesh),
             problem(.dnsZoneFull, records.zoneWarning),
@@ -45,6 +46,7 @@ extension Node {
             status.clusterEntry = BootstrapAdvice(self).entryRemedy
         }
         status.accessFindings = pendingFindings + accessProblems
+        status.contact = MeshContact(self, status)
     }
 
     package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
@@ -55,6 +57,8 @@ extension Node {
         }
         return health
     }
+
+    var hasAdminKey: Bool { !configuration.token.isDerived && !configuration.token.hasLocalPolicy }
 
     private var pendingFindings: [Diagnostic] {
         let count = trust.pendingNodes.count
@@ -124,7 +128,8 @@ extension NodeStatus {
 
     /// All findings of the node, after ``Node/addFindings(to:)``.
     package var diagnostics: [Diagnostic] {
-        var all = problems + accessFindings + clusterDiagnostics
+        var all = contact.findings(addPeer: .run(.set(.additionalPeer(to: [])), on: .thisMachine))
+        all += problems + accessFindings + clusterDiagnostics
         if let bootstrap { all.append(bootstrap) }
         if let exit, exit.state.families.isEmpty {
             all.append(

@@ -63,6 +63,8 @@ package struct NodeStatus: Sendable {
     var clusterEntry: Remedy = Remedy()
     /// The findings about the access policy and pending nodes. Set together with the cluster's.
     package var accessFindings: [Diagnostic] = []
+    /// Set together with the cluster's findings.
+    package var contact: MeshContact = MeshContact()
 }
 
 package struct MemberStatus: Sendable {

@@ -34,6 +34,9 @@ extension Deployment {
             }
         }
         addEvents(of: kinds, &random)
+        if random.oneIn(25) {
+            propose { for index in $0.machines.indices { $0.machines[index].traits.remove(.hub) } }
+        }
     }
 
     /// Applies a change if the deployment stays valid.

@@ -6,13 +6,17 @@ import Consensus
 /// command line rejects, or what is outside the bootstrap's fault model.
 extension Deployment {
     var isValid: Bool {
-        machines.first?.index == 0 && canMeet && isTokenValid && !mayBootstrapTwice
+        machines.contains(where: \.mayBeFirst) && canMeet && isTokenValid && !mayBootstrapTwice
             && hasEnoughAddresses
             && machines.allSatisfy(isValid) && events.indices.allSatisfy(isEventValid)
     }
 
+    /// Without a machine that every site can reach, two NATs may leave no path.
     private var canMeet: Bool {
-        machines[0].has(.hub) || usedSites.count == 1 && !options.contains(.noMulticast)
+        machines.contains { machine in
+            mayBeHub(machine)
+                && !events.contains { $0.kind.removesFromMesh && $0.machine == machine.index }
+        }
     }
 
     private var isTokenValid: Bool {
@@ -46,17 +50,7 @@ extension Deployment {
     }
 
     private func isValid(_ machine: Machine) -> Bool {
-        let site = sites[machine.site]
-        // Without a hub that is reachable and relays, two NATs may leave no path.
-        if machine.has(.hub) {
-            guard site.nat == nil && !site.blocksUDP || usedSites.count == 1,
-                machine.traits.isDisjoint(with: [.metered, .noRelay])
-            else { return false }
-        }
-        if machine.isIndispensable, !machine.traits.isDisjoint(with: [.late, .invited, .ephemeral])
-        {
-            return false
-        }
+        if machine.has(.hub), !mayBeHub(machine) { return false }
         if machine.has(.ephemeral), isInCluster(machine) { return false }
         if machine.has(.growthToken), token == .meshOnly || machine.has(.invited) { return false }
         if machine.has(.otherPolicy), !token.isDerived || machine.has(.growthToken) { return false }
@@ -68,23 +62,20 @@ extension Deployment {
         let (event, earlier) = (events[position], events[..<position])
         guard let target = machine(event.machine),
             !earlier.contains(where: { $0.kind.removesFromMesh && $0.machine == target.index }),
-            !token.isDerived || !event.kind.needsAdminKey,
-            !event.kind.removesFromMesh || !target.isIndispensable
+            !token.isDerived || !event.kind.needsAdminKey
         else { return false }
         let nat = sites[target.site].nat
         return switch event.kind {
         case .powerCut, .restart, .slowCPU, .sitePowerCut, .accessApply, .revoke, .withdraw,
-            .forget,
-            .setHostname, .reinstall, .destroy:
+            .forget, .setHostname, .setAddress, .reinstall, .destroy, .setMetered, .setRelay:
             true
-        case .newAddress: !target.has(.hub) && nat != .firewall
+        case .newAddress: nat != .firewall
         case .isolation: usedSites.count > 1
         case .natForgets: usedSites.count > 1 && nat != nil
         case .secondUplink: usedSites.count > 1 && nat != nil && nat != .firewall
         case .cut, .oneWayCut:
             event.argument.flatMap(machine).map { $0.site != target.site } ?? false
-        case .copyHostname: target.index != 0
-        case .setMetered, .setRelay: !target.has(.hub)
+        case .copyHostname: target.index != firstMachine
         case .addGuest: !target.has(.ephemeral) && !earlier.contains { $0.kind == .addGuest }
         case .clusterLeave, .clusterRemove, .dropClusterOption: isInCluster(target)
         case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken: token != .meshOnly

@@ -40,8 +40,9 @@ package struct Deployment: Hashable, Sendable {
         }
 
         func has(_ trait: Trait) -> Bool { traits.contains(trait) }
-        /// The operator works on the first machine, and the hubs connect the sites.
-        var isIndispensable: Bool { index == 0 || has(.hub) }
+        var relays: Bool { traits.isDisjoint(with: [.metered, .noRelay]) }
+        /// Whether the operator can create the policy and the invitations on it.
+        var mayBeFirst: Bool { traits.isDisjoint(with: [.late, .invited, .ephemeral]) }
         var mayServe: Bool { role == .auto || role == .server }
         var mayVote: Bool { mayServe && !has(.invited) && !has(.growthToken) }
     }
@@ -96,7 +97,7 @@ package struct Deployment: Hashable, Sendable {
     package var seed: UInt64
     package var token: Token
     package var sites: [Site]
-    /// Sorted by index. The operator works on the first one, which never leaves the mesh.
+    /// Sorted by index.
     package var machines: [Machine]
     package var options: Set<Option>
     /// The access policy at the start.
@@ -120,6 +121,18 @@ package struct Deployment: Hashable, Sendable {
     var usedSites: [Int] { Set(machines.map(\.site)).sorted() }
     var hasBootFaults: Bool { !options.isDisjoint(with: Option.bootFaults) }
 
+    /// The machine that the operator sets up before the others.
+    var firstMachine: Int { machines.first(where: \.mayBeFirst)?.index ?? 0 }
+    /// Whether the machines cannot find each other without a configured peer.
+    var needsHub: Bool {
+        usedSites.count > 1 || options.contains(.noMulticast) && machines.count > 1
+    }
+
+    /// Whether every site can reach the machine.
+    func mayBeHub(_ machine: Machine) -> Bool {
+        sites[machine.site].nat == nil && !sites[machine.site].blocksUDP || usedSites.count == 1
+    }
+
     /// `nil` for a token that has no policy or designates a founder.
     var policy: GenesisPolicy? {
         switch token {
@@ -139,6 +152,8 @@ package struct Deployment: Hashable, Sendable {
 
     /// Whether the documentation promises that the deployment starts to work without an operator.
     var startsUnattended: Bool {
+        guard !needsHub || machines.contains(where: { $0.has(.hub) && $0.relays && $0.mayBeFirst })
+        else { return false }
         let hasExit = exitNode != nil || !machines.contains { $0.has(.usesExit) }
         guard hasExit, token != .meshOnly else { return hasExit }
         let early = machines.filter { !$0.has(.late) }
@@ -167,6 +182,7 @@ package struct Deployment: Hashable, Sendable {
         names += machines.flatMap(\.traits).map(\.rawValue)
         if token != .meshOnly { names += machines.map { "role \($0.role)" } }
         if access != nil { names.append("accessPolicy") }
+        if needsHub, !machines.contains(where: { $0.has(.hub) }) { names.append("noPeerOption") }
         if !startsUnattended { names.append("misconfigured") }
         if events.contains(where: \.overlaps) { names.append("overlappingFaults") }
         if machines.count >= 10 { names.append("tenOrMoreMachines") }

@@ -14,7 +14,7 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         // Faults between the sites of two machines
         case cut, oneWayCut
         // Operator commands
-        case setHostname, setMetered, setRelay, addGuest, accessApply
+        case setHostname, setAddress, setMetered, setRelay, addGuest, accessApply
         case revoke, withdraw, forget, clusterLeave, clusterRemove
         // Operator commands for which `machine` selects one of the current servers
         case clusterRestore, clusterUpgrade, clusterMove, rotateServerToken

@@ -43,6 +43,24 @@ struct DeploymentModel {
         present.filter { deployment.isInCluster($0) && !retired.contains($0.index) }
     }
 
+    /// Whether every pair of machines shares a LAN or a hub.
+    var isConnected: Bool {
+        let present = present
+        guard Set(present.map(\.site)).count > 1 else { return true }
+        return present.contains {
+            $0.has(.hub) && ($0.relays || present.count == 2 && present.allSatisfy(hasUDP))
+        }
+    }
+
+    /// Records a change that may cost the deployment a hub.
+    mutating func set(_ trait: Deployment.Trait, to isSet: Bool, on index: Int) {
+        guard let machine = deployment.machine(index) else { return }
+        if machine.has(.hub) { mayNeedOperator = true }
+        deployment.change(machine) {
+            $0.traits = isSet ? $0.traits.union([trait]) : $0.traits.subtracting([trait])
+        }
+    }
+
     /// The destinations other than machines that a machine is configured to use.
     func gateways(of machine: Deployment.Machine) -> [Target] {
         var targets: [Target] = exits[machine.index] == nil ? [] : [.internet]
@@ -91,7 +109,15 @@ struct DeploymentModel {
             || deployment.machines.contains {
                 $0.has(.hub) && isWorking($0) && areLinked($0.site, first.site)
                     && areLinked($0.site, second.site)
+                    && ($0.relays
+                        || [first.index, second.index].contains($0.index) && hasUDP(first)
+                            && hasUDP(second))
             }
+    }
+
+    /// Only a relay accepts TCP connections.
+    private func hasUDP(_ machine: Deployment.Machine) -> Bool {
+        !deployment.sites[machine.site].blocksUDP
     }
 
     func isWorking(_ machine: Deployment.Machine) -> Bool {

@@ -29,11 +29,14 @@ extension DeploymentRun {
     }
 
     /// The first machine that is a member. A reinstalled one may have to be admitted first.
-    var adminMachine: Int {
-        model.present.map(\.index).first { index in
-            simulation.machines[index].withNode { $0.ownStatus == .member && !$0.members.isEmpty }
-                == true
-        } ?? 0
+    var adminMachine: Int { member(among: model.present) }
+
+    private func member(among machines: [Deployment.Machine]) -> Int {
+        let members = machines.map(\.index).filter {
+            simulation.machines[$0].withNode { $0.ownStatus } == .member
+        }
+        return members.first { simulation.machines[$0].withNode { $0.members.isEmpty } == false }
+            ?? members.first ?? machines[0].index
     }
 
     /// Signs a command with the admin key, and submits it.
@@ -106,19 +109,22 @@ extension DeploymentRun {
 
     /// The machine keeps running, as a stolen one would.
     func revoke(_ index: Int, closingCredential: Bool) throws(DeploymentFailure) {
-        let members = simulation.node(of: 0)?.trustReport.members ?? []
+        let admin = member(among: model.present.filter { $0.index != index })
+        let members = simulation.node(of: admin)?.trustReport.members ?? []
         let credentials = Dictionary(members.map { ($0.id, $0.credential) }) { $1 }
         let (node, secret) = (id(of: index), newSecret())
-        let exposure = simulation.node(of: 0).flatMap { $0.cluster.grantedRoles($0.records)[node] }
-            .map {
-                Exposure(datastore: "etcd", wasServer: $0 == .server)
-            }
+        let exposure = simulation.node(of: admin).flatMap {
+            $0.cluster.grantedRoles($0.records)[node]
+        }
+        .map {
+            Exposure(datastore: "etcd", wasServer: $0 == .server)
+        }
         if servers.contains(index), exposure?.wasServer != true {
             throw DeploymentFailure(
-                .command, "n0 does not know that n\(index) has the datastore's keys")
+                .command, "n\(admin) does not know that n\(index) has the datastore's keys")
         }
         if closingCredential, exposure != nil { model.mustClosePorts = true }
-        try administer {
+        try administer(on: admin) {
             try closingCredential
                 ? $0.revoke(
                     credentials.filter { $0.key == node }, keeping: credentials,
@@ -203,6 +209,9 @@ extension DeploymentRun {
         }
         simulation.machines[index].isExcluded = true
         model.absent.insert(index)
+        if model.deployment.machine(index)?.has(.hub) == true || model.present.count == 1 {
+            model.mayNeedOperator = true
+        }
         updateSparedFlows()
     }
 }

@@ -76,6 +76,7 @@ extension DeploymentRun {
         case .newAddress:
             simulation.endStreams(of: machine)
             simulation.move(index)
+            model.set(.hub, to: false, on: index)
         case .isolation:
             for other in deployment.usedSites where other != machine.site {
                 model.cuts.insert(SiteLink(source: machine.site, destination: other))
@@ -105,9 +106,13 @@ extension DeploymentRun {
             simulation.crash(index)
             exclude(index)
         case .setHostname: try rename(index, to: hostname(index) + "x")
+        case .setAddress:
+            guard let address = freeAddress else { break }
+            if machine.disk.datastore != .none { model.mayNeedOperator = true }
+            try restart(index) { $0.settings.fixedIPv4 = address }
         case .copyHostname:
             model.mayNeedOperator = true
-            try rename(index, to: hostname(0))
+            try rename(index, to: hostname(deployment.firstMachine))
         case .dropClusterOption:
             model.mayNeedOperator = true
             try restart(index) { $0.settings.clusterKind = .none }
@@ -116,9 +121,8 @@ extension DeploymentRun {
             for server in servers { simulation.datastores[id(of: server)].hasOutdatedToken = true }
             // Each server notices the rotation at its next probe.
             try run(seconds: 15)
-        case .setMetered: simulation.changeSettings(of: index) { $0.isMetered.toggle() }
-        case .setRelay:
-            simulation.changeSettings(of: index) { $0.relay = $0.relay == .off ? .usual : .off }
+        case .setMetered: changeSettings(of: index) { $0.isMetered.toggle() }
+        case .setRelay: changeSettings(of: index) { $0.relay = $0.relay == .off ? .usual : .off }
         case .addGuest: try addGuest(on: index)
         case .accessApply: try apply(AccessMatrix(bits: event.argument ?? 0))
         case .revoke: try revoke(index, closingCredential: true)

@@ -10,7 +10,26 @@ extension DeploymentRun {
 
     var convergenceProblem: DeploymentFailure? {
         clusterProblem ?? simulation.outstandingProblems.first.map { DeploymentFailure(.mesh, $0) }
-            ?? livenessProblem ?? revocationProblem ?? policyProblem ?? doctorProblem
+            ?? livenessProblem ?? revocationProblem ?? policyProblem ?? gatewayProblem
+            ?? doctorProblem
+    }
+
+    /// Losses that the nodes notice only after a while.
+    private var gatewayProblem: DeploymentFailure? {
+        guard model.isConnected else {
+            return DeploymentFailure(.mesh, "no hub connects the sites")
+        }
+        if model.present.count == 1,
+            simulation.status(of: adminMachine)?.peers.contains(where: {
+                [.alive, .suspect].contains($0.state)
+            }) == true
+        {
+            return DeploymentFailure(.mesh, "the last machine lists others as alive")
+        }
+        return model.present.first {
+            stage != .boot && model.exits[$0.index].map(model.absent.contains) == true
+        }
+        .map { DeploymentFailure(.reachability, "the exit node of n\($0.index) is gone") }
     }
 
     private var revocationProblem: DeploymentFailure? {
@@ -113,6 +132,10 @@ extension DeploymentRun {
     /// Whether a finding only describes what the operator has planned.
     func isIntended(_ finding: Diagnostic, on index: Int) -> Bool {
         if finding.has(.policyIsolates) { return model.listedRoles[id(of: index)] != nil }
+        // Without an admin key, the last machine cannot forget the others.
+        if finding.has(.peersUnreachable) {
+            return model.present.count == 1 && deployment.token.isDerived
+        }
         if finding.has(.exitUnavailable) {
             return stage == .boot && model.exits[index].map(model.absent.contains) == true
         }

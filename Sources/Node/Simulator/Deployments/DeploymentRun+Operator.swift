@@ -69,7 +69,8 @@ extension DeploymentRun {
         return status.diagnostics
     }
 
-    /// The first possible step of each finding. Steps that lose nothing come first.
+    /// The first possible step of each finding. Steps that connect the mesh come first, and
+    /// steps that lose data last.
     private var currentAdvice: [Advice] {
         let all = model.present.flatMap { machine in
             diagnostics(on: machine.index).filter { !isIntended($0, on: machine.index) }
@@ -77,7 +78,7 @@ extension DeploymentRun {
                     firstPossibleStep(of: editRemedy($0.remedy), reportedBy: machine.index)
                 }
         }
-        return all.filter { $0.action.loss == nil } + all.filter { $0.action.loss != nil }
+        return all.sorted { $0.rank < $1.rank }
     }
 
     private func firstPossibleStep(of remedy: Remedy, reportedBy reporter: Int) -> Advice? {
@@ -92,6 +93,13 @@ extension DeploymentRun {
                 guard canStartMore else { continue }
             case .addMachines: guard canStartMore else { continue }
             case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
+            case .run(.set(.additionalPeer), _) where newHub == nil: continue
+            case .run(.set(.defaultRelay), let target):
+                machine = resolve(target, reportedBy: reporter)
+                if let machine, simulation.machines[machine].settings.relay != .off { continue }
+            case .run(.set(.notMetered), let target):
+                machine = resolve(target, reportedBy: reporter)
+                if let machine, !simulation.machines[machine].settings.isMetered { continue }
             case .run(_, let target), .configure(_, let target), .useToken(_, let target):
                 machine = resolve(target, reportedBy: reporter)
             case .alignBootstrapPolicy: machine = reporter
@@ -106,12 +114,20 @@ extension DeploymentRun {
     private func resolve(_ target: Remedy.Target, reportedBy reporter: Int) -> Int? {
         switch target {
         case .thisMachine: reporter
-        case .oneOf(let machines): machines.lazy.compactMap { self.index(of: $0.id) }.first
+        case .oneOf(let machines): machines.lazy.compactMap(find).first
         case .server: servers.first { simulation.status(of: $0)?.cluster.isServing == true }
         case .voter:
             simulation.status(of: reporter)?.founding.votersSeen.lazy.compactMap(index).first
         case .admin: deployment.token.isDerived ? nil : adminMachine
         }
+    }
+
+    /// A peer that has never responded is named by its address.
+    private func find(_ machine: Remedy.Machine) -> Int? {
+        index(of: machine.id)
+            ?? model.present.map(\.index).first {
+                simulation.machines[$0].address.description == machine.name
+            }
     }
 
     /// Also adds all findings to the trace.
@@ -131,6 +147,15 @@ struct Advice: Hashable, CustomStringConvertible {
     let machine: Int
 
     var description: String { "n\(machine): \(Remedy(action).text)" }
+
+    fileprivate var rank: Int {
+        switch action {
+        case .run(.set(.additionalPeer), _), .run(.set(.defaultRelay), _),
+            .run(.set(.notMetered), _), .start:
+            0
+        default: action.loss == nil ? 1 : 2
+        }
+    }
 
     fileprivate var waitLimit: Duration? {
         if case .wait(let limit, _) = action { limit } else { nil }

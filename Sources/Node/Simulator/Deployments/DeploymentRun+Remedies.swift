@@ -4,6 +4,7 @@ import Consensus
 import Cryptography
 import MeshBase
 import MeshNode
+import NetAddress
 
 /// Carries out the steps of remedies, as the commands and the configuration files would.
 extension DeploymentRun {
@@ -56,6 +57,8 @@ extension DeploymentRun {
         }
         switch command {
         case .doctor, .clusterRestoreSnapshot: break
+        case .set(let option) where command.needsRestart:
+            try restart(index) { _ in set(option, on: index) }
         case .set(let option):
             if case .hostname = option, simulation.machines[index].settings.runsDatastore {
                 throw DeploymentFailure(.command, "the hostname of n\(index) needs a restart")
@@ -103,16 +106,44 @@ extension DeploymentRun {
         return node
     }
 
+    /// The member whose address the operator would add to the `peer` option.
+    var newHub: Int? {
+        model.present.contains { $0.has(.hub) } || !deployment.needsHub
+            ? nil : model.present.first(where: deployment.mayBeHub)?.index
+    }
+
+    /// The operator keeps the `peer` option the same on all machines.
+    private func addHub(_ hub: Int) {
+        model.set(.hub, to: true, on: hub)
+        for planned in deployment.machines where planned.index != hub {
+            let machine = simulation.machines[planned.index]
+            machine.peers?.append(simulation.machines[hub].address)
+            simulation.step(machine, .candidates(machine.peers ?? []))
+        }
+    }
+
+    func changeSettings(of index: Int, _ change: (inout NodeSettings) -> Void) {
+        simulation.changeSettings(of: index, change)
+        let settings = simulation.machines[index].settings
+        model.set(.metered, to: settings.isMetered, on: index)
+        model.set(.noRelay, to: settings.relay == .off, on: index)
+    }
+
     private func set(_ option: Remedy.Option, on index: Int) {
-        simulation.changeSettings(of: index) {
+        changeSettings(of: index) {
             switch option {
             case .cluster(let choice):
                 $0.clusterKind = DatastoreKind.etcd.chosen(by: choice) ?? .none
             case .automaticRole: $0.clusterRole = .auto
             case .hostname(let name): $0.hostname = name
             case .exitNode(let name): $0.exitNode = name == "off" ? nil : name
+            case .address(let address): $0.fixedIPv4 = IPAddress(address)
+            case .defaultRelay: $0.relay = .usual
+            case .notMetered: $0.isMetered = false
+            case .additionalPeer: break
             }
         }
+        if case .additionalPeer = option, let newHub { addHub(newHub) }
         let settings = simulation.machines[index].settings
         if settings.runsDatastore, let planned = model.deployment.machine(index) {
             model.deployment.change(planned) { $0.role = settings.clusterRole }
@@ -149,7 +180,9 @@ extension DeploymentRun {
     /// cannot give a cluster.
     private func startOver() throws(DeploymentFailure) {
         let isTooLarge =
-            model.present.count { !$0.has(.ephemeral) } < simulation.machines[0].token.policy?
+            model.present.count { !$0.has(.ephemeral) } < simulation.machines[
+                deployment.firstMachine
+            ].token.policy?
             .quorum ?? 0
         let hasRivals = model.present.contains {
             simulation.status(of: $0.index)?.founding.policyRivals.isEmpty == false

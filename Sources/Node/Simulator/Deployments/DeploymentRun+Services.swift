@@ -11,16 +11,25 @@ extension DeploymentRun {
         simulation.machines.filter { $0.isUp && !model.absent.contains($0.index) }
     }
 
+    /// A mesh address that no machine, guest or previous installation has or is configured to have.
+    var freeAddress: IPAddress? {
+        let range = token.ipv4Range
+        guard case .v4(let network) = range.address else { return nil }
+        var taken = simulation.machines.map(\.settings.fixedIPv4) + [guestAddress]
+        for node in simulation.machines.compactMap(\.node) {
+            taken += node.members.values.map(\.ipv4) + [node.ipv4]
+        }
+        // The last two are the API address and the broadcast address.
+        return (network + 1...network + 253).first {
+            range.contains(.v4($0 + 2)) && !taken.contains(.v4($0))
+        }.map(IPAddress.v4)
+    }
+
     /// Publishes a Service on two machines, and waits until every member has a route to it.
     ///
     /// - Returns: its address; `nil` without a cluster or a free address.
     func publishService() throws(DeploymentFailure) -> IPAddress? {
-        guard let environment = servers.first.flatMap(simulation.node)?.serviceEnvironment,
-            case .v4(let network) = environment.range.address,
-            let address = (1...254).map({ IPAddress.v4(network + $0) }).first(where: {
-                environment.range.contains($0) && !environment.reserved.contains($0)
-            })
-        else { return nil }
+        guard !servers.isEmpty, let address = freeAddress else { return nil }
         var service = MeshService(kind: .balanced, namespace: "default", name: "web")
         service.prefixes = [IPPrefix(host: address)]
         service.machines = backends.map { id(of: $0.index).bytes.prefix64 }
@@ -92,11 +101,13 @@ extension DeploymentRun {
 
     /// A call to the last machine is denied without a grant, and is served with one.
     func checkCalls() throws(DeploymentFailure) {
-        guard let last = members.last?.index, last != 0 else { return }
-        let (caller, target, request) = (id(of: 0), id(of: last), simulation.random.bytes(25))
+        guard let first = members.first?.index, let last = members.last?.index, last != first else {
+            return
+        }
+        let (caller, target, request) = (id(of: first), id(of: last), simulation.random.bytes(25))
         func expect(_ expected: Result<Int, CallFailure>) throws(DeploymentFailure) {
             try wait(seconds: 30) {
-                let result = simulation.call(target, from: 0, request).map(\.count)
+                let result = simulation.call(target, from: first, request).map(\.count)
                 return result == expected
                     ? nil : DeploymentFailure(.command, "a call to n\(last) ends with \(result)")
             }

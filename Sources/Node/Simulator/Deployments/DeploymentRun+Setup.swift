@@ -87,7 +87,7 @@ extension DeploymentRun {
         simulation.requireDatastoreQuorum()
         for site in deployment.usedSites { build(site) }
         for machine in deployment.machines { configure(machine) }
-        simulation.start(simulation.machines[0])
+        simulation.start(simulation.machines[deployment.firstMachine])
         if let access = deployment.access { try apply(access) }
 
         let invited = deployment.machines.filter { $0.has(.invited) }
@@ -98,7 +98,16 @@ extension DeploymentRun {
             deployment.machine($0.machine)
         }
         .first { $0.traits.isDisjoint(with: [.invited, .late]) }
-        try invite(invited.map(\.index), sponsor: sponsor?.index ?? 0)
+        try invite(invited.map(\.index), sponsor: sponsor?.index ?? deployment.firstMachine)
+    }
+
+    /// No node can miss a policy whose only copy was lost before the first machine met another.
+    func repeatLostSetup() throws(DeploymentFailure) {
+        guard let access = deployment.access,
+            simulation.machines.allSatisfy(\.disk.adminLog.isEmpty)
+        else { return }
+        try run(seconds: 1)
+        try apply(access)
     }
 
     func invite(_ machines: [Int], sponsor: Int) throws(DeploymentFailure) {

@@ -121,7 +121,10 @@ package final class DeploymentRun {
             seconds: deployment.hasBootFaults
                 ? Self.bootFaultSeconds : Int(simulation.options.startSpread.components.seconds))
         simulation.heal()
-        if simulation.diskLosses > 0 { model.mayNeedOperator = true }
+        if simulation.diskLosses > 0 {
+            model.mayNeedOperator = true
+            try repeatLostSetup()
+        }
         try converge()
         guard !model.absent.isEmpty else { return }
         startLateMachines()

@@ -126,8 +126,10 @@ extension PathFinder {
         members(at: configured, now: now)
     }
 
-    /// The members that have responded at these endpoints, over UDP or TCP, in the last ten minutes.
-    func members(at endpoints: Set<SocketAddress>, now: BootInstant) -> [NodeID] {
+    /// The members that have recently responded at these endpoints, over UDP or TCP.
+    package func members(
+        at endpoints: Set<SocketAddress>, now: BootInstant, within age: Duration = .seconds(600)
+    ) -> [NodeID] {
         guard !endpoints.isEmpty else { return [] }
         let hosts = Set(endpoints.map(\.ip))
         let addresses =
@@ -137,7 +139,7 @@ extension PathFinder {
             }
         return peers.filter { _, peer in
             addresses.contains {
-                peer.paths[$0]?.lastResponse.map { now - $0 < .seconds(600) } == true
+                peer.paths[$0]?.lastResponse.map { now - $0 < age } == true
             }
         }.map(\.key).sorted()
     }
@@ -175,6 +177,11 @@ extension PathFinder {
     }
 
     // MARK: - Own addresses
+
+    /// Whether the address is this node's, before or after a NAT.
+    package func isOwn(_ address: SocketAddress) -> Bool {
+        localEndpoints.local.contains(address) || observedAddresses.contains(address)
+    }
 
     /// Records the address that a member reports for this node.
     mutating func recordObserved(

@@ -1,0 +1,111 @@
+import MeshBase
+import NetAddress
+import PathDiscovery
+
+/// Whether a node reaches the rest of the mesh, and could find it again after a restart.
+package struct MeshContact: Sendable {
+    private var knownPeers: Int
+    private var onlinePeers: Int
+    private var port: UInt16?
+    /// The configured peers, if none of them responds.
+    private var unresponsive: [SocketAddress] = []
+    /// The configured peers at other sites, if none of them relays.
+    private var disabledRelays: [Remedy.Machine] = []
+    /// Whether the node neither knows nor searches for machines outside its LAN.
+    private var isConfinedToLAN: Bool = false
+    /// An offline member, if the mesh has an admin key with which to forget it.
+    private var forgettable: Remedy.Machine?
+
+    /// A configured peer responds to a hello or a probe at least once a minute.
+    private static let responseAge: Duration = .seconds(90)
+
+    package init(knownPeers: Int = 0, onlinePeers: Int = 0, port: UInt16? = nil) {
+        (self.knownPeers, self.onlinePeers, self.port) = (knownPeers, onlinePeers, port)
+    }
+
+    init(_ node: Node, _ status: NodeStatus) {
+        let (paths, now) = (node.reachability.paths, status.takenAt)
+        let online = node.members.filter(\.value.isPresent).keys
+        self.init(knownPeers: node.members.count, onlinePeers: online.count, port: status.port)
+        func named(_ id: NodeID) -> Remedy.Machine {
+            Remedy.Machine(id, name: status.names[id] ?? id.short)
+        }
+        func isRemote(_ id: NodeID) -> Bool { paths.address(of: id).map(paths.isOnLink) == false }
+
+        let configured = node.reachability.configured.peers
+        let responding = paths.members(at: configured, now: now, within: Self.responseAge)
+        // A metered node sends no hellos, so the members' own records count too.
+        let hubs = online.filter {
+            responding.contains($0)
+                || !configured.isDisjoint(with: node.members[$0]?.record?.endpoints ?? [])
+        }
+        // The peers that a token lists also use that token.
+        if hubs.isEmpty, !configured.contains(where: paths.isOwn) {
+            unresponsive = configured.sorted()
+        }
+        if knownPeers > 1, !hubs.contains(where: paths.isRelay) {
+            disabledRelays = hubs.filter(isRemote).sorted().map(named)
+        }
+        isConfinedToLAN =
+            configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
+        if online.isEmpty, node.hasAdminKey { forgettable = node.members.keys.min().map(named) }
+    }
+
+    /// - Parameter addPeer: the step that extends the `peer` option, whose text the node lacks.
+    package func findings(addPeer: Remedy.Action) -> [Diagnostic] {
+        [discoveryFinding(addPeer), relayFinding].compactMap(\.self)
+    }
+
+    private func discoveryFinding(_ addPeer: Remedy.Action) -> Diagnostic? {
+        let addresses = unresponsive.map { Remedy.Machine(nil, name: $0.description) }
+        let contact =
+            addresses.isEmpty
+            ? Remedy(addPeer, "if another member is running")
+            : Remedy(.start(addresses)).or(addPeer, "if that address is wrong or has changed")
+                .or(Self.enableRelay(on: addresses, "if this network blocks UDP"))
+        let source = port.map { "UDP port \($0)" } ?? "the node's UDP port"
+        var remedy = contact.or(
+            .manual("allow outbound traffic from \(source)"), "if this network has a firewall")
+        if let forgettable {
+            // A revoked node gets no notice.
+            remedy = remedy.or(
+                .manual("start it with an empty state directory and a new invitation"),
+                "if this machine was revoked"
+            )
+            .or(.run(.forget(forgettable), on: .admin), "if all other machines are retired")
+        }
+        // This is normal for a mesh's first machine.
+        if knownPeers == 0 {
+            return Diagnostic(.noPeers, .note, "no peers discovered", remedy: remedy)
+        }
+        if onlinePeers == 0 {
+            return Diagnostic(
+                .peersUnreachable, .problem, "no peer responds over UDP or TCP", remedy: remedy)
+        }
+        if !addresses.isEmpty {
+            return Diagnostic(
+                .staticPeersUnreachable, .note,
+                "no configured peer responds, so this node may not find the other sites after a restart",
+                remedy: contact)
+        }
+        guard isConfinedToLAN else { return nil }
+        return Diagnostic(
+            .peersLocal, .good, "all peers are on this machine's LAN",
+            remedy: Remedy(addPeer, "if the mesh has machines on other networks"))
+    }
+
+    private var relayFinding: Diagnostic? {
+        guard !disabledRelays.isEmpty else { return nil }
+        return Diagnostic(
+            .relayDisabled, .note,
+            "no configured peer relays traffic, so machines behind NATs may not reach each other",
+            remedy: Self.enableRelay(on: disabledRelays))
+    }
+
+    private static func enableRelay(on machines: [Remedy.Machine], _ condition: String? = nil)
+        -> Remedy
+    {
+        Remedy(.run(.set(.defaultRelay), on: .oneOf(machines)), condition)
+            .or(.run(.set(.notMetered), on: .oneOf(machines)), "if that node is metered")
+    }
+}
