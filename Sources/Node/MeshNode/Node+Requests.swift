@@ -23,7 +23,7 @@ extension Node {
         _ name: String, key: StaticPublicKey, allowsExit: Bool = false
     ) throws(GuestProblem) -> GuestStatus {
         let now = context.now.boot
-        let address = records.freeAddress(forGuest: NodeID(key.bytes), mesh, at: now)
+        let address = records.freeAddress(for: NodeID(key.bytes), mesh, at: now)
         try guests.add(
             name.lowercased(), key, address: address, allowsExit: allowsExit, machines, membership,
             &records, &context)

@@ -180,7 +180,7 @@ package struct Node {
         case .host(let report):
             cluster.stepCoordinator(.report(report), &context)
             if report == .asideSet {
-                records.resetClaimPriority(&context)
+                records.resetClaimPriority(mesh, &context)
                 cluster.stepFounding(.datastoreFenced, &context)
             }
             if case .refused(let joiner, _, .withoutPodRoutes) = report {

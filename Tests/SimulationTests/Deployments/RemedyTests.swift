@@ -39,6 +39,12 @@ struct RemedyTests {
         #""role: auto""#: site(three + [.server]),
         "token new --nodes 2": site([.auto, .auto]),
         "set --peer": sites(hub: []),
+        "--without n0": site(three, .counted, [.init(.revoke, 1), .init(.forget, 0)]),
+        "set --no-metered` on n0": Deployment(
+            seed: 1, token: .meshOnly,
+            sites: [.init(nat: nil), .init(nat: .symmetric, blocksUDP: true)],
+            machines: [Machine(0, [.hub], pings: 1), Machine(1, site: 1)],
+            events: [.init(.setMetered, 0)]),
         "set --address": site(three, .counted, [.init(.setAddress, 1)]),
         "set --relay 10M` on 45.32.0.10": Deployment(
             seed: 1, token: .meshOnly,
@@ -101,6 +107,40 @@ struct RemedyTests {
         expectPasses(
             Deployment(seed: 1, token: .founder, machines: machines, events: [.init(.destroy, 2)]),
             through: .events)
+    }
+
+    @Test(
+        "`cluster rejoin` moves a server or an agent to its configured address", arguments: [1, 3])
+    func rejoinChangesAddress(machine: Int) {
+        let run = DeploymentRun(
+            Self.site(Self.three + [.agent], .counted, [.init(.setAddress, machine)]),
+            editRemedy: { remedy in
+                var edited = remedy
+                edited.steps.removeAll { $0.action.loss == nil }
+                return edited
+            })
+        #expect(
+            run.failure == nil && run.remedies == [.run(.clusterRejoin, on: .thisMachine)],
+            "\(run.report)")
+    }
+
+    @Test("Two agents that have joined with the same address get different ones")
+    func duplicateAddress() {
+        let run = DeploymentRun(
+            Deployment(
+                seed: 920_989, token: .founder, sites: [.init(nat: .portRestricted, latency: 30)],
+                machines: [
+                    Machine(0, [.acceptsRoutes, .exitNode, .hub]),
+                    Machine(1, [.subnetRouter, .usesExit]),
+                    Machine(2, [.exitNode, .metered, .subnetRouter]),
+                    Machine(3, role: .agent, [.acceptsRoutes, .exitNode, .growthToken]),
+                    Machine(4, role: .agent, [.growthToken, .metered]),
+                    Machine(5, role: .server, [.acceptsRoutes]),
+                ], options: [.crashes, .heavyLoss, .smallAddressRange, .staggeredStart]),
+            through: .boot)
+        #expect(
+            run.failure == nil && run.remedies.contains(.run(.clusterRejoin, on: .thisMachine)),
+            "\(run.report)")
     }
 
     @Test("`cluster init` is advised only on a machine that can vote")

@@ -170,8 +170,8 @@ extension Records {
         address.isChosen && address.ipv4 == nil && fixedIPv4 == nil && plans.conflicts.isEmpty
     }
 
-    /// Returns the first candidate for a guest that no machine or other guest has.
-    func freeAddress(forGuest key: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
+    /// Returns the first candidate of a guest or a machine that no other one has.
+    func freeAddress(for key: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
         let found = freeCandidate(of: key, from: 0, mesh, at: now)?.address
         return found.flatMap { mesh.yieldingAddresses.contains($0) ? nil : $0 }
     }
@@ -256,18 +256,6 @@ extension Records {
         return members.filter { $0.value.isPresent && $0.value.record?.ipv4 == ipv4 }.keys.min()
     }
 
-    /// Reports an `address` option that has changed since the machine joined the cluster.
-    var ignoredAddressProblem: Diagnostic? {
-        guard let fixedIPv4, let kept = address.ipv4, kept != fixedIPv4 else { return nil }
-        return Diagnostic(
-            .addressIgnored, .problem,
-            "this machine keeps \(kept) instead of \(fixedIPv4), because it joined the cluster with that address",
-            remedy: Remedy(.run(.set(.address(kept.description)), on: .thisMachine))
-                .or(
-                    .manual("run `edgevpn-swift cluster leave` and restart the node"),
-                    "if you need the new address"))
-    }
-
     // MARK: - Claim priority
 
     /// Raises the priority to match the datastore's state. It never drops until the data is moved
@@ -281,9 +269,12 @@ extension Records {
         publishRecord(&context)
     }
 
-    /// Resets the priority because nothing depends on the address anymore.
-    mutating func resetClaimPriority(_ context: inout StepContext) {
+    /// Resets the priority because nothing depends on the address anymore, and makes the changes of
+    /// address that the datastore has prevented.
+    mutating func resetClaimPriority(_ mesh: MeshView, _ context: inout StepContext) {
         address.priority = .requested
+        if let fixedIPv4, fixedIPv4 != address.ipv4 { renewAddress(mesh, &context) }
+        if conflictingClaimant(in: mesh.members) != nil { yieldAddress(mesh, &context) }
         publishRecord(&context)
     }
 }

@@ -1,14 +1,37 @@
 import ClusterPlan
 import MeshBase
+import NetAddress
 
 /// Warnings about addresses and hostnames that several machines claim.
 extension Records {
-    func duplicateAddressWarning(among members: [NodeID: Member]) -> String? {
-        guard let rival = conflictingClaimant(in: members), let ipv4 = address.ipv4 else {
-            return nil
+    /// Reports an address that must change. In a cluster, that takes a new join.
+    func addressChangeProblem(_ mesh: MeshView, at now: BootInstant) -> Diagnostic? {
+        guard let ipv4 = address.ipv4 else { return nil }
+        let rejoin = Remedy.Action.run(.clusterRejoin, on: .thisMachine)
+        func set(_ address: IPAddress?) -> Remedy.Action {
+            .run(.set(.address(address?.description ?? "ADDRESS")), on: .thisMachine)
         }
-        return "member \(rival.short) also claims this machine's address \(ipv4): assign a "
-            + "different address to one of the two"
+
+        if let rival = conflictingClaimant(in: mesh.members) {
+            let other = Remedy.Machine(
+                rival, name: hostnames(among: mesh.members)[rival] ?? rival.short)
+            let action: Remedy.Action =
+                if mesh.cluster.coordinator.lists(node, at: ipv4) {
+                    .run(.doctor, on: .machine(other))
+                } else if address.priority == .used, fixedIPv4 != ipv4 { rejoin } else {
+                    set(freeAddress(for: node, mesh, at: now))
+                }
+            return Diagnostic(
+                .duplicateAddress, .problem,
+                "member \(rival.short) also claims this machine's address \(ipv4)",
+                remedy: Remedy(action))
+        }
+        guard let fixedIPv4, fixedIPv4 != ipv4 else { return nil }
+        return Diagnostic(
+            .addressIgnored, .problem,
+            "this machine keeps \(ipv4) instead of \(fixedIPv4), because it joined the cluster with that address",
+            remedy: Remedy(set(ipv4)).or(
+                rejoin, "if you need the new address, and the other servers have a quorum"))
     }
 
     /// All but one machine with the same hostname get a generated name.

@@ -13,7 +13,9 @@ package struct MeshContact: Sendable {
     private var disabledRelays: [Remedy.Machine] = []
     /// Whether the node neither knows nor searches for machines outside its LAN.
     private var isConfinedToLAN: Bool = false
-    /// An offline member, if the mesh has an admin key with which to forget it.
+    /// A revoked node gets no notice.
+    private var mayBeRevoked: Bool = false
+    /// An offline member on which `forget` has an effect. A server must leave the datastore first.
     private var forgettable: Remedy.Machine?
 
     /// A configured peer responds to a hello or a probe at least once a minute.
@@ -43,12 +45,16 @@ package struct MeshContact: Sendable {
         if hubs.isEmpty, !configured.contains(where: paths.isOwn) {
             unresponsive = configured.sorted()
         }
-        if knownPeers > 1, !hubs.contains(where: paths.isRelay) {
+        let needsRelay = knownPeers > 1 || hubs.contains { paths.address(of: $0)?.isStream == true }
+        if needsRelay, !hubs.contains(where: paths.isRelay) {
             disabledRelays = hubs.filter(isRemote).sorted().map(named)
         }
         isConfinedToLAN =
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
-        if online.isEmpty, node.hasAdminKey { forgettable = node.members.keys.min().map(named) }
+        guard online.isEmpty, node.hasAdminKey else { return }
+        mayBeRevoked = true
+        let servers = status.cluster.members.map(\.node)
+        forgettable = node.members.keys.filter { !servers.contains($0) }.min().map(named)
     }
 
     /// - Parameter addPeer: the step that extends the `peer` option, whose text the node lacks.
@@ -66,13 +72,14 @@ package struct MeshContact: Sendable {
         let source = port.map { "UDP port \($0)" } ?? "the node's UDP port"
         var remedy = contact.or(
             .manual("allow outbound traffic from \(source)"), "if this network has a firewall")
-        if let forgettable {
-            // A revoked node gets no notice.
+        if mayBeRevoked {
             remedy = remedy.or(
                 .manual("start it with an empty state directory and a new invitation"),
-                "if this machine was revoked"
-            )
-            .or(.run(.forget(forgettable), on: .admin), "if all other machines are retired")
+                "if this machine was revoked")
+        }
+        if let forgettable {
+            remedy = remedy.or(
+                .run(.forget(forgettable), on: .admin), "if all other machines are retired")
         }
         // This is normal for a mesh's first machine.
         if knownPeers == 0 {
@@ -98,7 +105,7 @@ package struct MeshContact: Sendable {
         guard !disabledRelays.isEmpty else { return nil }
         return Diagnostic(
             .relayDisabled, .note,
-            "no configured peer relays traffic, so machines behind NATs may not reach each other",
+            "no configured peer relays traffic, so machines behind NATs or without UDP may be cut off",
             remedy: Self.enableRelay(on: disabledRelays))
     }
 

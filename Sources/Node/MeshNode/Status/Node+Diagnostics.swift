@@ -20,8 +20,7 @@ extension Node {
             problem(.policyUnreadable, access.warning),
             problem(.duplicateIdentity, identityCheck.warning(reachability.paths)),
             records.addressProblem(mesh),
-            records.ignoredAddressProblem,
-            problem(.duplicateAddress, records.duplicateAddressWarning(among: members)),
+            records.addressChangeProblem(mesh, at: context.now.boot),
             records.duplicateHostnameProblem(mesh),
             problem(.dnsZoneFull, records.zoneWarning),
             problem(
