@@ -91,7 +91,11 @@ extension Node {
             case MachineRecord.bucket: membership.read(entry, &context)
             case LedgerBucket.cluster where entry.key.hasPrefix(ServiceShard.keyPrefix):
                 context.revisions.services &+= 1
-            case LedgerBucket.cluster: cluster.entryChanged(entry, &context)
+            case LedgerBucket.cluster:
+                if trust.rules.mayHaveFormerMembers {
+                    cluster.registerFormerVoters(in: entry, among: members, &context)
+                }
+                cluster.entryChanged(entry, &context)
             case LedgerBucket.policy: trust.read(entry)
             default: records.read(entry, &context)
             }

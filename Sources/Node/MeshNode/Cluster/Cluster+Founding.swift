@@ -123,6 +123,23 @@ extension Cluster {
         context.emit(.foundingChosen)
     }
 
+    /// Registers the signers of the cluster's certificate that this node cannot verify itself. See
+    /// docs/development/decisions/0007-votes-of-withdrawn-voters.md.
+    mutating func registerFormerVoters(
+        in entry: LedgerEntry, among members: [NodeID: Member], _ context: inout StepContext
+    ) {
+        guard founding.readyCAHash == nil, entry.key.hasPrefix(Cluster.decisionPrefix),
+            let certificate = try? DecisionCertificate(decoding: entry.value),
+            certificate.statement.value.isReady
+        else { return }
+        let isFromVoter = members[entry.owner]?.certificate.roles.contains(.voter) == true
+        for signer in certificate.votes.map(\.voter) where members[signer] == nil && signer != node
+        {
+            guard isFromVoter || founding.policy?.mode == .designated(signer) else { continue }
+            stepFounding(.voterSeen(signer), &context)
+        }
+    }
+
     /// Rereads the published decision certificates.
     mutating func readDecisions(in entries: [LedgerEntry], _ context: inout StepContext) {
         for entry in entries where entry.key.hasPrefix(Cluster.decisionPrefix) {

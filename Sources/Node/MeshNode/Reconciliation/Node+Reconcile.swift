@@ -29,6 +29,7 @@ extension Node {
         { $0.restricted.admitPeers(under: $0.trust.rules, &$0.context) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.trust.recallMembers(&$0.context) },
+        { $0.retryDecisions() },
     ]
 
     /// Updates the protocols that keep state for each member.
@@ -64,7 +65,15 @@ extension Node {
             reachability.accept(tunnel.welcome, &context)
             tunnel.handOver(&context)
         }
-        if certificate.roles.contains(.voter) { cluster.stepFounding(.voterSeen(member), &context) }
+        guard certificate.roles.contains(.voter) else { return }
+        cluster.stepFounding(.voterSeen(member), &context)
+        retryDecisions()
+    }
+
+    /// A decision that a former member signed may arrive before the means to accept it.
+    private mutating func retryDecisions() {
+        guard cluster.founding.readyCAHash == nil, trust.rules.mayHaveFormerMembers else { return }
+        cluster.readDecisions(in: records.ledger.entries(bucket: LedgerBucket.cluster), &context)
     }
 
     /// Returns the first derived state whose inputs have changed.

@@ -64,7 +64,7 @@ extension NodeStatus {
                 "The cluster exists: \(owner) bootstrapped it. The decision is final and has "
                     + (votes == 1 ? "1 signature." : "\(votes) signatures."))
             text.next.append(
-                "To add machines, start them with the same token and cluster option. They join this cluster."
+                "To add machines, start them with the same token and cluster option, or with an invitation if the token is closed."
             )
         case .starting, .claiming, .fenced:
             text.facts.append(

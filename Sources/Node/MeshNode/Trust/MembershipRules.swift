@@ -46,6 +46,12 @@ struct MembershipRules: Sendable {
     /// The nodes that the log or the ledger revokes by ID.
     var revokedNodes: Set<NodeID> { state.revoked.union(withdrawals.serials.keys) }
 
+    /// Whether former members may exist, whose certificates the ledger no longer has.
+    var mayHaveFormerMembers: Bool {
+        !state.revoked.isEmpty || !state.closings.isEmpty || !withdrawals.serials.isEmpty
+            || owners.count > 1
+    }
+
     // MARK: - Delegations
 
     /// Returns `nil` unless a pinned owner or, for an invitation, the issuer signed the delegation.

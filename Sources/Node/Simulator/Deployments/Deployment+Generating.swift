@@ -37,6 +37,10 @@ extension Deployment {
         if random.oneIn(25) {
             propose { for index in $0.machines.indices { $0.machines[index].traits.remove(.hub) } }
         }
+        for index in events.indices
+        where [.revoke, .withdraw].contains(events[index].kind) && random.oneIn(2) {
+            events[index].argument = 1
+        }
     }
 
     /// Applies a change if the deployment stays valid.

@@ -40,7 +40,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
 
     package var kind: Kind
     package var machine: Int
-    /// The second machine of a cut, or the bits of an ``AccessMatrix``.
+    /// The second machine of a cut, or the bits of an ``AccessMatrix``. For a revocation, any value
+    /// switches the machine off.
     package var argument: Int?
     package var seconds: Int
     /// Whether the next event begins before this one has ended or has been repaired.

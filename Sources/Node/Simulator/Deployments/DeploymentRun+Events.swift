@@ -125,8 +125,9 @@ extension DeploymentRun {
         case .setRelay: changeSettings(of: index) { $0.relay = $0.relay == .off ? .usual : .off }
         case .addGuest: try addGuest(on: index)
         case .accessApply: try apply(AccessMatrix(bits: event.argument ?? 0))
-        case .revoke: try revoke(index, closingCredential: true)
-        case .withdraw: try revoke(index, closingCredential: false)
+        case .revoke, .withdraw:
+            try revoke(index, closingCredential: event.kind == .revoke)
+            if event.argument != nil { simulation.crash(index) }
         case .forget:
             try decommission(index)
             try forget(id(of: index))
