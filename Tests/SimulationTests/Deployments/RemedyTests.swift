@@ -1,5 +1,6 @@
 import ClusterPlan
 import MeshBase
+import MeshNode
 import Simulator
 import Testing
 
@@ -124,6 +125,33 @@ struct RemedyTests {
             "\(run.report)")
     }
 
+    @Test("`cluster rejoin` does not move a machine to another member's address")
+    func rejoinKeepsAddress() throws {
+        let world = DeploymentRun(Self.site(Self.three + [.agent], .counted), through: .boot)
+            .simulation
+        let (kept, taken) = (world.node(of: 3)?.ipv4, world.node(of: 0)?.ipv4)
+        world.changeSettings(of: 3) { $0.fixedIPv4 = taken }
+        world.crash(3, downTime: .seconds(1))
+        world.run(until: world.now + .seconds(30))
+        let warning = try #require(world.node(of: 3)?.warnings.first)
+        #expect(warning.contains("n0 has that address") && !warning.contains("rejoin"))
+
+        try world.perform(on: 3) { try $0.cluster.rejoin(&$0.context) }
+        world.run(until: world.now + .seconds(60))
+        #expect(world.node(of: 3)?.ipv4 == kept && world.status(of: 3)?.cluster.phase == .joined)
+    }
+
+    @Test(
+        "A new machine joins the cluster after a voter was revoked",
+        arguments: [Deployment.Token.counted, .founder, .namedVoters],
+        [DeploymentEvent.Kind.revoke, .withdraw])
+    func joinsWithoutVoter(token: Deployment.Token, kind: DeploymentEvent.Kind) {
+        let run = DeploymentRun(
+            Self.site(Self.three + [.agent], token, [.init(kind, 0, 1), .init(.reinstall, 3)]),
+            through: .events)
+        #expect(run.failure == nil && run.knownFailure == nil, "\(run.report)")
+    }
+
     @Test("Two agents that have joined with the same address get different ones")
     func duplicateAddress() {
         let run = DeploymentRun(
@@ -186,6 +214,31 @@ struct RemedyTests {
         let run = DeploymentRun(
             Deployment(seed: 1, token: .kairos, machines: machines), through: .boot)
         #expect(run.failure == nil && run.remedies.isEmpty, "\(run.report)")
+    }
+
+    @Test("An agent that learns late of a restore logs no warning")
+    func lateNewsOfRestore() {
+        expectPasses(
+            Deployment(
+                seed: 920_089, token: .edgevpn,
+                sites: [
+                    .init(nat: nil, latency: 25), .init(nat: nil, latency: 40),
+                    .init(nat: .symmetric, latency: 3), .init(nat: .doubleNAT, latency: 32),
+                    .init(nat: .firewall, latency: 27, blocksUDP: true),
+                ],
+                machines: [
+                    Machine(0, [.hub]),
+                    Machine(1, site: 1, role: .agent, [.exitNode, .growthToken, .hub]),
+                    Machine(2, site: 2, [.growthToken, .usesExit], pings: 6),
+                    Machine(3, site: 3, role: .agent, pings: 5),
+                    Machine(4, site: 4, [.growthToken, .usesExit], pings: 8),
+                    Machine(5, site: 2, [.otherPolicy], pings: 3),
+                    Machine(6, site: 4, role: .agent), Machine(7, site: 4, role: .agent, pings: 8),
+                    Machine(8, site: 3, role: .agent, [.growthToken], pings: 2),
+                    Machine(9, site: 4, pings: 8),
+                    Machine(10, site: 4, role: .agent, [.exitNode], pings: 4),
+                ], options: [.diskLoss, .heavyLoss, .openRouters, .staggeredStart],
+                events: [.init(.setHostname, 1), .init(.clusterRestore, 1)]), through: .events)
     }
 
     @Test(

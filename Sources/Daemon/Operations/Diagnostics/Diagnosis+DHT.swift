@@ -10,7 +10,8 @@ extension Diagnosis {
             return [
                 Diagnostic(
                     .dhtOff, .note, "the DHT is off",
-                    fix: "nodes behind NAT need the DHT to discover each other; run "
+                    fix:
+                        "without a configured peer, nodes behind NAT need the DHT to discover each other; run "
                         + "`edgevpn-swift set --dht public`, then \(probes.service.restartAdvice)")
             ]
         }

@@ -252,8 +252,11 @@ extension Records {
     /// Returns a present member that also claims this machine's address, as happens when both
     /// claims passed probation on opposite sides of a partition.
     func conflictingClaimant(in members: [NodeID: Member]) -> NodeID? {
-        guard let ipv4 = address.ipv4 else { return nil }
-        return members.filter { $0.value.isPresent && $0.value.record?.ipv4 == ipv4 }.keys.min()
+        address.ipv4.flatMap { claimant(of: $0, in: members) }
+    }
+
+    func claimant(of ipv4: IPAddress, in members: [NodeID: Member]) -> NodeID? {
+        members.filter { $0.value.isPresent && $0.value.record?.ipv4 == ipv4 }.keys.min()
     }
 
     // MARK: - Claim priority
@@ -273,7 +276,11 @@ extension Records {
     /// address that the datastore has prevented.
     mutating func resetClaimPriority(_ mesh: MeshView, _ context: inout StepContext) {
         address.priority = .requested
-        if let fixedIPv4, fixedIPv4 != address.ipv4 { renewAddress(mesh, &context) }
+        if let fixedIPv4, fixedIPv4 != address.ipv4,
+            claimant(of: fixedIPv4, in: mesh.members) == nil
+        {
+            renewAddress(mesh, &context)
+        }
         if conflictingClaimant(in: mesh.members) != nil { yieldAddress(mesh, &context) }
         publishRecord(&context)
     }

@@ -12,26 +12,34 @@ extension Records {
             .run(.set(.address(address?.description ?? "ADDRESS")), on: .thisMachine)
         }
 
+        func named(_ id: NodeID) -> Remedy.Machine {
+            Remedy.Machine(id, name: hostnames(among: mesh.members)[id] ?? id.short)
+        }
+        let holder = fixedIPv4.flatMap { claimant(of: $0, in: mesh.members) }
+
         if let rival = conflictingClaimant(in: mesh.members) {
-            let other = Remedy.Machine(
-                rival, name: hostnames(among: mesh.members)[rival] ?? rival.short)
-            let action: Remedy.Action =
-                if mesh.cluster.coordinator.lists(node, at: ipv4) {
-                    .run(.doctor, on: .machine(other))
-                } else if address.priority == .used, fixedIPv4 != ipv4 { rejoin } else {
-                    set(freeAddress(for: node, mesh, at: now))
-                }
+            let isServer = mesh.cluster.coordinator.lists(node, at: ipv4)
+            let change =
+                address.priority == .used && holder == nil
+                ? rejoin : set(freeAddress(for: node, mesh, at: now))
             return Diagnostic(
                 .duplicateAddress, .problem,
                 "member \(rival.short) also claims this machine's address \(ipv4)",
-                remedy: Remedy(action))
+                remedy: Remedy(isServer ? .run(.doctor, on: .machine(named(rival))) : change))
         }
         guard let fixedIPv4, fixedIPv4 != ipv4 else { return nil }
+        let reason =
+            holder.map { "\(named($0).name) has that address" }
+            ?? "it joined the cluster with \(ipv4)"
+        let change =
+            holder == nil
+            ? Remedy(
+                rejoin, "if you need the new address, and the cluster works without this machine")
+            : Remedy()
         return Diagnostic(
             .addressIgnored, .problem,
-            "this machine keeps \(ipv4) instead of \(fixedIPv4), because it joined the cluster with that address",
-            remedy: Remedy(set(ipv4)).or(
-                rejoin, "if you need the new address, and the other servers have a quorum"))
+            "this machine ignores the configured address \(fixedIPv4), because \(reason)",
+            remedy: Remedy(set(ipv4)).or(change))
     }
 
     /// All but one machine with the same hostname get a generated name.

@@ -15,6 +15,8 @@ package struct ClusterChanges: Sendable {
     package static let startupSettlingTime: Duration = .seconds(30)
     /// K3s needs about half of this from a boot to its first response.
     private static let rebootSettlingTime: Duration = .seconds(60)
+    /// The news that a server has stopped can overtake the news of the maintenance that stopped it.
+    private static let gossipSettlingTime: Duration = .seconds(10)
     /// The number of machines that one message names.
     private static let nameLimit: Int = 8
 
@@ -139,7 +141,9 @@ package struct ClusterChanges: Sendable {
         if finding.issue == .serverFails, case .serverAbsent? = logged[Subject(finding)] {
             return Self.rebootSettlingTime
         }
-        return isUsuallyBrief(finding, at: now) ? Self.startupSettlingTime : Self.settlingTime
+        if isUsuallyBrief(finding, at: now) { return Self.startupSettlingTime }
+        return finding.issue == .serverFails && !finding.isOwn
+            ? Self.gossipSettlingTime : Self.settlingTime
     }
 
     /// A growing cluster lacks servers, datastores need a moment after the quorum returns, and a K3s

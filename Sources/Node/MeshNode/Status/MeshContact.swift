@@ -1,3 +1,4 @@
+import Membership
 import MeshBase
 import NetAddress
 import PathDiscovery
@@ -27,7 +28,7 @@ package struct MeshContact: Sendable {
 
     init(_ node: Node, _ status: NodeStatus) {
         let (paths, now) = (node.reachability.paths, status.takenAt)
-        let online = node.members.filter(\.value.isPresent).keys
+        let online = node.members.filter { $1.state == .alive }.keys
         self.init(knownPeers: node.members.count, onlinePeers: online.count, port: status.port)
         func named(_ id: NodeID) -> Remedy.Machine {
             Remedy.Machine(id, name: status.names[id] ?? id.short)
@@ -63,7 +64,10 @@ package struct MeshContact: Sendable {
     }
 
     private func discoveryFinding(_ addPeer: Remedy.Action) -> Diagnostic? {
-        let addresses = unresponsive.map { Remedy.Machine(nil, name: $0.description) }
+        // A hostname that only an HTTP proxy resolves has a placeholder in 240.0.0.0/8.
+        let hasPlaceholder = unresponsive.contains { $0.ip.isIPv4 && $0.ip.bytes.first == 240 }
+        let addresses = (hasPlaceholder ? ["the configured peer"] : unresponsive.map(\.description))
+            .map { Remedy.Machine(nil, name: $0) }
         let contact =
             addresses.isEmpty
             ? Remedy(addPeer, "if another member is running")
