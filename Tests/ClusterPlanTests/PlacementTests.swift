@@ -94,6 +94,19 @@ import Testing
         }
     }
 
+    @Test("A relay that leads only to a server that is down is not reported as critical")
+    func relayToAbsentServer() {
+        var layout = Layout(servers: ["a1", "b1", "c1"])
+        layout["a1"].nat = .open
+        for name in ["b1", "c1"] {
+            layout[name].nat = .symmetric
+            layout[name].relays = [id("a1")]
+        }
+        #expect(layout.issues.contains(.criticalRelay(id("a1"))))
+        layout.state.machines[id("c1")]?.presence = .silent
+        #expect(!layout.issues.contains(.criticalRelay(id("a1"))))
+    }
+
     @Test("A free slot goes to a new site, or to the lowest ID if an agent runs an earlier release")
     func promotionPrefersNewSite() {
         var layout = Layout(servers: ["a1", "b1"], agents: ["a2", "b2", "c1"])

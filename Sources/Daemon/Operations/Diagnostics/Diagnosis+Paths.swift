@@ -38,7 +38,7 @@ extension Diagnosis {
         return Diagnostic(
             .segmentationOff, .note,
             "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
-                + "kernel or network card corrupts such packets",
+                + "kernel or network card corrupts such packets, or the path MTU has decreased",
             fix: "to restore full throughput, upgrade the kernel or run `ethtool -K INTERFACE "
                 + "tx-udp-segmentation off` for the outgoing interface")
     }
@@ -78,7 +78,8 @@ extension Diagnosis {
         guard status.node.nat != "none" else { return nil }
         return Diagnostic(
             .portNotMapped, .note,
-            "no port mapping on the gateway (\"port-mapping: auto\" requests one)")
+            "no port mapping on the gateway (it needs UPnP, NAT-PMP or PCP there, and \"port-mapping: auto\")"
+        )
     }
 
     private func contactFindings(_ alive: [PeerModel]) -> [Diagnostic] {

@@ -31,8 +31,9 @@ extension Records {
         let reason =
             holder.map { "\(named($0).name) has that address" }
             ?? "it joined the cluster with \(ipv4)"
+        let isOnlyServer = mesh.cluster.coordinator.view.members.map(\.node) == [node]
         let change =
-            holder == nil
+            holder == nil && !isOnlyServer
             ? Remedy(
                 rejoin, "if you need the new address, and the cluster works without this machine")
             : Remedy()

@@ -76,6 +76,11 @@ package struct MeshContact: Sendable {
         let source = port.map { "UDP port \($0)" } ?? "the node's UDP port"
         var remedy = contact.or(
             .manual("allow outbound traffic from \(source)"), "if this network has a firewall")
+        if knownPeers > 0, addresses.isEmpty {
+            remedy = remedy.or(
+                .manual("update the peer option of the other machines"),
+                "if this machine's address has changed")
+        }
         if mayBeRevoked {
             remedy = remedy.or(
                 .manual("start it with an empty state directory and a new invitation"),

@@ -66,7 +66,9 @@ extension ClusterHealthState {
     private func risks(of servers: [NodeID], _ map: SiteMap) -> [PlacementReport.Issue] {
         // Fewer servers tolerate no failure, wherever they are.
         guard servers.count >= 3 else { return [] }
-        let used = Set(servers.flatMap { one in servers.flatMap { map.relays(between: one, $0) } })
+        // The others try a relay to reach a server that is down.
+        let online = servers.filter { machines[$0]?.presence == .here }
+        let used = Set(online.flatMap { one in online.flatMap { map.relays(between: one, $0) } })
         let relays = used.filter { !map.hasQuorum(servers, without: [$0]) }
         let occupied = Set(map.sites.filter { machines[$0.key]?.role != nil }.values)
         let sites = Set((servers + used).compactMap { map.sites[$0] }).filter { site in
