@@ -290,7 +290,8 @@ let package = Package(
         module(
             "Tools/NodeClient",
             [
-                "ClusterHost", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode", "Operations",
+                "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+                "Operations",
                 "ProcessSupport",
             ]),
         .executableTarget(

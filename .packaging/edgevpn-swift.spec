@@ -11,7 +11,6 @@ Summary: Peer-to-peer mesh VPN that bootstraps a cluster from one token
 License: NOASSERTION
 Packager: %{maintainer}
 AutoReqProv: no
-Recommends: nftables
 
 %description
 Machines that share a token discover each other without a coordination server,

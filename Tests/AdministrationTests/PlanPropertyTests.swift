@@ -4,6 +4,7 @@ import Administration
 import Cryptography
 import MeshBase
 import MeshNode
+import NetAddress
 import Operations
 import Simulator
 import Testing
@@ -29,6 +30,7 @@ func planEqualsOutcome(seed: UInt64) throws {
         #expect(
             mesh.world.node(of: 1).map(Observation.init)
                 == mesh.world.node(of: 0).map(Observation.init))
+        #expect(mesh.world.node(of: 0)?.routedSubnets.count == expected.routes.count)
         changes += plan.machines.count
         mesh.startInvitedMachine()
     }
@@ -42,6 +44,10 @@ private struct Observation: Equatable {
     var credentials: Set<String>
     var keys: Set<String>
     var policy: UInt64?
+    /// The policy's settings as `ID OPTION`, and each member's access as `CALLER TARGET`.
+    var values: [String: [String]] = [:]
+    /// As `ROUTER NETWORK`.
+    var routes: Set<String> = []
 
     init(_ node: Node) {
         let (log, evaluator) = (
@@ -52,6 +58,17 @@ private struct Observation: Equatable {
             let endpoint = evaluator.machine(machine.id, invitedGroups: machine.invitedGroups)
             members["\(machine.id)"] =
                 endpoint.groups + (endpoint.matches(evaluator.policy.servers) ? ["server"] : [])
+            for (option, set) in evaluator.policy.options(for: endpoint) {
+                values["\(machine.id) \(option)"] = set
+            }
+            for target in node.accessRoster.machines where target.id != machine.id {
+                let access = node.machines.machineAccess(of: machine.id, on: target.id)
+                if !access.isEmpty { values["\(machine.id) \(target.id)"] = access.names }
+            }
+            for network in node.machines.facts(of: machine.id).offeredNetworks
+            where node.machines.mayAdvertise(network, machine.id) {
+                routes.insert("\(machine.id) \(network)")
+            }
         }
         credentials = Set(log.openCredentials(at: WallTime(seconds: 0)).map(\.text))
         keys = Set((log.admins + [log.owner]).map(\.description))
@@ -66,6 +83,19 @@ private struct Observation: Equatable {
                 rights.status == .member
                 ? rights.groups + rights.roles.filter { $0 == "server" } : nil
         }
+        for gone in plan.machines where gone.after.status != .member {
+            next.values = next.values.filter { !$0.key.contains(gone.id) }
+        }
+        for setting in plan.settings {
+            next.values["\(setting.machine.id) \(setting.change.option)"] = setting.change.after
+        }
+        for grant in plan.grants {
+            for target in grant.targets {
+                next.values["\(grant.machine.id) \(target.id)"] =
+                    grant.after.isEmpty ? nil : grant.after
+            }
+        }
+        next.routes.formSymmetricDifference(plan.routes.map { "\($0.router.id) \($0.network)" })
         next.credentials = credentials.union(plan.credentials.added).subtracting(
             plan.credentials.removed)
         next.keys = keys.union(plan.keys.added).subtracting(plan.keys.removed)
@@ -81,6 +111,8 @@ private struct RandomAdministration {
     private var keys: [SigningKey]
     private var invitation: NetworkToken?
     private var waiting = [4, 5, 6]
+    /// Machine 1 advertises it, and machine 0 accepts it.
+    private static let subnets: [IPPrefix] = [IPPrefix("198.18.7.0/24")].compactMap { $0 }
 
     init(seed: UInt64) {
         var options = SimulationOptions(seed: seed, machines: 7, policy: nil)
@@ -88,6 +120,9 @@ private struct RandomAdministration {
         world = Simulation(options: options)
         (random, keys) = (SeededGenerator(seed: ~seed), [world.rootKey])
         world.run(until: world.now + .seconds(15))
+        world.changeSettings(of: 0) { $0.acceptedNetworks = Self.subnets }
+        world.changeSettings(of: 1) { $0.offeredNetworks = Self.subnets }
+        world.run(until: world.now + .seconds(5))
     }
 
     mutating func startInvitedMachine() {
@@ -117,15 +152,24 @@ private struct RandomAdministration {
         let void = Set(log.history.map(\.hash).filter { _ in Bool.random(using: &random) })
         let group = "g\(random.next() % 3)"
         keys.append(fresh)
-        switch random.next() % 12 {
+        switch random.next() % 14 {
         case 0:
             return try admin.revoke([target: all[target] ?? .token], keeping: kept, secret: secret)
         case 1: return try admin.withdraw([target], secret: secret)
         case 2: return try admin.close(all[target] ?? .token, keeping: kept, secret: secret)
         case 3: return try admin.admit([target], assigning: group == "g0" ? [:] : [target: [group]])
-        case 4:
-            return try admin.setPolicy(
-                ResolvedPolicy(groups: [group: [target]], servers: [.group(group)]).encoded())
+        case 4, 12:
+            var policy = ResolvedPolicy(groups: [group: [target]], servers: [.group(group)])
+            let selectors = [AccessSelector.everyone, .group(group), .machine(ids[1])].shuffled(
+                using: &random)
+            policy.networks = ["lan": PolicyNetwork(ranges: Self.subnets, via: [selectors[0]])]
+            policy.grants = [PolicyGrant(from: [selectors[1]], to: [selectors[2]], access: .write)]
+            policy.settings = selectors.enumerated().map {
+                PolicySetting(target: $1, option: "site", values: ["s\($0)"])
+            }
+            return try admin.setPolicy(policy.encoded())
+        case 13:
+            return try admin.grant(group == "g0" ? 0 : MachineAccess.kubectl.rawValue, to: target)
         case 5: return try group == "g0" ? admin.setPolicy([]) : admin.rotate(to: secret)
         case 6, 7: return try signer(owner).appoint(fresh.publicKey)
         case 8:

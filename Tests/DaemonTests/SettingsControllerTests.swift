@@ -11,53 +11,6 @@ import Storage
 import Synchronization
 import Testing
 
-/// A configuration file, a state directory, and a node that records what it is asked to apply.
-private final class Machine: Sendable {
-    let directory: String = NSTemporaryDirectory() + "/settings-\(UUID().uuidString.prefix(8))"
-    let applied: Mutex<[DaemonOptions]> = Mutex([])
-    let failure: Mutex<@Sendable (DaemonOptions) -> NodeServiceError?> = Mutex({ _ in nil })
-
-    init() throws {
-        try FileManager.default.createDirectory(
-            atPath: "\(directory)/node.d", withIntermediateDirectories: true)
-        try write(
-            "node.yaml",
-            """
-            interface: none
-            hostname: alpha
-            state-dir: \(directory)/state
-            token: \(EdgeVPNCompatibility.newToken())
-            """)
-    }
-
-    deinit { try? FileManager.default.removeItem(atPath: directory) }
-
-    var loader: SettingsLoader {
-        SettingsLoader(flags: [:], configFile: "\(directory)/node.yaml", environment: [:])
-    }
-
-    func write(_ name: String, _ text: String) throws {
-        try text.write(toFile: "\(directory)/\(name)", atomically: false, encoding: .utf8)
-    }
-
-    func stored() throws -> [String: [String]] {
-        try OptionsFile.load(inDirectory: "\(directory)/state")
-    }
-
-    func start(trialTime: Duration = .seconds(3_600)) async throws -> SettingsController {
-        let start = try await loader.prepareStart()
-        return SettingsController(
-            start, launched: start.config,
-            directory: try StateDirectory(StateLocation(path: "\(directory)/state")),
-            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, trialTime: trialTime
-        ) { [self] options throws(NodeServiceError) in
-            await Task.yield()
-            if let error = failure.withLock({ $0(options) }) { throw error }
-            applied.withLock { $0.append(options) }
-        }
-    }
-}
-
 @Suite("Changing the options of a node")
 struct SettingsControllerTests {
     @Test("A change is applied, saved, and used at the next start")
@@ -113,10 +66,10 @@ struct SettingsControllerTests {
         let machine = try Machine()
         try machine.write("node.d/\(name)", "shards: invalid")
         let node = try await machine.start()
-        #expect(await node.warning?.text.contains("\(name) is not read") == true)
+        #expect(await node.findings.first?.text.contains("\(name) is not read") == true)
         try FileManager.default.removeItem(atPath: "\(machine.directory)/node.d/\(name)")
         _ = try await node.reload()
-        #expect(await node.warning == nil)
+        #expect(await node.findings.first == nil)
     }
 
     @Test("The node starts with the proxy variables that the Kairos provider stored")
@@ -170,13 +123,13 @@ struct SettingsControllerTests {
         #expect(await node.check().problems.map(\.line) == [2])
         #expect(machine.applied.withLock { $0.isEmpty })
         #expect(try await node.change(OptionChange(set: ["relay": ["1M"]])).applied == ["relay"])
-        #expect(await node.warning?.text.contains("b.yaml:2: unknown key relai") == true)
+        #expect(await node.findings.first?.text.contains("b.yaml:2: unknown key relai") == true)
 
         try machine.write("node.d/b.yaml", "hostname: second")
         let result = try await node.reload()
         #expect(result.applied == ["hostname"] && result.restartRequired == ["shards"])
         #expect(machine.applied.withLock { $0.last?.hostname } == "second")
-        #expect(await node.warning == nil)
+        #expect(await node.findings.first == nil)
     }
 
     @Test("A hostname that the node cannot change waits for a restart, and the rest applies")
@@ -218,7 +171,7 @@ struct SettingsControllerTests {
     func confirmedChange() async throws {
         let machine = try Machine()
         let (node, change) = (try await machine.start(), OptionChange(set: ["hostname": ["web"]]))
-        _ = try await node.attempt(change, by: NodeID(.zero))
+        _ = try await node.change(change, by: .laptop)
         #expect(machine.applied.withLock { $0.last?.hostname } == "web")
         await #expect(throws: APIError.self) {
             try await node.confirm(
@@ -235,7 +188,7 @@ struct SettingsControllerTests {
         let (node, change) = (
             try await machine.start(trialTime: .zero), OptionChange(set: ["hostname": ["web"]])
         )
-        _ = try await node.attempt(change, by: NodeID(.zero))
+        _ = try await node.change(change, by: .laptop)
         while machine.applied.withLock({ $0.count }) < 2 {
             try await Task.sleep(for: .milliseconds(10))
         }

@@ -17,15 +17,17 @@ import Testing
         let intent = try HostIntent.node(routes: ["192.168.7.0/24"]) {
             $0.pods = [try prefix("10.42.0.0/24")]
         }
-        let host = try HostState.home()
+        // The uplink's announcement must have no effect.
+        let host = try HostState.home(routes: "192.168.7.0/25 via 192.168.1.1 dev eth0 proto dhcp")
         let clamp = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
         #expect(
             host.rules("forward", for: intent) == [
                 #"iifname { "evpn" } \#(clamp)"#, #"oifname { "evpn" } \#(clamp)"#,
                 "ct state established,related accept",
-                #"iifname { "eth1" } oifname != "evpn" drop"#,
+                #"iifname { "eth1" } oifname != { "evpn" } drop"#,
                 "ct status dnat accept",
-                #"iifname { "evpn" } ip daddr { 10.42.0.0/24, 192.168.7.0/24 } accept"#,
+                #"iifname { "evpn" } oifname { "eth1" } ip daddr { 192.168.7.0/24 } accept"#,
+                #"iifname { "evpn" } ip daddr { 10.42.0.0/24 } accept"#,
                 #"iifname { "evpn" } drop"#,
                 #"iifname { "eth0", "eth1", "wg0" } oifname { "evpn" } drop"#,
             ])
@@ -111,7 +113,7 @@ import Testing
         try host.converge(to: intent)
         #expect(
             host.rules("forward", "ip6", for: intent).contains(
-                #"iifname { "eth0", "eth1", "wg0" } oifname != "evpn" drop"#))
+                #"iifname { "eth0", "eth1", "wg0" } oifname != { "evpn" } drop"#))
     }
 
     @Test("A mapped subnet is reached only under its advertised prefix")

@@ -50,7 +50,7 @@ import Testing
         for family in ["ip", "ip6"] {
             for chain in ["block_output", "block_forward"] {
                 let rule = try #require(host.rules(chain, family, for: intent).last)
-                #expect(rule.hasPrefix(#"oifname != { "lo", "evpn" } "#) && rule.hasSuffix(" drop"))
+                #expect(rule.hasPrefix(#"oifname != { "evpn", "lo" } "#) && rule.hasSuffix(" drop"))
             }
         }
         intent.exit?.blocks = false
@@ -63,7 +63,7 @@ import Testing
         intent.exit?.listensTLS = true
         let rules = try HostState.home().rules("restore_mark", for: intent).dropFirst()
         #expect(rules.count == 2 && rules.allSatisfy { $0.contains("fib daddr type local") })
-        #expect(rules.last?.contains("tcp dport { 7000, 443 }") == true)
+        #expect(rules.last?.contains("tcp dport { 443, 7000 }") == true)
     }
 
     @Test("DNS queries are redirected to the node, except those to servers that the operator chose")
@@ -73,11 +73,12 @@ import Testing
         intent.exit?.directDNSServers = [try prefix("192.168.7.53").address]
         #expect(
             host.rules("redirect_dns", for: intent).suffix(3) == [
-                "ip daddr { 192.168.7.53/32 } accept", "udp dport 53 dnat to 10.1.0.7",
-                "tcp dport 53 dnat to 10.1.0.7",
+                "ip daddr { 192.168.7.53/32 } accept", "udp dport { 53 } dnat to 10.1.0.7",
+                "tcp dport { 53 } dnat to 10.1.0.7",
             ])
         #expect(
-            host.rules("redirect_dns", "ip6", for: intent).last == "tcp dport 53 dnat to fd01::7")
+            host.rules("redirect_dns", "ip6", for: intent).last
+                == "tcp dport { 53 } dnat to fd01::7")
         intent.exit?.directDNSServers = nil
         #expect(host.rules("redirect_dns", for: intent) == [])
     }

@@ -111,8 +111,10 @@ extension HostState {
 
     /// The rules of a chain of ours, without their comments.
     func rules(_ chain: String, _ family: String = "ip", for intent: HostIntent) -> [String] {
-        DesiredState(intent, on: self).tables.filter { $0.name.family == family }.flatMap(\.chains)
-            .filter { $0.name == chain }.flatMap(\.rules)
+        DesiredState(intent, on: self).tables.filter { "\($0.name.family)" == family }.flatMap(
+            \.chains
+        )
+        .filter { $0.name == chain }.flatMap(\.rules).map(\.text)
     }
 
     private mutating func apply(_ change: HostChange) {
@@ -128,7 +130,7 @@ extension HostState {
         case .removeRoute(let route): routes.removeAll { $0 == route }
         case .addRule(let rule): rules = (rules + [rule]).sorted { $0.priority < $1.priority }
         case .removeRule(let rule): rules.removeAll { $0 == rule }
-        case .loadTables(let loaded): for table in loaded { tables[table.name] = table.definition }
+        case .loadTables(let loaded): for table in loaded { tables[table.name] = table.outline }
         case .deleteTable(let name): tables[name] = nil
         case .setSysctl(let sysctl):
             journal.sysctls.removeAll { $0.name == sysctl.name }

@@ -68,8 +68,13 @@ extension DocumentedRoute {
             Self(ShowConfig.self, "getConfig", "Get each option's value and source"),
             Self(
                 ChangeConfig.self, "changeConfig", "Save or remove option values",
-                "`set` maps option names to lists of values. `unset` lists option names. Live "
+                "`set` maps option names to lists of values. `add` and `remove` do too, and edit the lists "
+                    + "in effect. `unset` lists option names. Live "
                     + "options apply before the response. An error leaves the node unchanged.",
+                request: OptionChange.self),
+            Self(
+                PlanConfig.self, "planConfig", "Show what a change of options would do",
+                "Takes the body of `changeConfig`, or none for a reload.",
                 request: OptionChange.self),
             Self(ReloadConfig.self, "reloadConfig", "Reread the configuration files"),
             Self(

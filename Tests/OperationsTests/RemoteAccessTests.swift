@@ -14,11 +14,12 @@ struct RemoteAccessTests {
     private static let readable: Set<String> = [
         "GET /metrics", "GET /v1/metrics", "GET /v1/status", "GET /v1/peers", "GET /v1/doctor",
         "GET /v1/config", "POST /v1/ping", "GET /v1/cluster", "GET /v1/cluster/upkeep",
-        "GET /v1/cluster/snapshots", ShowServerMove.route.description,
+        "GET /v1/cluster/snapshots", "GET /v1/access", ShowServerMove.route.description,
     ]
     private static let writable: Set<String> = readable.union([
         "POST /v1/config", "POST /v1/config/reload", "POST /v1/logs", "POST /v1/cluster/leave",
-        "POST /v1/cluster/rejoin", RemoveMachine.route.description, MoveServers.route.description,
+        "POST /v1/cluster/rejoin", "POST /v1/config/plan", "POST /v1/cluster/snapshots",
+        RemoveMachine.route.description, MoveServers.route.description,
     ])
 
     private let world = Simulation(options: SimulationOptions(seed: 1, machines: 6))
@@ -66,6 +67,22 @@ struct RemoteAccessTests {
         #expect(
             text.contains("y")
                 && !text.unicodeScalars.contains { [0x1B, 0x9B, 0x202E].contains($0.value) })
+    }
+
+    @Test(
+        "A server changes another machine only for a caller with write access that the machine accepts"
+    )
+    func changesThroughTheCluster() throws {
+        world.run(until: world.now + .seconds(60))
+        world.changeSettings(of: 2) { ($0.remoteAccess, $0.site) = (.read, "vault") }
+        world.run(until: world.now + .seconds(30))
+        let ids = try (0..<4).map { try #require(world.node(of: $0)).configuration.identity.node }
+        func isAllowed(_ target: Int) throws -> Bool {
+            try #require(world.node(of: 0)).refusalToChange("\(ids[target])", for: ids[3]) == nil
+        }
+        #expect(try !isAllowed(1))
+        try administer { try $0.grant(MachineAccess.write.rawValue, to: ids[3]) }
+        #expect(try [1, 2].map(isAllowed) == [true, false])
     }
 
     private func key(_ seed: UInt8) -> StaticPublicKey {

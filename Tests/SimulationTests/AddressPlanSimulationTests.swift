@@ -81,12 +81,28 @@ struct AddressPlanSimulationTests {
         #expect(world.node(of: 3)?.warnings == [])
     }
 
-    @Test("Without a cluster, a machine releases its address during a conflict and regains it")
-    func releasesAddressDuringConflict() throws {
+    @Test("An address in use survives an announced conflict and a restart")
+    func keepsAddressInUse() throws {
         let world = world(2, founding: false) { _ in }
         expectConverged(world)
         let address = try #require(world.node(of: 1)?.ipv4)
         world.setOutsideNetworks([Self.plan], of: 1)
+        world.run(until: world.now + .seconds(90))
+        #expect(world.node(of: 1)?.ipv4 == address)
+        world.crash(1, downTime: .seconds(5))
+        world.run(until: world.now + .seconds(10))
+        #expect(world.node(of: 1)?.ipv4 == address)
+        #expect(world.node(of: 1)?.warnings.count == 1)
+    }
+
+    @Test("A machine releases its address while another mesh has the range, and regains it")
+    func releasesAddressDuringConflict() throws {
+        let world = world(2, founding: false) { _ in }
+        expectConverged(world)
+        let address = try #require(world.node(of: 1)?.ipv4)
+        var other = Self.plan
+        other.source = .anotherMesh
+        world.setOutsideNetworks([other], of: 1)
         world.run(until: world.now + .seconds(5))
         #expect(world.node(of: 1)?.ipv4 == nil)
         #expect(world.node(of: 1)?.warnings.count == 1)

@@ -114,7 +114,7 @@ struct StartupProgressTests {
                 seed: 1, token: .founder, machines: machines, events: [.init(.clusterLeave, 2)]),
             through: .events
         ).simulation
-        for (index, advice) in [(1, "cluster: etcd"), (2, "delete cluster.left")] {
+        for (index, advice) in [(1, "cluster: etcd"), (2, "cluster rejoin")] {
             var status = try #require(world.status(of: index))
             world.node(of: index)?.addFindings(to: &status)
             #expect(

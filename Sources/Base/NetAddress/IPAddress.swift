@@ -226,3 +226,13 @@ extension IPAddress: Codable {
 
     public func encode(to encoder: any Encoder) throws { try description.encode(to: encoder) }
 }
+
+extension IPAddress {
+    /// Stands for a hostname that only an HTTP proxy can resolve, in the reserved block 240.0.0.0/8.
+    package init(placeholderFor host: String) {
+        self = .v4(
+            0xF000_0000 | host.utf8.reduce(UInt32(0)) { $0 &* 131 &+ UInt32($1) } & 0xFF_FFFF)
+    }
+
+    package var isPlaceholder: Bool { isIPv4 && bytes.first == 240 }
+}

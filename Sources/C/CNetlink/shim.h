@@ -9,6 +9,8 @@
 #include <netlink/route/link/vxlan.h>
 #include <netlink/route/route.h>
 #include <netlink/route/rtnl.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
 
 // sched.h hides these without _GNU_SOURCE, which a Swift import cannot define (setns(2), unshare(2)).
 int setns(int fd, int nstype);

@@ -80,9 +80,6 @@ static const unsigned char views_diagnostics_js[] = {
 static const unsigned char views_dns_js[] = {
 #embed "../../Services/WebPage/Assets/views/dns.js"
 };
-static const unsigned char views_fleet_js[] = {
-#embed "../../Services/WebPage/Assets/views/fleet.js"
-};
 static const unsigned char views_guests_js[] = {
 #embed "../../Services/WebPage/Assets/views/guests.js"
 };
@@ -136,7 +133,6 @@ static const struct web_asset assets[] = {
     ASSET("views/cluster.js", views_cluster_js),
     ASSET("views/diagnostics.js", views_diagnostics_js),
     ASSET("views/dns.js", views_dns_js),
-    ASSET("views/fleet.js", views_fleet_js),
     ASSET("views/guests.js", views_guests_js),
     ASSET("views/machine.js", views_machine_js),
     ASSET("views/machines.js", views_machines_js),

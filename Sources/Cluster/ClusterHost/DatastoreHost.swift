@@ -102,7 +102,13 @@ extension DatastoreHost {
             case .release(let cluster): release(cluster)
             case .stop: stopDatastore()
             case .setAside(let generation, let reason):
+                if fileExists(leftMarker), case .foreign = try inspect() {
+                    throw HostFailure(
+                        "this machine now has another datastore; stop it and move its data elsewhere"
+                    )
+                }
                 try moveDataAside(generation: generation, reason: reason)
+                removeFile(leftMarker)
                 report(.asideSet)
             case .makeRequest(let identity): report(.requestMade(try makeRequest(identity)))
             case .admit(let admission):
@@ -260,7 +266,7 @@ extension DatastoreHost {
         return members
     }
 
-    /// A file that exists once this machine has left the cluster permanently.
+    /// A file that exists from `cluster leave` until `cluster rejoin`.
     private var leftMarker: String { settings.directory + ".left" }
 
     func loadRecord() throws(HostFailure) -> HostRecord {

@@ -50,7 +50,7 @@ package struct AssembledNode: Sendable {
         let slot = DatastoreSlot()
         do {
             service = try await Self.startService(
-                &config, token, launch, sandbox, isEmbedded: isEmbedded, slot, logger)
+                &config, settings, token, launch, sandbox, isEmbedded: isEmbedded, slot, logger)
         } catch {
             for listener in servers { await listener.close() }
             throw error
@@ -97,6 +97,9 @@ package struct AssembledNode: Sendable {
         node.settings = self.settings
         let routes = Routes(on: node)
         services.append(CallService(node, logger: logger))
+        if let settings = self.settings {
+            services.append(SettingsService(controller: settings, runtime: service.runtime))
+        }
         services.append(node.webPage)
         services += servers.map { APIService(listener: $0, routes: routes) }
         self.service = service
@@ -114,7 +117,8 @@ package struct AssembledNode: Sendable {
     /// Starts the node. Waits for a state directory whose disk is not mounted yet, instead of
     /// creating it.
     private static func startService(
-        _ config: inout DaemonOptions, _ token: NetworkToken, _ launch: DatastoreLaunch,
+        _ config: inout DaemonOptions, _ settings: StartSettings?, _ token: NetworkToken,
+        _ launch: DatastoreLaunch,
         _ sandbox: (any NodeSandbox)?, isEmbedded: Bool, _ slot: DatastoreSlot, _ logger: Logger
     ) async throws -> NodeService {
         var hasWarned = false
@@ -126,15 +130,17 @@ package struct AssembledNode: Sendable {
                     logger: logger)
                 return try NodeService(
                     config, token: token, datastorePaths: launch.dataPaths, logger: logger,
-                    isEmbedded: isEmbedded, privileges: sandbox ?? OwnPrivileges()
-                ) { directory, key, report in
-                    let access =
-                        sandbox?.startDatastore(key: key, report: report)
-                        ?? DatastoreAccess(
-                            launch.start(in: directory, key: key, logger: logger, report: report))
-                    slot.fill(access)
-                    return access
-                }
+                    isEmbedded: isEmbedded, privileges: sandbox ?? OwnPrivileges(),
+                    addingPolicy: { settings?.options(policy: $0, in: $1, logger: logger) },
+                    makeExecutor: { directory, key, report in
+                        let access =
+                            sandbox?.startDatastore(key: key, report: report)
+                            ?? DatastoreAccess(
+                                launch.start(
+                                    in: directory, key: key, logger: logger, report: report))
+                        slot.fill(access)
+                        return access
+                    })
             } catch let problem as NodeServiceError {
                 guard problem.isRetryable else { throw problem }
                 if !hasWarned { logger.warning("\(problem); waiting") }

@@ -26,6 +26,7 @@ extension Routes {
         ListSnapshots.self,
         MoveServers.self,
         PingMachine.self,
+        PlanConfig.self,
         PublishRecord.self,
         PutEntry.self,
         RejoinCluster.self,

@@ -23,11 +23,11 @@ extension RunningNode {
         var model = StatusModel(status, version: version, cluster: cluster)
         let host = (runtime.host?.status.findings ?? []).map(HostFindingModel.init)
         if !host.isEmpty { model.host = host }
-        let warnings = (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
+        let options = await settings?.findings.filter { $0.level >= .problem } ?? []
+        let warnings =
+            (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
+            + options.map(\.message)
         if !warnings.isEmpty { model.node.warnings = warnings }
-        if let failure = await settings?.warning {
-            model.node.warnings = warnings + [failure.message]
-        }
         model.sandbox = sandbox
         model.node.site =
             runtime.options.site
@@ -36,7 +36,7 @@ extension RunningNode {
         let exposed = exposedPorts(status)
         if !exposed.isEmpty { model.exposed = exposed }
         if !ciphers.isEmpty { model.packetCiphers = ciphers }
-        model.mesh = MeshModel(name: await runtime.meshName, id: status.meshID.hex)
+        model.mesh = MeshModel(name: await runtime.meshName, id: status.meshID.hex, zone: zone)
         return model
     }
 }
@@ -155,6 +155,8 @@ package struct MeshModel: Codable, Hashable, Sendable {
     package var name: String
     /// A unique ID of 32 hexadecimal digits.
     package var id: String
+    /// The DNS zone. Nodes before 0.4.0 omit it.
+    package var zone: String?
 
     /// The name and an ID prefix, which distinguishes meshes with the same name.
     package var label: String { "\(name) (\(id.prefix(8)))" }

@@ -100,8 +100,12 @@ extension OutsideNetwork {
             route -> Self? in
             let link = route.hops.count == 1 ? links[route.hops[0].interface] : nil
             guard !ignored.contains(link?.index ?? 0) else { return nil }
-            return OutsideNetwork(
+            var network = OutsideNetwork(
                 route.destination, interface: link?.name ?? "", isLinked: link?.hasCarrier ?? true)
+            let isAttached = link?.addresses.map(\.prefix).contains(route.destination) == true
+            if route.isAnnounced, !isAttached { network.source = .announcement }
+            if link?.isMesh == true { network.source = .anotherMesh }
+            return network
         }
         let addresses = interfaces.filter { $0.isUp && !ignored.contains($0.index) }.flatMap {
             interface in
@@ -116,10 +120,12 @@ extension OutsideNetwork {
 }
 
 extension NetworkInterface {
+    fileprivate var isMesh: Bool { alias?.hasPrefix(PersistentDevice.mark("")) ?? false }
+
     /// Whether this is another mesh's interface that yields: an inactive one, or the newer of two
     /// with the same address range. Without this tie-break, both would back off and retry forever.
     fileprivate func givesWay(to own: UInt32?) -> Bool {
-        guard alias?.hasPrefix(PersistentDevice.mark("")) ?? false else { return false }
+        guard isMesh else { return false }
         return !hasCarrier || own.map { $0 < index } ?? false
     }
 }

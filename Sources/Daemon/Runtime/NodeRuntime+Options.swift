@@ -71,10 +71,6 @@ extension NodeRuntime {
     }
 
     private func tryExit(of new: DaemonOptions) async throws(NodeServiceError) {
-        // Undoing would interrupt the machine's traffic, so reject the usual cause first.
-        guard ChildCommand.find("nft") != nil else {
-            throw .noExit("nft is not installed", fix: "install nftables")
-        }
         let former = options
         var trial = former
         (trial.exitNode, trial.exitFallback) = (new.exitNode, new.exitFallback)
@@ -136,6 +132,7 @@ extension NodeRuntime {
         updateSystemResolver()
         publish()
         updateHost()
+        meshChanges.continuation.yield()
         if new.peers != former.peers { lookups.peers.refresh() }
         if new.dhtBootstrap != former.dhtBootstrap { lookups.dht.refresh() }
     }

@@ -73,8 +73,8 @@ package actor NodeRuntime {
     var waitingCalls: [UInt64: CheckedContinuation<Result<[UInt8], CallFailure>, Never>] = [:]
     /// The node limits the calls that it serves at once.
     package nonisolated let incomingCalls = AsyncStream<IncomingCall>.makeStream()
-    /// Gets an element whenever ``Node/policyOptions`` may have changed.
-    package nonisolated let policyChanges = AsyncStream<Void>.makeStream(
+    /// Gets an element whenever the policy, the members or their sessions may have changed.
+    package nonisolated let meshChanges = AsyncStream<Void>.makeStream(
         bufferingPolicy: .bufferingNewest(1))
     /// Increases with every ledger change. The initial value is random.
     var ledgerRevision = UInt64(SystemRandom.bytes32().prefix64 >> 16)
@@ -260,6 +260,7 @@ package actor NodeRuntime {
         if isNew || former?.networks != found.networks {
             multicast?.join(found.networks.interfaces)
             step(.interfaces(found.networks))
+            updateHost()
         }
         setGateway(found.gateway)
         if let former, former.defaultRoutes != found.defaultRoutes { step(.defaultRouteChanged) }
@@ -373,8 +374,8 @@ package actor NodeRuntime {
                 node.forwarding, relaying: node.relaying,
                 budget: node.configuration.settings.relayBudget)
             snapshot.filter = node.packetFilter(reusing: filter)
+            meshChanges.continuation.yield()
             if snapshot.filter !== filter {
-                policyChanges.continuation.yield()
                 (filter, namesAreDirty) = (snapshot.filter, true)
             }
             dataPlane.publish(snapshot)

@@ -55,11 +55,13 @@ extension NodeService {
         }
     }
 
-    /// Resolves a peer or a DHT node. Bypasses the exit node if DNS is not reachable through it
-    /// yet.
+    /// Resolves a peer or a DHT node. If that fails, it bypasses the exit node and the configured
+    /// upstreams, which may be wrong or reachable only through the mesh.
     @Sendable func lookUp(_ location: HostAndPort) -> [SocketAddress] {
         let found = HostResolver.addresses(of: location.host, port: location.port)
-        guard found.isEmpty, config.exitNode != nil else { return found }
+        let isRedirected =
+            config.exitNode != nil || config.dnsUpstreams != nil || !config.dnsRoutes.isEmpty
+        guard found.isEmpty, isRedirected else { return found }
         return DirectDNSLookup.addresses(of: location.host, firewallMark: config.firewallMark)
             .map { SocketAddress(ip: $0, port: location.port) }
     }
@@ -96,6 +98,7 @@ extension HostIntent {
 extension IngressIntent {
     package init(_ options: DaemonOptions, _ node: Node) {
         self.init(ranges: node.machines.meshPrefixes)
+        overlap = node.rangeOverlap
         trusted = options.trustedNetworks
         dnsClients = options.dnsClients.networks
         guard options.clusterRole != .none else { return }

@@ -24,6 +24,8 @@ import Synchronization
 package final class NodeService: Service {
     package let runtime: NodeRuntime
     package let stateDirectory: StateDirectory
+    /// The policy's settings for this machine at the start.
+    package let initialPolicy: [String: [String]]
     /// The UDP port of the mesh.
     package var port: UInt16 { plane.port }
     private let thread: ControlThread
@@ -56,12 +58,15 @@ package final class NodeService: Service {
     ///   datastore was set up on this machine.
     /// - Parameter isEmbedded: whether the process belongs to an application, which connects
     ///   through ``proxy`` and keeps its own crash handlers.
+    /// - Parameter addingPolicy: returns the options with the settings of the stored policy.
     /// - Throws: ``NodeServiceError``, after cleaning up.
     package init(
         _ config: DaemonOptions, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
         isEmbedded: Bool = false, privileges: any NodePrivileges = OwnPrivileges(),
+        addingPolicy: ([String: [String]], StateDirectory) -> DaemonOptions? = { _, _ in nil },
         makeExecutor: ExecutorFactory
     ) throws {
+        var config = config
         self.token = token
         self.logger = logger
         let (location, directory) = try NodeService.findState(config, privileges)
@@ -140,6 +145,12 @@ package final class NodeService: Service {
             token: token, identity: identity, certificate: certificate,
             hostname: config.hostname, listenPort: port)
         configuration.settings = config.settings
+        initialPolicy = restored.adminLog.map(configuration.policyOptions) ?? [:]
+        if var complete = addingPolicy(initialPolicy, store.directory) {
+            complete.hostname = config.hostname
+            config = config.updated(to: complete)
+            configuration.settings = config.settings
+        }
         configuration.identityOrigin = NodeService.identityOrigin(
             isStored: hadIdentity, hardware: privileges.hardwareFingerprint(), in: store.directory,
             logger)

@@ -22,7 +22,8 @@ package struct StateFilePolicy: Sendable {
     private static let files: Set<String> = [
         "admin-log", "contacts", "defaults", "dht", "discovery-secret", "exposed", "founding",
         "founding.amnesiac", "hardware", "identity", "leases", "leases.amnesiac", "ledger", "lock",
-        "membership", "options", "peers", "port", "quarantine", "servers", "taken-hostnames",
+        "membership", "option-history", "options", "peers", "port", "quarantine", "servers",
+        "taken-hostnames",
         "timestamp", "trap", "voters",
     ]
     private static let temporarySuffix = ".tmp"

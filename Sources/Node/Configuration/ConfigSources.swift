@@ -10,6 +10,8 @@ package struct ConfigSources: Codable, Sendable {
     /// The command-line flags. A flag without a value is omitted.
     package var flags: [NodeOption: [String]]
     package var stored = StoredOptions()
+    /// What the node uses instead of a remote change; see ``EffectiveOptions``.
+    var overrides: [NodeOption: Setting] = [:]
 
     package init(
         files: [ConfigFile] = [], environment: [String: String] = [:],
@@ -24,7 +26,7 @@ package struct ConfigSources: Codable, Sendable {
 /// The raw values of an option, from one source.
 package struct Setting: Codable, Sendable {
     package enum Source: String, Codable, Sendable {
-        case policy, preset, file, environment, flag, set
+        case policy, preset, file, environment, flag, set, override
     }
 
     package var option: NodeOption
@@ -80,7 +82,7 @@ extension ConfigSources {
             given[option] = Setting(
                 option: option, values: values, source: .flag, path: option.flag)
         }
-        levels += [given, stored.settings]
+        levels += [given, stored.settings, overrides]
 
         var result: [NodeOption: Setting] = [:]
         for level in levels {

@@ -69,8 +69,7 @@ package struct DaemonOptions: Hashable, Sendable {
     package var httpProxy: [String: RedactedText] = [:]
     /// Whether a node that starts as root drops its privileges.
     package var usesSandbox = true
-    /// The most that other machines may do on this node, whatever they were granted.
-    package var remoteAccess: RemoteAccessLimit = .write
+
     /// The path of the bootstrap log; `nil` disables it.
     package var foundingLog: String?
     package var logLevel = Logger.Level.info
@@ -224,8 +223,4 @@ package enum InitSystemMode: String, Hashable, Sendable, CaseIterable {
     case systemd
     case openrc
     case supervise
-}
-
-package enum RemoteAccessLimit: String, Hashable, Sendable {
-    case off, read, write
 }

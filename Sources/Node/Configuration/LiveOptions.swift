@@ -34,12 +34,6 @@ extension NodeOption {
     /// Whether a running node follows a change of this option.
     package var isLive: Bool { liveOptions[self] != nil }
 
-    /// Whether the access policy can set this option. Its values arrive a moment after the start,
-    /// which is too late for a kill switch or a firewall.
-    package var isSettableByPolicy: Bool {
-        isLive && ![.hostname, .exitNode, .exitFallback, .clusterPorts].contains(self)
-    }
-
     /// Returns the errors in values that a policy would set.
     package func problems(inPolicyValues values: [String]) -> [ConfigError] {
         do throws(ConfigErrors) {
@@ -56,6 +50,13 @@ extension NodeOption {
 }
 
 extension DaemonOptions {
+    /// The defaults, with the valid ones of `values` for one option.
+    package init(_ option: NodeOption, _ values: [String]) {
+        self.init(hostname: "node")
+        _ = option.apply(
+            Setting(option: option, values: values.map(option.normalized), path: ""), &self, [])
+    }
+
     /// Returns `requested`, except for the options that need a restart.
     package func updated(to requested: DaemonOptions) -> DaemonOptions {
         liveOptions.values.reduce(into: self) { options, copy in copy(&options, requested) }

@@ -8,6 +8,7 @@ extension NodeOption {
             + "(default: on, which is port 53 of the node's mesh addresses)",
         takes: "on, ADDRESS:PORT or off", dnsListen
     ) { $0.dns = $1 }.withBooleanValues(off: "off").withEdgevpnName("DNSADDRESS")
+        .settable(by: .policy)
 
     package static let dnsZone = NodeOption(
         "dns-zone", "zone",
@@ -15,6 +16,7 @@ extension NodeOption {
         takes: "a domain name",
         domainName
     ) { $0.dnsZone = $1 }.shared
+        .settable(by: .localCommand)
 
     package static let dnsUpstream = NodeOption.list(
         "dns-upstream", "address",
@@ -22,6 +24,7 @@ extension NodeOption {
             + "(default: the servers in resolv.conf)",
         takes: "ADDRESS, ADDRESS:PORT or tls://ADDRESS#NAME", upstream
     ) { $0.dnsUpstreams = $1 }.withEdgevpnName("DNSFORWARDSERVER")
+        .settable(by: .policy)
 
     package static let dnsRoute = NodeOption.list(
         "dns-route", "suffix=address",
@@ -29,6 +32,7 @@ extension NodeOption {
             + "be repeated. (default: none)", takes: "SUFFIX=ADDRESS",
         resolverRoute
     ) { $0.dnsRoutes = $1 }.shared
+        .settable(by: .policy)
 
     package static let dnsClient = NodeOption.list(
         "dns-client", "network",
@@ -37,12 +41,14 @@ extension NodeOption {
             + "(default: containers)",
         takes: "a subnet such as 192.168.7.0/24, containers or none", DNSClient.init
     ) { $0.dnsClients = AllowedDNSClients($1) }
+    .settable(by: .policy)
 
     package static let dnsQueryLog = NodeOption.flag(
         "dns-query-log",
         "Log every DNS query that the node answers. The log reveals which sites users "
             + "visit. (default: off)"
     ) { $0.logsDNSQueries = $1 }
+    .settable(by: .policy)
 
     package static let dnsIntegration = NodeOption(
         "dns-integration", "mode",
@@ -51,4 +57,5 @@ extension NodeOption {
             + "working, otherwise off)",
         takes: "auto, off, resolved, resolvconf or file", DNSIntegrationMode.init(rawValue:)
     ) { $0.dnsIntegration = $1 }.withBooleanValues(on: "auto", off: "off")
+        .settable(by: .policy)
 }

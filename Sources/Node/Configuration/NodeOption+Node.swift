@@ -44,12 +44,14 @@ extension NodeOption {
         "Use this IPv4 address in the mesh. (default: derived from the node's key)",
         takes: "IPV4 or IPV4/LENGTH, with a length from 8 to 28", overlayAddress
     ) { ($0.fixedIPv4, $0.addressLength) = ($1.address, $1.length) }.withEdgevpnName("ADDRESS")
+        .settable(by: .localCommand)
 
     package static let hostname = NodeOption(
         "hostname", "name",
         "Set the node's hostname in the mesh (in a cluster, from the next start). (default: the machine's hostname)",
         takes: "one DNS label", hostLabel
     ) { $0.hostname = $1 }
+    .settable(by: .remoteCommand)
 
     package static let site = NodeOption(
         "site", "name",
@@ -58,6 +60,7 @@ extension NodeOption {
         takes: "1 to 63 letters and digits, with '-', '_' or '.' between them",
         { SiteFact.isValidName($0) ? $0 : nil }
     ) { $0.site = $1 }
+    .settable(by: .policy)
 
     package static let ephemeral = NodeOption.flag(
         "ephemeral",
@@ -70,6 +73,7 @@ extension NodeOption {
         "Listen for peers on this UDP port. (default: a random port, reused after restarts)",
         takes: "a port from 1 to 65535", port
     ) { $0.listenPort = $1 }
+    .settable(by: .localCommand)
 
     package static let peer = NodeOption.list(
         "peer", "host:port",
@@ -77,12 +81,14 @@ extension NodeOption {
             + "repeated. (default: none)", takes: "HOST:PORT",
         hostAndPort
     ) { $0.peers = $1 }.shared
+        .settable(by: .policy)
 
     package static let dht = NodeOption(
         "dht", nil,
         "Discover peers through a DHT: off, private or public. (default: set by the token)",
         takes: "off, private or public", { named($0, among: DHTMode.self) }
     ) { $0.dhtMode = $1 }.withBooleanValues(off: "off").withEdgevpnName("EDGEVPNDHT").shared
+        .settable(by: .localCommand)
 
     package static let dhtBootstrap = NodeOption.list(
         "dht-bootstrap", "host:port",
@@ -90,18 +96,22 @@ extension NodeOption {
             + "nodes for the public DHT)",
         takes: "HOST:PORT", hostAndPort
     ) { $0.dhtBootstrap = $1 }.shared
+        .settable(by: .policy)
 
     package static let dhtAnnounce = NodeOption.flag(
         "dht-announce",
         "Announce this machine on the DHT the way BitTorrent clients do. Third parties "
             + "can then list it there. (default: off)"
     ) { $0.announcesOnDHT = $1 }.shared
+        .settable(by: .localCommand)
 
     package static let dhtPlain = NodeOption.flag("dht-plain", "") { $0.isDHTPlain = $1 }.shared
+        .settable(by: .localCommand)
 
     package static let mdns = NodeOption.flag(
         "mdns", "Discover peers on the LAN with multicast DNS. (default: on)"
     ) { $0.usesLocalDiscovery = $1 }.withEdgevpnName("EDGEVPNMDNS").shared
+        .settable(by: .policy)
 
     package static let relay = NodeOption(
         "relay", "rate",
@@ -110,18 +120,21 @@ extension NodeOption {
         takes: "off, unlimited or a rate in bits per second, such as 10M (at least 64k)",
         relayBudget
     ) { $0.relay = $1 }.withBooleanValues(off: "off").withEdgevpnName("EDGEVPN_RELAY_SERVICE")
+        .settable(by: .policy)
 
     package static let metered = NodeOption.flag(
         "metered",
         "Minimize background traffic, for cellular and satellite links. The node keeps one "
             + "connection, and neither relays for peers nor serves the DHT. (default: off)"
     ) { $0.isMetered = $1 }
+    .settable(by: .policy)
 
     package static let relayTLS = NodeOption.toggle(
         "relay-tls",
         "Accept TLS connections on port 443 from peers whose network blocks all other "
             + "traffic. (default: off)"
     ) { $0.relaysOverTLS = $1 }.shared
+        .settable(by: .localCommand)
 
     package static let portMapping = NodeOption(
         "port-mapping", "auto|off",
@@ -130,6 +143,7 @@ extension NodeOption {
     ) { $0.mapsPorts = $1 }.withBooleanValues(on: "auto", off: "off").withEdgevpnName(
         "EDGEVPNNATMAP"
     ).shared
+        .settable(by: .localCommand)
 
     package static let birthdayPunching = NodeOption.toggle(
         "birthday-punching",
@@ -137,12 +151,14 @@ extension NodeOption {
             + "local ports or probing 512 ports of the peer's NAT. Set this on both nodes. "
             + "(default: off)"
     ) { $0.guessesPorts = $1 }.shared
+        .settable(by: .policy)
 
     package static let openFirewall = NodeOption.flag(
         "open-firewall",
         "Configure the host firewall to accept traffic from the mesh interface while the "
             + "node runs. (default: off)"
     ) { $0.opensFirewall = $1 }.shared
+        .settable(by: .localCommand)
 
     package static let route = NodeOption.list(
         "route", "network",
@@ -160,6 +176,7 @@ extension NodeOption {
             config.mappedNetworks[route.advertised] = route.lan
         }
     }
+    .settable(by: .policy)
 
     package static let acceptRoutes = NodeOption.list(
         "accept-routes", "networks",
@@ -167,12 +184,14 @@ extension NodeOption {
             + "listed prefixes. (default: off)",
         takes: "off, all or prefixes such as 192.168.7.0/24", acceptedNetworks
     ) { $0.acceptedNetworks = $1.flatMap { $0 } }.withBooleanValues(on: "all", off: "off")
+        .settable(by: .policy)
 
     package static let routeMasquerade = NodeOption.toggle(
         "route-masquerade",
         "Apply source NAT to traffic forwarded to --route subnets. Turn this off if "
             + "those subnets have a route back to the mesh. (default: on)"
     ) { $0.masqueradesRoutes = $1 }
+    .settable(by: .policy)
 
     package static let trustedNetwork = NodeOption.list(
         "trusted-network", "subnet",
@@ -181,6 +200,7 @@ extension NodeOption {
             + "(default: none)",
         takes: "a subnet such as 192.168.7.0/24, or one address", { IPPrefix($0) }
     ) { $0.trustedNetworks = $1 }
+    .settable(by: .policy)
 
     package static let clusterPorts = NodeOption(
         "cluster-ports", "auto|open|closed",
@@ -190,11 +210,13 @@ extension NodeOption {
             + "(default: auto)",
         takes: "auto, open or closed", { ClusterPortMode(rawValue: $0) }
     ) { $0.clusterPorts = $1 }
+    .settable(by: .remoteCommand)
 
     package static let clusterNetwork = NodeOption.flag(
         "cluster-network",
         "Route to the cluster's pods and ClusterIPs, and resolve cluster.local. (default: off)"
     ) { $0.routesClusterNetwork = $1 }
+    .settable(by: .policy)
 
     package static let routeDNS = NodeOption.list(
         "route-dns", "suffix=address",
@@ -203,12 +225,14 @@ extension NodeOption {
             + "(default: none)",
         takes: "SUFFIX=ADDRESS, such as home.lan=192.168.7.1", networkResolver
     ) { $0.networkResolvers = $1 }
+    .settable(by: .policy)
 
     package static let offerExit = NodeOption.flag(
         "offer-exit",
         "Advertise this machine as an exit node. Peers select it with --exit-node. "
             + "(default: off)"
     ) { $0.offersExit = $1 }
+    .settable(by: .policy)
 
     package static let exitNode = NodeOption(
         "exit-node", "name",
@@ -217,6 +241,7 @@ extension NodeOption {
             + "(default: off)",
         takes: "a member's hostname or node ID, or off", nonEmpty
     ) { $0.exitNode = $1 == "off" ? nil : $1 }.withBooleanValues(off: "off")
+        .settable(by: .remoteCommand)
 
     package static let exitFallback = NodeOption(
         "exit-fallback", "block|direct",
@@ -225,6 +250,7 @@ extension NodeOption {
             + "(default: block)",
         takes: "block or direct", { ExitFallback(rawValue: $0) }
     ) { $0.exitFallback = $1 }
+    .settable(by: .remoteCommand)
 
     package static let shards = NodeOption(
         "shards", "count",
@@ -232,6 +258,7 @@ extension NodeOption {
             + "(default: 0)",
         takes: "0 (automatic) to \(shardLimit)", shardCount
     ) { $0.shards = $1 }
+    .settable(by: .localCommand)
 
     package static let packetCipher = NodeOption(
         "packet-cipher", "library",
@@ -239,4 +266,5 @@ extension NodeOption {
             + "the fastest on this machine. (default: auto)",
         takes: cipherLibraryChoices, cipherLibrary
     ) { $0.cipherLibrary = $1 }
+    .settable(by: .localCommand)
 }

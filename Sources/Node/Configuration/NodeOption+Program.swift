@@ -1,5 +1,6 @@
 import ClusterPlan
 import Logging
+import MeshNode
 
 /// Options for the datastore, the API and the log.
 extension NodeOption {
@@ -104,12 +105,14 @@ extension NodeOption {
             + "(default: info)",
         takes: "trace, debug, info, notice, warning, error or critical", loggerLevel
     ) { $0.logLevel = $1 }.withEdgevpnName("EDGEVPNLOGLEVEL")
+        .settable(by: .policy)
 
     package static let logFormat = NodeOption(
         "log-format", nil,
         "Write the log as text, or as json with one object per line. (default: text)",
         takes: "text or json", LogFormat.init(rawValue:)
     ) { $0.logFormat = $1 }
+    .settable(by: .localCommand)
 }
 
 /// Returns `.some(nil)` for `off`.

@@ -8,6 +8,7 @@ extension NodeOption {
             + "127.0.0.1:1080. Requires --interface none. (default: off)",
         takes: "ADDRESS:PORT, a port on 127.0.0.1, or off", proxyAddress
     ) { $0.proxy.address = $1 }.withBooleanValues(off: "off")
+        .settable(by: .localCommand)
 
     package static let proxyLogin = NodeOption(
         "proxy-login", "file",
@@ -23,6 +24,7 @@ extension NodeOption {
         takes: "[ADDRESS:]PORT:HOST:PORT, such as 8080:anna:80",
         PortForward.init
     ) { $0.proxy.forwards = $1 }
+    .settable(by: .localCommand)
 
     package static let serve = NodeOption.list(
         "serve", "port",
@@ -30,6 +32,7 @@ extension NodeOption {
             + "--interface none. Can be repeated. (default: none)", takes: "a port from 1 to 65535",
         port
     ) { $0.proxy.servedPorts = $1 }
+    .settable(by: .localCommand)
 }
 
 /// Returns `.some(nil)` for `off`.

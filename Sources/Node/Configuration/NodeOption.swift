@@ -3,6 +3,19 @@ import ClusterPlan
 /// The definition of an option of `up`: its names, its help, its accepted values and how it sets
 /// ``DaemonOptions``. The options are declared in the NodeOption+*.swift files.
 package struct NodeOption: Sendable {
+    /// Who may set an option. Each case includes the earlier ones.
+    package enum Authority: Comparable, Sendable {
+        /// Files, the environment and the flags of `up`. An API client must not be able to choose the
+        /// files that the node reads, writes or runs, its datastore, or who can reach the API.
+        case configuration
+        /// `set` on the machine itself.
+        case localCommand
+        /// `set --on`. The option must be live, because the change has to be confirmed.
+        case remoteCommand
+        /// The settings of the access policy, which apply to groups and without confirmation.
+        case policy
+    }
+
     /// The name shared by the flag (`--relay`), the configuration key (`relay:`) and the
     /// environment variable (`EDGEVPN_RELAY`).
     package let rawValue: String
@@ -16,6 +29,7 @@ package struct NodeOption: Sendable {
     /// machine. Other options are specific to one machine: its names, addresses, ports, files and
     /// load.
     package private(set) var isShared = false
+    package private(set) var authority: Authority = .configuration
     /// A description of the accepted values; `nil` if they depend on the datastores.
     package private(set) var acceptedValues: String?
     /// The name in an earlier release, which still works as a flag, a key and a variable.
@@ -115,6 +129,12 @@ package struct NodeOption: Sendable {
         return option
     }
 
+    func settable(by authority: Authority) -> NodeOption {
+        var option = self
+        option.authority = authority
+        return option
+    }
+
     var shared: NodeOption {
         var option = self
         option.isShared = true
@@ -143,14 +163,10 @@ extension NodeOption: CaseIterable {
         sandbox, logLevel, logFormat,
     ]
 
-    /// Whether `set` can store this option. An API client must not be able to choose the files that
-    /// the node reads, writes or runs, its datastore, or who can reach the API.
-    package var isSettable: Bool { isLive || Self.settableWithRestart.contains(self) }
+    /// Whether `set` can store this option.
+    package var isSettable: Bool { authority >= .localCommand }
 
-    private static let settableWithRestart: Set<NodeOption> = [
-        address, listen, dht, dhtAnnounce, dhtPlain, dnsZone, relayTLS, portMapping, openFirewall,
-        proxy, forward, serve, shards, packetCipher, logFormat,
-    ]
+    package var isSettableByPolicy: Bool { authority >= .policy }
 
     package init?(rawValue: String) {
         guard let option = NodeOption.allCases.first(where: { $0.names.contains(rawValue) }) else {
@@ -202,6 +218,8 @@ extension NodeOption: CaseIterable {
     package var defaultDescription: String {
         help.firstRange(of: "(default: ").map { String(help[$0.upperBound...].dropLast()) } ?? "off"
     }
+
+    func accepts(_ value: String) -> Bool { isValid?(normalized(value)) != false }
 
     /// Whether `values` is how `set` spells an empty list: an empty string, or `none`.
     func isEmptyList(_ values: [String]) -> Bool {

@@ -192,7 +192,7 @@ func socketMode(_ text: String) -> UInt32? {
 
 /// Whether `text` contains a token of this project or of edgevpn, whose tokens are base64 of a file
 /// that starts with `otp:`.
-func mayHoldToken(_ text: String) -> Bool {
+package func mayHoldToken(_ text: String) -> Bool {
     let isLong = text.split(whereSeparator: \.isWhitespace).contains { $0.utf8.count >= 64 }
     return isLong && (text.contains(NetworkToken.prefix) || text.contains("b3RwO"))
 }

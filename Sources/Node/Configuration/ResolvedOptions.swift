@@ -41,6 +41,14 @@ package struct ResolvedOptions: Sendable {
         self.datastores = datastores
     }
 
+    /// Resolves other sources for the same machine.
+    func resolving(_ sources: ConfigSources) throws(ConfigErrors) -> ResolvedOptions {
+        try ResolvedOptions(sources.settings, over: defaults, datastores)
+    }
+
+    /// The values of an option; none for its default.
+    package subscript(option: NodeOption) -> [String] { settings[option]?.values ?? [] }
+
     /// The options whose values differ from those in `other`. Spelling and origin do not count.
     package func differences(from other: ResolvedOptions) -> [NodeOption] {
         NodeOption.allCases.filter { !isSame(settings[$0], other.settings[$0]) }

@@ -86,19 +86,3 @@ package struct StoredOptions: Codable, Hashable, Sendable {
                 else: "`edgevpn-swift config show` lists the options"))
     }
 }
-
-/// What `set` and `unset` request. Removals are applied first.
-package struct OptionChange: Codable, Hashable, Sendable {
-    /// The new values by option name. A list is replaced as a whole.
-    package var set: [String: [String]]?
-    /// The options whose stored values are removed.
-    package var unset: [String]?
-    /// Whether to remove every stored value.
-    package var unsetAll: Bool?
-
-    package init(set: [String: [String]]? = nil, unset: [String]? = nil, unsetAll: Bool? = nil) {
-        self.set = set
-        self.unset = unset
-        self.unsetAll = unsetAll
-    }
-}

@@ -23,6 +23,10 @@ extension Node {
     package var adminLog: AdminLogInstance { trust.log }
     /// This node's status according to its own log, which may lack the entries that exclude it.
     package var ownStatus: MembershipStatus { trust.rules.ownStatus }
+    package func isRevoked(_ node: NodeID) -> Bool {
+        members[node] == nil && trust.rules.revokedNodes.contains(node)
+    }
+
     /// Examines every member, so do not call it for every input.
     package var trustReport: TrustReport {
         trust.report(at: context.now.wall, machines, records, cluster)

@@ -84,7 +84,7 @@ package struct Node {
         MachineDirectory(
             id: id, settings: settings, ipv4: ipv4, ipv6: ipv6, ownFacts: records.facts,
             members: members, ipv4Range: ipv4Range, meshID: configuration.token.meshID,
-            rules: trust.rules, evaluator: access.evaluator)
+            meshName: configuration.token.name, rules: trust.rules, evaluator: access.evaluator)
     }
 
     // MARK: - Input

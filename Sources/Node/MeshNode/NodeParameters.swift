@@ -68,6 +68,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var exitFallback = ExitFallback.block
     /// The public key of the mesh's owner. It overrules the pinned owner.
     package var owner: NodeID?
+    /// The most that other machines may do on this node, whatever they were granted.
+    package var remoteAccess: RemoteAccessLimit = .write
 
     package init(hostname: String) {
         self.hostname = hostname
@@ -75,6 +77,8 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// Whether this machine may run a datastore, as a server or an agent.
     package var runsDatastore: Bool { clusterKind != .none && clusterRole != .none }
+
+    func zone(ofMesh name: String) -> String { dnsZone ?? "\(name).internal" }
 
     /// ``relay``, unless the link is metered.
     package var relayBudget: RelayBudget { isMetered ? .off : relay }
@@ -142,7 +146,11 @@ package struct NodeParameters: Sendable {
             announces: settings.announcesOnDHT)
     }
 
-    package var zone: String { settings.dnsZone ?? "\(token.name).internal" }
+    package var zone: String { settings.zone(ofMesh: token.name) }
+}
+
+package enum RemoteAccessLimit: String, Hashable, Sendable {
+    case off, read, write
 }
 
 /// How much a machine relays for others.

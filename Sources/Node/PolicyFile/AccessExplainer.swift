@@ -62,6 +62,7 @@ package struct AccessExplainer: Sendable {
         if let id = try scope.machine(name) { return [machine(id)] }
         let keys = scope.guestKeys(named: name)
         guard keys.isEmpty else { return keys.map(guest) }
+        if name == "all" { return try parties(named: "everyone") }
         throw ConfigError(
             path: "", message: "no machine, guest, group or network is named \(shown(text))",
             fix: scope.suggest(name, else: "use one of those names, internet or an IP address"))

@@ -9,13 +9,16 @@ package struct MachineResolver: Sendable {
     private var machinesByName: [String: Set<NodeID>] = [:]
     private var isOnline: [NodeID: Bool] = [:]
     private let minimumDigits: Int
+    private let zone: String?
 
     /// - Parameter minimumDigits: the shortest prefix of a node ID that counts.
-    package init(minimumDigits: Int) { self.minimumDigits = minimumDigits }
+    package init(minimumDigits: Int, zone: String? = nil) {
+        (self.minimumDigits, self.zone) = (minimumDigits, zone)
+    }
 
     var names: [String] { Array(machinesByName.keys) }
 
-    /// - Parameter names: the machine's name in the zone, and the one that it requested.
+    /// - Parameter names: the machine's name in the zone, the one that it requested, and its addresses.
     package mutating func add(_ id: NodeID, names: [String?], isOnline: Bool) {
         self.isOnline[id] = isOnline
         for case let name? in names { machinesByName[name.lowercased(), default: []].insert(id) }
@@ -23,9 +26,9 @@ package struct MachineResolver: Sendable {
 
     func contains(_ id: NodeID) -> Bool { isOnline[id] != nil }
 
-    /// Finds a machine by hostname, node ID or a prefix of that ID. A full ID need not be known.
+    /// Finds a machine by name, node ID or a prefix of that ID. A full ID need not be known.
     package func machine(_ text: String) throws(ConfigError) -> NodeID? {
-        let name = text.lowercased()
+        let name = canonicalMachineName(text, zone: zone)
         let isHex = name.utf8.count >= minimumDigits && name.allSatisfy(\.isHexDigit)
         if isHex, let id = Bytes32(hex: name) { return NodeID(id) }
         var matches = machinesByName[name] ?? []

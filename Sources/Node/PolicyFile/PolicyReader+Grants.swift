@@ -30,11 +30,16 @@ extension PolicyReader {
                 option.isSettableByPolicy
             else {
                 let known = NodeOption.allCases.filter(\.isSettableByPolicy).map(\.rawValue)
-                fail(
-                    entry.location, "a policy cannot set \(shown(entry.key))",
-                    suggestion(
-                        for: entry.key, among: known,
-                        else: "use one of \(known.joined(separator: ", "))"))
+                let fix: String =
+                    switch NodeOption(rawValue: entry.key.lowercased())?.authority {
+                    case .remoteCommand: "use `edgevpn-swift set --on`"
+                    case .some: "set it in each machine's configuration file"
+                    case nil:
+                        suggestion(
+                            for: entry.key, among: known,
+                            else: "use one of \(known.joined(separator: ", "))")
+                    }
+                fail(entry.location, "a policy cannot set \(shown(entry.key))", fix)
                 return nil
             }
             let values = words(in: entry.value, required: entry.key).map(\.text)

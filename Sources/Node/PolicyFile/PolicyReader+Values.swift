@@ -140,8 +140,10 @@ extension PolicyReader {
 
     mutating func selector(_ word: PolicyWord) -> AccessSelector? {
         if let selector = scope.defined(word.name) { return selector }
-        // Earlier releases read it as a hostname.
-        if word.name == "any", !roster.names.values.contains("any") { return .everyone }
+        // Earlier releases read these as hostnames.
+        if ["all", "any"].contains(word.name), !roster.names.values.contains(word.name) {
+            return .everyone
+        }
         guard IPPrefix(word.text) == nil else {
             fail(
                 word.location, "\(word.text) is an address, not a name",

@@ -58,6 +58,8 @@ package struct HostIntent: Codable, Hashable, Sendable {
 package struct IngressIntent: Codable, Hashable, Sendable {
     /// The mesh's address ranges.
     package var ranges: [IPPrefix]
+    /// The machine's own subnets that lie within ``ranges``.
+    package var overlap: RangeOverlap = RangeOverlap()
     /// The networks that the operator has exempted.
     package var trusted: [IPPrefix] = []
     /// The networks that may query the DNS server.

@@ -8,8 +8,8 @@ package struct HostState: Sendable {
     package var rules: [KernelRule] = []
     /// Values by their path below /proc/sys.
     package var sysctls: [String: String] = [:]
-    /// The output of `nft list table` for each table of ours.
-    package var tables: [NFTable.Name: String] = [:]
+    /// Our own tables.
+    package var tables: [NFTable.Name: NFTable.Outline] = [:]
     /// The rules of other programs; `nil` if they have not been read since they last changed.
     package var firewall: HostFirewall?
     /// The interface through which the kernel would send a packet to the Internet.

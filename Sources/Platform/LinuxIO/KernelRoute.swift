@@ -65,6 +65,13 @@ package struct KernelRoute: Hashable, Sendable {
         self.origin = origin
     }
 
+    /// Whether the route is marked as coming from DHCP or a router advertisement. The kernel marks an
+    /// advertised on-link prefix as its own. Some DHCP clients set no mark.
+    package var isAnnounced: Bool {
+        origin == .dhcp || origin == .routerAdvertisement
+            || origin == .kernel && !destination.address.isIPv4
+    }
+
     /// Whether a node added the route and removes it when it stops.
     package var isTransient: Bool { origin == .node || origin == .services }
 

@@ -43,25 +43,18 @@ package final class NetlinkEvents {
                         RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF,
                         RTNLGRP_IPV6_NETCONF,
                     ].map(\.rawValue)
-            // NFNLGRP_NFTABLES of <linux/netfilter/nfnetlink.h>.
-            case .nftables: [7]
+            case .nftables: [NFNLGRP_NFTABLES.rawValue]
             }
         }
     }
 
-    package convenience init(_ subject: Subject = .networks) throws(NetlinkError) {
-        try self.init(
-            family: subject == .nftables ? NETLINK_NETFILTER : NETLINK_ROUTE, groups: subject.groups
-        )
-    }
-
-    private init(family: Int32, groups: [UInt32]) throws(NetlinkError) {
+    package init(_ subject: Subject = .networks) throws(NetlinkError) {
         guard let socket = nl_socket_alloc() else {
             throw NetlinkError("subscribe to network changes", -Int32(NLE_NOMEM))
         }
         nl_socket_disable_seq_check(socket)
-        var status = nl_connect(socket, family)
-        for group in groups where status == 0 {
+        var status = nl_connect(socket, subject == .nftables ? NETLINK_NETFILTER : NETLINK_ROUTE)
+        for group in subject.groups where status == 0 {
             status = nl_socket_add_membership(socket, Int32(group))
         }
         if status == 0 { status = nl_socket_set_nonblocking(socket) }
@@ -97,39 +90,15 @@ package final class NetlinkEvents {
     /// The names of the nftables tables that changed; `nil` after an overrun.
     package func drainTables() -> Set<String>? {
         // NFT_MSG_NEWGEN ends each transaction, and names no table.
-        let newGeneration: UInt16 = 15
         var tables: Set<String> = []
         let isComplete = receive { type, payload in
-            if type & 0xFF != newGeneration, let name = Self.tableName(in: payload) {
+            if type & 0xFF != NFT_MSG_NEWGEN.rawValue,
+                let name = NFMessage(payload: payload).tableName?.table
+            {
                 tables.insert(name)
             }
         }
         return isComplete ? tables : nil
-    }
-
-    /// Returns the names of all nftables tables, with their `NFPROTO_*` family.
-    package static func tables() -> [(family: UInt8, name: String)] {
-        let (newTable, getTable): (UInt16, UInt16) = (0x0A00, 0x0A01)
-        var header: UInt32 = 0
-        guard let dump = try? NetlinkEvents(family: NETLINK_NETFILTER, groups: []),
-            nl_send_simple(dump.socket, Int32(getTable), NLM_F_ROOT | NLM_F_MATCH, &header, 4) >= 0
-        else { return [] }
-        var tables: [(UInt8, String)] = []
-        // The kernel queues each part of a dump before the previous call returns.
-        _ = dump.receive { type, payload in
-            guard type == newTable, let family = payload.first, let name = tableName(in: payload)
-            else { return }
-            tables.append((family, name))
-        }
-        return tables
-    }
-
-    /// Attribute 1 is the name, after a header of four bytes (<linux/netfilter/nf_tables.h>).
-    private static func tableName(in payload: ArraySlice<UInt8>) -> String? {
-        for (kind, value) in NetlinkAttributes(payload.dropFirst(4)) where kind == 1 {
-            return String(decoding: value.prefix { $0 != 0 }, as: UTF8.self)
-        }
-        return nil
     }
 
     /// Returns `false` if messages were lost.

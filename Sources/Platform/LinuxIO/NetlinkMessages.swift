@@ -25,7 +25,7 @@ struct NetlinkMessages: Sequence, IteratorProtocol {
 struct NetlinkRequest {
     let type: UInt16
     /// Must include `NLM_F_DUMP` or `NLM_F_ACK`, so that the response has an end.
-    let flags: Int32
+    var flags: Int32
     let payload: [UInt8]
 
     /// More than a WireGuard device with ten thousand peers needs.
@@ -35,17 +35,34 @@ struct NetlinkRequest {
     ///
     /// - Returns: 0, or the kernel's error number.
     func send(to family: Int32, _ body: (ArraySlice<UInt8>) -> Void) -> Int32 {
+        Self.send([self], to: family, body)
+    }
+
+    private var encoded: [UInt8] {
+        var header = nlmsghdr()
+        header.nlmsg_len = UInt32(MemoryLayout<nlmsghdr>.size + payload.count)
+        header.nlmsg_type = type
+        header.nlmsg_flags = UInt16(NLM_F_REQUEST | flags)
+        return withUnsafeBytes(of: header) { Array($0) } + payload
+    }
+
+    /// Sends several requests in one datagram, and reads up to the first error or acknowledgment.
+    static func send(_ requests: [Self], to family: Int32, _ body: (ArraySlice<UInt8>) -> Void)
+        -> Int32
+    {
         let socket = Glibc.socket(
             AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), family)
         guard socket >= 0 else { return errno }
         defer { close(socket) }
         var timeout = timeval(tv_sec: 1, tv_usec: 0)
         setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
-        var header = nlmsghdr()
-        header.nlmsg_len = UInt32(MemoryLayout<nlmsghdr>.size + payload.count)
-        header.nlmsg_type = type
-        header.nlmsg_flags = UInt16(NLM_F_REQUEST | flags)
-        let bytes = withUnsafeBytes(of: header) { Array($0) } + payload
+        let bytes = requests.flatMap(\.encoded)
+        if requests.count > 1 {
+            // The datagram must fit into the send buffer.
+            var size = Int32(clamping: bytes.count)
+            setsockopt(
+                socket, SOL_SOCKET, SO_SNDBUFFORCE, &size, socklen_t(MemoryLayout<Int32>.size))
+        }
         guard Glibc.send(socket, bytes, bytes.count, 0) == bytes.count else { return errno }
         var buffer = [UInt8](repeating: 0, count: 32_768)
         // A WireGuard device dump contains the private key.

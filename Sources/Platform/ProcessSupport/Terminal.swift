@@ -27,6 +27,9 @@ package func writeLine(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
     write(bytes: Array("\(text)\n".utf8), to: descriptor)
 }
 
+/// Discards what was typed before a question, so that it cannot count as the response.
+package func discardTypeAhead() { tcflush(STDIN_FILENO, TCIFLUSH) }
+
 /// Wraps text to 80 columns on a terminal. Other output is unchanged, with one sentence per line.
 package func wrappedForTerminal(_ text: String, on descriptor: Int32) -> String {
     guard isatty(descriptor) == 1 else { return text }

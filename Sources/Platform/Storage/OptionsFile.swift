@@ -12,6 +12,14 @@ package enum OptionsFile {
         AtomicFile(name: name, kind: kind, limit: limit, in: directory)
     }
 
+    /// The authors and the last working values of options, as JSON. It is a file of its own, so that
+    /// earlier releases can still read the values.
+    package static func history(in directory: StateDirectory) -> AtomicFile {
+        AtomicFile(
+            name: "option-history", kind: FileKind(tag: "EVoh", version: 1), limit: 8 * limit,
+            in: directory)
+    }
+
     package static func payload(_ values: [String: [String]]) -> [UInt8] {
         let lines = values.map { ([$0.key] + $0.value).joined(separator: "\t") + "\n" }
         return Array(lines.sorted().joined().utf8)

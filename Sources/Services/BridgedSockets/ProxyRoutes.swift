@@ -46,7 +46,7 @@ package final class ProxyRoutes: Sendable {
     }
 
     /// Returns the addresses of a configured peer. A name that only the proxy can resolve gets a
-    /// placeholder from the reserved block 240.0.0.0/8.
+    /// placeholder.
     ///
     /// - Parameter lookUp: resolves a host, and may block.
     package func resolve(
@@ -55,8 +55,7 @@ package final class ProxyRoutes: Sendable {
         var found = lookUp(host, port)
         guard let proxy, proxy.applies(to: host) else { return found }
         if found.isEmpty {
-            let hash = host.utf8.reduce(UInt32(0)) { $0 &* 131 &+ UInt32($1) }
-            found = [SocketAddress(ip: .v4(0xF000_0000 | hash & 0xFF_FFFF), port: port)]
+            found = [SocketAddress(ip: IPAddress(placeholderFor: host), port: port)]
         }
         let servers = lookUp(proxy.host, proxy.port)
         state.withLock { state in
@@ -85,7 +84,7 @@ package final class ProxyRoutes: Sendable {
         let isNew = failure == nil
         return state.withLock { state in
             guard let proxy, let host = state.hosts[remote.ip] else { return nil }
-            if !remote.ip.isIPv4 || remote.ip.bytes.first != 240 {
+            if !remote.ip.isPlaceholder {
                 state.triesDirectly.insert(remote)
             }
             state.proxyAddresses.shuffle()

@@ -13,6 +13,7 @@ package struct Prompt {
     package var defaultQuestion: String?
     let show: (String) -> Void
     private let read: () -> String?
+    private var usesTerminal: Bool = false
 
     /// - Parameter read: returns a line, or `nil` if there is no operator to ask.
     package init(isAssumed: Bool, show: @escaping (String) -> Void, read: @escaping () -> String?) {
@@ -26,6 +27,7 @@ package struct Prompt {
         self.init(
             isAssumed: isAssumed, show: { writeLine($0, to: STDERR_FILENO) },
             read: { isatty(STDIN_FILENO) == 1 ? readLine() : nil })
+        usesTerminal = true
     }
 
     /// Whether the command may ask which machines or entries it applies to.
@@ -63,6 +65,7 @@ package struct Prompt {
     static let caution: String = "You cannot undo this."
 
     func line(_ question: String) throws(CommandFailure) -> String {
+        if usesTerminal { discardTypeAhead() }
         show(question)
         guard let answer = read() else {
             throw .refused(

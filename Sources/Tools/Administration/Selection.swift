@@ -56,18 +56,19 @@ extension TrustModel {
             + status.peers.map { TrustMemberModel(id: $0.id, hostname: $0.hostname) }
     }
 
-    /// Finds the machines with these hostnames, node IDs or prefixes of node IDs, without duplicates.
+    /// Finds the machines with these hostnames, DNS names, addresses, node IDs or prefixes of node IDs, without duplicates.
     ///
     /// - Parameter orStrangers: whether a full ID may belong to a node that is not a member.
     func members(_ names: [String], _ option: String, orStrangers: Bool = false)
         throws(CommandFailure) -> [TrustMemberModel]
     {
-        var resolver = MachineResolver(minimumDigits: 4)
+        var resolver = MachineResolver(minimumDigits: 4, zone: zone)
         var known: [NodeID: TrustMemberModel] = [:]
         for member in members {
             let id = try nodeID(member.id, "member")
             resolver.add(
-                id, names: [member.hostname, member.requestedHostname], isOnline: member.online)
+                id, names: [member.hostname, member.requestedHostname] + (member.addresses ?? []),
+                isOnline: member.online)
             known[id] = member
         }
         var (found, seen): ([TrustMemberModel], Set<NodeID>) = ([], [])

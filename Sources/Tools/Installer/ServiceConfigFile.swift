@@ -12,7 +12,7 @@ package enum ServiceConfigFile {
             # Configuration of the edgevpn-swift node. The token is stored in a separate file.
             # To change an option, run `edgevpn-swift set`, or copy its line to a file such as
             # \(ConfigFiles.installedDropIns)/local.yaml and run `edgevpn-swift reload`. Both override
-            # this file. If you edit this file, a package upgrade may ask which version to keep.
+            # this file. A package upgrade keeps your edits.
             # `edgevpn-swift config show` prints the effective values.
 
             """

@@ -1,6 +1,7 @@
 import HTTPAPI
 import LinuxIO
 import MeshBase
+import MeshNode
 import Operations
 import ProcessSupport
 
@@ -100,12 +101,22 @@ package struct ConditionWait {
         case .peers(let count):
             let alive = status.peers.count { $0.state == .alive }
             return alive >= count ? nil : "\(counted(alive, "peer is", "peers are")) alive"
-        case .machine(let name):
-            let named = status.peers.filter { $0.hostname == name || $0.id == name }
-            if status.node.hostname == name || named.contains(where: { $0.state == .alive }) {
+        case .machine(let text):
+            let name = canonicalMachineName(text, zone: status.mesh?.zone)
+            func matches(_ id: String, _ names: String?...) -> Bool {
+                names.contains(name) || name.count >= 8 && id.hasPrefix(name)
+            }
+            let (node, named) = (
+                status.node, status.peers.filter { matches($0.id, $0.hostname, $0.ipv4, $0.ipv6) }
+            )
+            if matches(node.id, node.hostname, node.ipv4, node.ipv6)
+                || named.contains(where: { $0.state == .alive })
+            {
                 return nil
             }
-            return named.first.map { "its state is \($0.state.rawValue)" }
+            return named.first.map {
+                $0.state == .left ? "its node has stopped" : "it is a member, but does not respond"
+            }
                 ?? "no machine with that name has been discovered"
         case .cluster:
             let cluster = status.cluster

@@ -33,6 +33,15 @@ package struct Fleet: Sendable {
         model.single ? model.machines.first.map { client.on($0.id) } : nil
     }
 
+    var machines: [FleetModel.Machine] { model.machines }
+
+    /// The same fleet with only some of its machines.
+    func only(_ machines: [FleetModel.Machine]) -> Fleet {
+        var part = model
+        part.machines = machines
+        return Fleet(part, through: client)
+    }
+
     /// Runs `body` for the machines concurrently. The results are sorted by hostname.
     package func map<Value: Sendable>(_ body: @escaping @Sendable (APIClient) async throws -> Value)
         async -> [FleetResult<Value>]

@@ -75,7 +75,9 @@ struct ConfigCommand: ParsableCommand {
             let pending = " (restart pending; running with \(text(option.runningValues)))"
             let isNamed = option.source != "set" && option.source != "flag"
             return [
-                option.name, (isNamed ? option.location : nil) ?? option.source,
+                option.name,
+                option.author.map { "set by \($0.label)" } ?? (isNamed ? option.location : nil)
+                    ?? option.source,
                 text(option.values) + (option.restartPending ? pending : ""),
             ]
         }
@@ -92,14 +94,12 @@ struct ReloadCommand: AsyncParsableCommand {
 
     /// The process of the installed service, whose API may be off or at another address.
     @Option(help: .hidden) var servicePid: Int32?
-    @OptionGroup var targets: TargetOptions
+    @OptionGroup var rollout: RolloutOptions
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        if let fleet = try await targets.fleet(node) {
-            return try await output.show(ReloadConfig(), on: fleet, unchanged: "reloaded")
-        }
+        if try await rollout.run(nil, node, output) { return }
         var node = node
         if let servicePid, servicePid > 0 {
             let service = SettingsLoader(flags: [:], configFile: InstalledService.configFile)

@@ -94,7 +94,8 @@ struct DNSCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Delete DNS records that this node published.")
+            commandName: "rm", abstract: "Delete DNS records that this node published.",
+            aliases: ["remove", "delete"])
 
         @Argument(help: "The record's name, as it was published.") var name: String
         @Argument(help: "Delete only records of this type.") var type: String?

@@ -42,7 +42,8 @@ struct DNSServiceCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Delete a DNS-SD service that this node published.")
+            commandName: "rm", abstract: "Delete a DNS-SD service that this node published.",
+            aliases: ["remove", "delete"])
 
         @OptionGroup var service: ServiceOptions
         @OptionGroup var node: APIOptions

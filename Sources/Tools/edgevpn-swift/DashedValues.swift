@@ -1,7 +1,7 @@
 /// Moves a write command's values after `--` if one starts with a dash, so that it is not parsed as
 /// an option. One ACME challenge in 64 starts with a dash.
 func protectingDashedValues(_ arguments: [String]) -> [String] {
-    let writers = [["dns", "add"], ["dns", "rm"], ["ledger", "put"]]
+    let writers = ["add", "rm", "remove", "delete"].map { ["dns", $0] } + [["ledger", "put"]]
     guard let command = writers.first(where: { arguments.starts(with: $0) }),
         !arguments.contains("--")
     else { return arguments }

@@ -84,7 +84,8 @@ struct ExposeCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Stop exposing a port and close its connections.")
+            commandName: "rm", abstract: "Stop exposing a port and close its connections.",
+            aliases: ["remove", "delete"])
 
         @Argument(help: "The exposed port, for example tcp/80.") var port: String
         @OptionGroup var node: APIOptions

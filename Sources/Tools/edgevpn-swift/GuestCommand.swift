@@ -65,7 +65,7 @@ struct GuestCommand: AsyncParsableCommand {
             discussion:
                 "Reachable nodes disconnect the guest immediately. Other nodes do so when "
                 + "they reconnect.",
-            aliases: ["rm"])
+            aliases: ["rm", "delete"])
 
         @Argument(help: "The guest's name, or its public key.") var name: String
         @OptionGroup var node: APIOptions

@@ -63,7 +63,8 @@ struct LedgerCommand: AsyncParsableCommand {
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Delete this node's entry for a key.")
+            commandName: "delete", abstract: "Delete this node's entry for a key.",
+            aliases: ["rm", "remove"])
 
         @Argument(help: "The bucket.") var bucket: String
         @Argument(help: "The key.") var key: String

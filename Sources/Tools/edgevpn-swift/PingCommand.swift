@@ -16,7 +16,7 @@ struct PingCommand: AsyncParsableCommand {
               edgevpn-swift ping beta --count 10
             """)
 
-    @Argument(help: "The peer's hostname, mesh IP address, node ID or node ID prefix.")
+    @Argument(help: "The peer's hostname, DNS name, address or node ID.")
     var target: String
 
     @Option(help: "Send this many probes.")

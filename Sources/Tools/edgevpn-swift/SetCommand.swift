@@ -12,34 +12,60 @@ struct SetCommand: AsyncParsableCommand {
         commandName: "set", abstract: "Change options of this machine's node, and save them.",
         discussion: """
             A saved value overrides flags, the environment and the files until you remove it with \
-            `unset`. A list is replaced as a whole; pass none for an empty list. If the node is \
+            `unset`. A list is replaced as a whole, unless you pass --add or --remove; pass none \
+            for an empty list. If the node is \
             not running, the change applies at its next start. Options for the token, the \
             interface, the API and the cluster belong in the configuration file.
 
             Examples:
               edgevpn-swift set --route 192.168.7.0/24 --route 192.168.8.0/24
+              edgevpn-swift set --add --route 192.168.9.0/24
               edgevpn-swift set --route none --exit-node off
             """)
 
     @OptionGroup var settable: SettableOptions
     /// Parsed so that the error can say where these options belong.
     @OptionGroup(visibility: .private) var startOnly: StartOnlyOptions
-    @OptionGroup var targets: TargetOptions
+    @Flag(help: "Add the values to the present lists.")
+    var add = false
+    @Flag(
+        name: [.long, .customLong("rm"), .customLong("delete")],
+        help: "Remove the values from the present lists.")
+    var remove = false
+    @OptionGroup var rollout: RolloutOptions
     @OptionGroup var node: ConfiguredNodeOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let flags = settable.flags.merging(startOnly.flags) { $1 }
+        if flags.isEmpty,
+            let flag = node.running.api.map({ _ in "--api" })
+                ?? node.stateDir.map({ _ in "--state-dir" })
+        {
+            throw CommandFailure.usageError(
+                "set", "\(flag) selects the node, and no other option was given",
+                fix: "to change that option, edit the configuration file and restart the node")
+        }
+        guard !add || !remove else {
+            throw CommandFailure.usageError(
+                "set", "--add cannot be combined with --remove", fix: "run two commands")
+        }
         guard !flags.isEmpty else {
             throw CommandFailure.usageError(
                 "set", "no option was given", fix: "`edgevpn-swift set --help` lists the options")
         }
         // As with `up`, the last of repeated flags wins.
         let values = flags.map { ($0.rawValue, $0.isList ? $1 : Array($1.suffix(1))) }
-        let change = OptionChange(set: Dictionary(values) { $1 })
-        if let fleet = try await targets.fleet(node.running) {
-            return try await output.show(ChangeConfig(change), on: fleet, unchanged: "saved")
+        var change = OptionChange()
+        let lists = Dictionary(values) { $1 }
+        if add {
+            change.add = lists
+        } else if remove {
+            change.remove = lists
+        } else {
+            change.set = lists
         }
+        if try await rollout.run(change, node.running, output) { return }
         try output.show(change: await node.change(change), unchanged: "saved")
     }
 }
@@ -59,7 +85,7 @@ struct UnsetCommand: AsyncParsableCommand {
     var names: [String] = []
     @Flag(help: "Remove all saved values.")
     var all = false
-    @OptionGroup var targets: TargetOptions
+    @OptionGroup var rollout: RolloutOptions
     @OptionGroup var node: ConfiguredNodeOptions
     @OptionGroup var output: OutputOptions
 
@@ -70,9 +96,7 @@ struct UnsetCommand: AsyncParsableCommand {
                 fix: "pass option names, such as `unset route`, or pass --all")
         }
         let change = all ? OptionChange(unsetAll: true) : OptionChange(unset: names)
-        if let fleet = try await targets.fleet(node.running) {
-            return try await output.show(ChangeConfig(change), on: fleet, unchanged: "saved")
-        }
+        if try await rollout.run(change, node.running, output) { return }
         try output.show(change: await node.change(change), unchanged: "saved")
     }
 }
@@ -157,23 +181,6 @@ extension OutputOptions {
             return lines.joined(separator: "\n")
         }
         warn(change.notes)
-    }
-
-    /// Runs a change on other machines, and prints the results.
-    func show<Change: Operation>(_ change: Change, on fleet: Fleet, unchanged: String) async throws
-    where Change.Answer == ConfigChangeModel {
-        if let remote = fleet.single {
-            return try show(change: await remote.ask(change), unchanged: unchanged)
-        }
-        try show(fleet: await fleet.map { try await $0.ask(change) }) {
-            FleetText.table($0, ["APPLIED", "NEEDS A RESTART"]) {
-                [
-                    [$0.applied, $0.restartRequired].map {
-                        $0.isEmpty ? "-" : $0.joined(separator: ", ")
-                    }
-                ]
-            }
-        }
     }
 
     /// Prints notes that JSON output has as a field.

@@ -23,8 +23,8 @@ struct MachineOptions: ParsableArguments {
     var on: String?
     @OptionGroup var local: APIOptions
 
-    func client() async throws -> APIClient {
-        let client = try local.client()
+    func client(timeout: Duration = .seconds(10)) async throws -> APIClient {
+        let client = try local.client(timeout: timeout)
         guard let on else { return client }
         guard let remote = try await Fleet(on, through: client).single else {
             throw CommandFailure.usageError(

@@ -53,6 +53,10 @@ import Testing
             for network in ["10.42.", "10.53.", "fd00:42:", "fd00:53:"] {
                 #expect(!routes.contains(network), "\(routes)")
             }
+
+            let rejoined = try await agent.ask(["cluster", "rejoin"])
+            #expect(rejoined.status == 0, "\(rejoined.output)")
+            #expect(FileManager.default.fileExists(atPath: agent.dropIn))
         }
     }
 }

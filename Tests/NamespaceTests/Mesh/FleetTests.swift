@@ -1,4 +1,5 @@
 import Foundation
+import Glibc
 import Testing
 
 extension MeshTests {
@@ -49,6 +50,8 @@ extension MeshTests {
                     "logs --on kiosk",
                     toPrint: "laptop (\(try await laptop.status().node.id)) called /v1/config")
                 try await laptop.waitFor("set --shards 2 --on kiosk", toPrint: "without a restart")
+                try await checkPlans(on: kiosk, from: laptop)
+                try await checkGrants(on: laptop, key: key.joined(separator: " "))
 
                 // The kiosk's tunnel packets have a mark only while it uses an exit node.
                 try await kiosk.host.shell(
@@ -57,22 +60,57 @@ extension MeshTests {
                     nft add chain inet lab output '{ type filter hook output priority 0; }'
                     nft add rule inet lab output meta mark != 0 drop
                     """)
-                _ = try laptop.host.start([
-                    try Lab.binary(), "set", "--exit-node", "vault", "--on", "kiosk", "--api",
+                let rollout = try laptop.host.start([
+                    try Lab.binary(), "set", "--exit-node", "vault", "--force", "--on",
+                    "kiosk,laptop", "--api",
                     laptop.api,
                 ])
                 try await eventually("the kiosk reverts the change", within: .seconds(120)) {
                     process.output.contains("reverting the change")
                 }
+                try await rollout.waitForOutput(
+                    "laptop: not changed, because the change failed on kiosk")
                 try await laptop.waitFor("config show --on kiosk", toPrint: "25M")
                 #expect(try await !kiosk.ask(["config", "show"]).output.contains("vault"))
+
+                // The policy's settings are part of the start, and are not applied after it.
+                process.send(SIGTERM)
+                try await process.end(within: waitLimit)
+                let restarted = try await kiosk.up()
+                try await laptop.waitFor("config show --on kiosk", toPrint: "access policy")
+                #expect(!restarted.output.contains("policy sets"))
             }
+        }
+
+        private func checkPlans(on kiosk: MeshMachine, from laptop: MeshMachine) async throws {
+            for mistake in [
+                ["--exit-node", "valut"], ["--hostname", "shop"], ["--route", "10.1.7.0/24"],
+            ] {
+                #expect(try await laptop.ask(["set", "--on", "everyone"] + mistake).status == 3)
+            }
+            for name in ["kiosk.lab.internal.", try #require(try await kiosk.status().node.ipv6)] {
+                try await laptop.waitFor(
+                    "set --relay 1M --dry-run --on \(name)", toPrint: "kiosk: relay 25M -> 1M")
+            }
+            try await laptop.waitFor("set --log-level error --on kiosk", toPrint: "applied")
+            try await laptop.waitFor("set --site quiet --on kiosk", toPrint: "applied")
+            try await laptop.waitFor("logs --on kiosk", toPrint: "quiet")
+            try await laptop.waitFor("config show --on kiosk", toPrint: "set by laptop")
+        }
+
+        private func checkGrants(on laptop: MeshMachine, key: String) async throws {
+            try await laptop.waitFor("access grant laptop read \(key)", toPrint: "granted read")
+            try await laptop.waitFor(
+                "access grant laptop kubectl \(key)", toPrint: "granted read and kubectl")
+            try await laptop.waitFor("access show", toPrint: "): read, kubectl")
+            try await laptop.waitFor(
+                "access grant laptop none \(key)", toPrint: "policy still grants laptop write")
         }
     }
 }
 
 extension MeshMachine {
-    fileprivate func waitFor(_ command: String, toPrint text: String) async throws {
+    func waitFor(_ command: String, toPrint text: String) async throws {
         try await eventually("`\(command)` prints \(text)") {
             try await ask(command.split(separator: " ").map(String.init)).output.contains(text)
         }

@@ -55,7 +55,7 @@ extension MeshTests {
                 var table: [String] = []
                 var guest: String?
                 for role in Self.roles {
-                    let node = try await rita.up(["--listen", "7000"] + role.options)
+                    let node = try await rita.upWithoutNFT(["--listen", "7000"] + role.options)
                     for member in [anna, bert] { try await rita.reaches(member) }
                     let file = if let guest { guest } else { try await Self.addGuest(on: rita) }
                     guest = file
@@ -69,22 +69,31 @@ extension MeshTests {
                         try #require(try await bert.status().node.ipv4), InternetLab.servers[0],
                     ]
                     try await app.waitForOutput("is up")
-                    var forged = ["", "forged source"]
-                    for (target, receiver) in zip(
-                        targets, [rita.host, rita.host, printer, bert.host, lab.world])
-                    {
-                        let source = try #require(try await anna.status().node.ipv4)
-                        forged.append(
-                            try await stranger.delivers(as: source, to: target, on: receiver)
-                                ? "yes" : "no")
+                    let source = try #require(try await anna.status().node.ipv4)
+                    func forgedRow(_ name: String) async throws -> String {
+                        var cells = ["", name]
+                        for (target, receiver) in zip(
+                            targets, [rita.host, rita.host, printer, bert.host, lab.world])
+                        {
+                            cells.append(
+                                try await stranger.delivers(as: source, to: target, on: receiver)
+                                    ? "yes" : "no")
+                        }
+                        return "| \(cells.joined(separator: " | ")) |\n"
                     }
+                    var forged = try await forgedRow("forged source")
+                    try await Self.announceRoutes(to: [anna, bert, rita], on: rita)
+                    forged += try await forgedRow("hostile router")
+                    for member in [anna, bert] { try await rita.reaches(member) }
                     var rows = ""
                     // Routes take a moment to reach the members. A lasting difference fails below.
                     try? await eventually(role.name, within: .seconds(20)) {
                         rows = try await Self.rows(role.name, from: sources, to: targets)
                         return documented.contains(rows)
                     }
-                    table.append(rows + "| \(forged.joined(separator: " | ")) |\n")
+                    table.append(rows + forged)
+                    try await rita.host.shell(
+                        "ip route flush proto dhcp; ip -6 route flush proto ra")
                     for process in [app, node] {
                         process.send(SIGTERM)
                         try await process.end(within: waitLimit)
@@ -92,6 +101,18 @@ extension MeshTests {
                 }
                 let generated = table.joined()
                 #expect(documented.contains("|---|\n\(generated)\n"), "observed:\n\(generated)")
+            }
+        }
+
+        /// Adds the routes that the stranger could announce with DHCP and router advertisements.
+        private static func announceRoutes(to members: [MeshMachine], on machine: MeshMachine)
+            async throws
+        {
+            for member in members {
+                let node = try await member.status().node
+                try await machine.host.ip(
+                    "route add \(try #require(node.ipv4)) via 192.0.2.9 proto dhcp")
+                try await machine.host.ip("route add \(try #require(node.ipv6)) dev lan0 proto ra")
             }
         }
 

@@ -51,30 +51,27 @@ extension MeshTests {
             }
         }
 
-        @Test("An exit node without nft forwards nothing and is not advertised")
-        func withoutNFT() async throws {
+        @Test("An exit node that cannot load its tables forwards nothing and is not advertised")
+        func withoutTables() async throws {
             try await withMesh { mesh in
                 let lab = try await InternetLab(mesh)
                 let (rita, anna) = (
                     try await lab.machine("rita", 1), try await lab.machine("anna", 2)
                 )
                 try await rita.host.shell("iptables -P FORWARD DROP")
-                let hide =
-                    #"mount --bind /dev/null "$(readlink -f "$(command -v nft)")"; exec "$@""#
-                let node = try rita.host.start(
-                    ["sh", "-ec", hide, "sh"] + (try rita.upCommand) + [
-                        "--listen", "7000", "--offer-exit",
-                    ])
-                try await node.waitForOutput("nft is not installed")
-                _ = try await anna.up(Self.peer + ["--exit-node", "rita"])
-                try await eventually("anna learns that rita does not forward") {
-                    try await anna.ask(["status"]).output.contains("rita cannot forward")
+                try await rita.host.withLockedTable("edgevpn-swift-edgevpn0") {
+                    let node = try rita.start(["--listen", "7000", "--offer-exit"])
+                    try await node.waitForOutput("cannot install the firewall rules")
+                    _ = try await anna.up(Self.peer + ["--exit-node", "rita"])
+                    try await eventually("anna learns that rita does not forward") {
+                        try await anna.ask(["status"]).output.contains("rita cannot forward")
+                    }
+                    let forwarding = try await rita.host.shell(
+                        "cat /proc/sys/net/ipv?/conf/*/forwarding")
+                    #expect(!forwarding.contains("1"))
+                    #expect(try await rita.host.shell("iptables -S FORWARD") == "-P FORWARD DROP\n")
+                    #expect(try await rita.ask(["doctor"]).status == 1)
                 }
-                let forwarding = try await rita.host.shell(
-                    "cat /proc/sys/net/ipv?/conf/*/forwarding")
-                #expect(!forwarding.contains("1"))
-                #expect(try await rita.host.shell("iptables -S FORWARD") == "-P FORWARD DROP\n")
-                #expect(try await rita.ask(["doctor"]).status == 1)
             }
         }
 

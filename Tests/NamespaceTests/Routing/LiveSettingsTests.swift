@@ -126,20 +126,15 @@ extension MeshTests {
             }
         }
 
-        /// Hides nft in anna's mount namespace, and then makes it fail.
         private func rejectExitNode(_ anna: Subject) async throws {
-            let path = try await anna.shell("readlink -nf $(command -v nft)")
-            for (stand, cause) in [
-                ("/dev/null", "not installed"), ("/bin/false", "cannot install"),
-            ] {
-                try #require(
-                    try await anna.system.run(["mount", "--bind", stand, path]).status == 0)
+            try await anna.scene.anna.host.withLockedTable("edgevpn-exit-edgevpn0") {
                 let result = try await anna.scene.anna.ask(
                     ["set", "--exit-node", "rita", "--hostname", "other"])
-                #expect(result.status != 0 && result.output.contains(cause), "\(result.output)")
+                #expect(
+                    result.status != 0 && result.output.contains("cannot install"),
+                    "\(result.output)")
                 #expect(try await anna.scene.anna.status().node.hostname == "anna")
                 #expect(try await anna.scene.reaches(Self.world))
-                try #require(try await anna.system.run(["umount", "-l", path]).status == 0)
             }
         }
 

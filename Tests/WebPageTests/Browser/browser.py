@@ -17,7 +17,7 @@ from selenium.webdriver.support.ui import WebDriverWait
 VIEWS = {
     "": "Overview", "machines": "Machines", "cluster": "Cluster", "diagnostics": "Diagnostics",
     "dns": "DNS", "routes": "Routes", "guests": "Guests", "access": "Access policy",
-    "audit": "Audit log", "settings": "Settings", "fleet": "Fleet", "services": "Services",
+    "audit": "Audit log", "settings": "Settings", "services": "Services",
 }
 
 

@@ -169,7 +169,7 @@ def test_policy_explains_a_connection(page):
 
 def test_other_machines_are_inspected_and_configured(page):
     ids = {peer["hostname"]: peer["id"] for peer in page.command("peers")}
-    page.show("fleet")
+    page.show("machines")
     page.expect(f"tr[data-key='{ids['beta']}']", page.command("status")["node"]["version"])
     page.expect(f"tr[data-key='{ids['laptop']}']", "not been granted")
     page.show(f"machines/{ids['beta']}/paths", "beta")
@@ -188,16 +188,19 @@ def test_terminal_decides_what_the_page_proposes(page):
             page.click("Show plan")
             return "Confirm or decline" in page.text("dialog")
         page.wait("the terminal shows the plan", is_waiting)
+        # The terminal discards what is typed before a question.
+        next(line for line in signer.stderr if line.endswith(b"to continue:\n"))
         os.write(keyboard, answer)
 
-    page.show("fleet")
+    page.show("machines")
     page.click("Invite a machine")
     page.click("Show plan")
     page.expect("dialog [role=alert]", "No terminal")
     directory = os.path.dirname(page.api.removeprefix("unix:"))
     keyboard, terminal = pty.openpty()
     signer = subprocess.Popen([page.binary, "ui", "--admin", "--api", page.api, "--admin-key", f"{directory}/admin.key",
-                               "--token-file", f"{directory}/token-alpha"], stdin=terminal, stdout=subprocess.DEVNULL)
+                               "--token-file", f"{directory}/token-alpha"], stdin=terminal, stdout=subprocess.DEVNULL,
+                              stderr=subprocess.PIPE)
     try:
         propose(b"yes\n")
         assert scan_dialog(page) == page.text("#invitation")
@@ -206,6 +209,7 @@ def test_terminal_decides_what_the_page_proposes(page):
         page.show("access")
         page.click("Edit policy")
         page.run("arguments[0].value = arguments[0].value.replace('tcp/443', 'tcp/8443')", page.find("textarea"))
+        os.write(keyboard, b"yes\n")
         propose(b"no\n")
         page.expect("dialog [role=alert]", "did not finish")
         assert "tcp/8443" not in json.dumps(page.command("access", "show"))

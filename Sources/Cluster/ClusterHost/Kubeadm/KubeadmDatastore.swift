@@ -30,12 +30,12 @@ extension Datastore {
 }
 
 private func checkKubeadm(_ setup: DatastoreSetup) throws(DatastorePreflightError) {
-    let missing = ["kubeadm", "kubelet", "nft"].filter { locateProgram($0) == nil }
+    let missing = ["kubeadm", "kubelet"].filter { locateProgram($0) == nil }
     guard missing.isEmpty else {
         try DatastorePreflightError.checkMode(of: missing, for: Datastore.kubeadm.kind)
         throw DatastorePreflightError(
             message: "--cluster kubeadm: \(missing.joined(separator: ", ")) not found",
-            fix: "install kubeadm, kubelet and nftables, or pass --role none")
+            fix: "install kubeadm and kubelet, or pass --role none")
     }
     // The rest matters only for setup, and must not keep a member of the cluster off the mesh.
     guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }

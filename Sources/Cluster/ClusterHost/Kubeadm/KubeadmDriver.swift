@@ -183,7 +183,7 @@ final class KubeadmDriver: DatastoreDriver {
     func connectPods(of nodes: [DatastoreNode], _ record: HostRecord) throws(HostFailure) {
         let network = PodNetwork(
             of: record.name, among: nodes, subnet: try PodNetwork.subnet(in: directory))
-        try network?.apply(interface: interface, directory: directory)
+        try network?.apply(interface: interface)
     }
 
     // MARK: - Other machines

@@ -14,7 +14,7 @@ package struct PodNetwork: Hashable, Sendable {
     static let name: String = "edgevpn"
     static let bridge: String = PodNetworkFile.bridge
     static let configurationFile: String = "/etc/cni/net.d/10-edgevpn.conflist"
-    private static let table: String = "ip edgevpn-pods"
+    private static let tableName: NFTable.Name = NFTable.Name(.ip, "edgevpn-pods")
 
     /// Returns `nil` until Kubernetes has assigned this machine a `podCIDR`.
     ///
@@ -50,14 +50,10 @@ package struct PodNetwork: Hashable, Sendable {
 
     /// Brings the kernel and the CNI configuration in line with this network.
     ///
-    /// - Parameters:
-    ///   - interface: the mesh's.
-    ///   - directory: holds the nftables script.
-    func apply(interface: String, directory: String) throws(HostFailure) {
+    /// - Parameter interface: the mesh's.
+    func apply(interface: String) throws(HostFailure) {
         let mtuText = try readText("/sys/class/net/\(interface)/mtu").prefix(while: \.isNumber)
-        let script = directory + "/pods.nft"
-        try updateFile(script, Array(ruleset.utf8))
-        try Self.nft(["-f", script]).require("cannot masquerade pod traffic: nft failed")
+        try masquerade()
         try updateFile(Self.configurationFile, Array(configuration(mtu: String(mtuText)).utf8))
         try setRoutes(on: interface)
     }
@@ -65,7 +61,7 @@ package struct PodNetwork: Hashable, Sendable {
     /// Removes the CNI configuration and the masquerading. ``Workloads`` removes the bridge and routes.
     static func removeConfiguration() {
         removeFile(configurationFile)
-        _ = nft(["delete table \(table)"])
+        try? NFTable.delete(tableName)
     }
 
     /// Uses only the reference CNI plugins, which every kubeadm installation has.
@@ -86,22 +82,20 @@ package struct PodNetwork: Hashable, Sendable {
     }
 
     /// Pods keep their addresses among themselves and use the machine's for everything else.
-    private var ruleset: String {
-        """
-        table \(Self.table)
-        flush table \(Self.table)
-        table \(Self.table) {
-            chain postrouting {
-                type nat hook postrouting priority srcnat + 10
-                ip saddr \(own) ip daddr != { \(subnet), 224.0.0.0/4 } masquerade
-            }
+    private func masquerade() throws(HostFailure) {
+        let (name, unchanged) = (
+            Self.tableName, [subnet, IPPrefix("224.0.0.0/4")].compactMap { $0 }
+        )
+        let chain = NFTable.Chain(
+            "postrouting", .nat, hook: .postrouting, priority: 110, for: [.ipv4],
+            [[.source([own]), .destination(not: unchanged), .masquerade]])
+        let table = NFTable(name.family, name.table, [chain])
+        guard NFTable.outlines(of: [name.table])[name] != table.outline else { return }
+        do throws(SystemCallError) {
+            try NFTable.load([table])
+        } catch {
+            throw HostFailure("cannot masquerade pod traffic: \(error)")
         }
-
-        """
-    }
-
-    private static func nft(_ arguments: [String]) -> CommandOutput {
-        runProgram("nft", arguments, limit: 10_000)
     }
 
     private func setRoutes(on interface: String) throws(HostFailure) {

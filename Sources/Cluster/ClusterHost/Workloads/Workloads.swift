@@ -64,10 +64,8 @@ struct Workloads: Sendable {
 
     private func removeFirewallRules() -> [String] {
         // kube-proxy's own table in its nftables mode; usually there is none.
-        if let nft = tool("nft") {
-            for family in ["ip", "ip6"] {
-                _ = runCommand([nft, "delete", "table", family, "kube-proxy"], limit: 30_000)
-            }
+        for name in NFTable.allNames() where name.table == "kube-proxy" {
+            try? NFTable.delete(name)
         }
         var problems: [String] = []
         // The rules may be in either of the kernel's two backends.

@@ -13,6 +13,6 @@ struct ReloadOnHangup: Service {
     }
 
     func run() async {
-        for await _ in listener.signals { _ = try? await controller.reload() }
+        for await _ in listener.signals { _ = try? await controller.change(nil, by: nil) }
     }
 }

@@ -10,165 +10,111 @@ import Storage
 
 /// Changes the options of a running node, one change at a time.
 ///
-/// 1. The sources are resolved and checked as a whole.
-/// 2. New stored values are written beside their file, which detects a full disk.
-/// 3. The node follows the live options, or throws and is unchanged.
-/// 4. The stored values replace their file.
+/// 1. The sources are resolved and checked as a whole, which gives a `Proposal`.
+/// 2. The author of a remote change is saved.
+/// 3. New stored values are written beside their file, which detects a full disk.
+/// 4. The node follows the live options, or throws and is unchanged.
+/// 5. The stored values replace their file.
 package actor SettingsController: SettingsManager {
     package typealias Apply = @Sendable (DaemonOptions) async throws(NodeServiceError) -> Void
-    private typealias Outcome = Result<ConfigChangeModel, APIError>
 
-    private let start: StartSettings
-    /// The options at launch, with the actual UDP port.
-    private let launched: DaemonOptions
-    private let directory: StateDirectory
-    private let apply: Apply
-    private let logger: Logger
-    /// The sources that were last accepted, and their result.
-    private var inputs: SettingsLoader.Inputs
-    private var desired: ResolvedOptions
-    /// What the node runs with.
-    private var active: ResolvedOptions
-    private var lastChange: Task<Outcome, Never>?
-    private var reloadFailure: String?
-    /// The values of the access policy, including those that conflict with this machine's.
-    private var policy: [String: [String]] = [:]
-    private var trial: Trial?
-    private let trialTime: Duration
+    /// Sources, and what follows from them.
+    private struct Proposal {
+        let inputs: SettingsLoader.Inputs
+        var history: OptionHistory
+        var schedule: FallbackSchedule
+        let options: EffectiveOptions
+    }
 
     /// Another machine's change. It is not saved before it is confirmed, so a crash also reverts it.
     private struct Trial {
-        let author: NodeID
+        let author: OptionHistory.Author
         let change: OptionChange?
         /// `nil` once it is confirmed.
-        var previous: SettingsLoader.Inputs?
+        var previous: Proposal?
         let end: ContinuousClock.Instant
     }
 
+    private let validator: SettingsValidator
+    private let apply: Apply
+    private let logger: Logger
+    private let trialTime: Duration
+    private var accepted: Proposal
+    private var savedHistory: OptionHistory
+    /// What the node runs with. The other accepted values wait for a restart.
+    private var active: ResolvedOptions
+    /// The options with which the node started, until it has found the mesh.
+    private var unproven: ResolvedOptions?
+    private var mesh: MeshObservation
+    private var trial: Trial?
+    private var lastChange: Task<Void, Never>?
+    private var reloadFailure: String?
+
+    private var start: StartSettings { validator.start }
+    private var directory: StateDirectory { validator.directory }
+
+    /// The history outlasts a reverted change, because the next start reads a reloaded file again.
+    private var confirmed: Proposal {
+        var confirmed = trial?.previous ?? accepted
+        confirmed.history = accepted.history
+        return confirmed
+    }
+
+    /// - Parameter policy: the policy's settings with which the node was started.
     package init(
         _ start: StartSettings, launched: DaemonOptions, directory: StateDirectory, logger: Logger,
-        trialTime: Duration = .seconds(60), apply: @escaping Apply
+        policy: [String: [String]] = [:], trialTime: Duration = .seconds(60), apply: @escaping Apply
     ) {
-        self.trialTime = trialTime
-        self.start = start
-        self.launched = launched
-        self.directory = directory
-        self.logger = logger
-        self.apply = apply
-        inputs = start.inputs
-        desired = start.resolved
-        active = start.resolved
+        validator = SettingsValidator(start: start, launched: launched, directory: directory)
+        (self.trialTime, self.logger, self.apply) = (trialTime, logger, apply)
+        let stored = OptionHistory(in: directory)
+        if stored == nil {
+            logger.error(
+                "option-history is damaged, so the authors of remote changes are unknown; check `edgevpn-swift config show`"
+            )
+        }
+        var history = stored ?? OptionHistory()
+        let options = start.effective(policy: policy, history)
+        history.follow(options.configured)
+        history.expect(.lan, with: options.configured)
+        accepted = Proposal(
+            inputs: start.inputs, history: history, schedule: FallbackSchedule(), options: options)
+        active = start.resolved.following(options.resolved, except: .hostname)
+        (unproven, savedHistory) = (options.configured, history)
+        mesh = MeshObservation(policy: policy)
+        for finding in options.findings { logger.warning("\(finding.message)") }
     }
 
     init(_ start: StartSettings, _ service: NodeService, launched: DaemonOptions, logger: Logger) {
         var launched = launched
         launched.listenPort = service.port
-        self.init(start, launched: launched, directory: service.stateDirectory, logger: logger) {
+        self.init(
+            start, launched: launched, directory: service.stateDirectory, logger: logger,
+            policy: service.initialPolicy
+        ) {
             options throws(NodeServiceError) in try await service.apply(options)
         }
     }
 
-    /// Why some of the configuration on disk is not in effect.
-    package var warning: Diagnostic? {
-        reloadFailure.map { Diagnostic(.reloadFailed, .problem, $0) }
-            ?? inputs.skippedFiles.first.map { Diagnostic(.configIgnored, .problem, $0) }
+    // MARK: - Queries
+
+    package var findings: [Diagnostic] {
+        let files =
+            reloadFailure.map { Diagnostic(.reloadFailed, .problem, $0) }
+            ?? accepted.inputs.skippedFiles.first.map { Diagnostic(.configIgnored, .problem, $0) }
+        return [files].compactMap { $0 } + accepted.options.findings
     }
 
-    package func change(_ change: OptionChange) async throws(APIError) -> ConfigChangeModel {
-        try await inTurn { await self.store(change, saving: true) }
-    }
+    var authors: Set<NodeID> { accepted.history.authors }
 
-    package func reload() async throws(APIError) -> ConfigChangeModel {
-        try await inTurn { await self.reread() }
-    }
-
-    package func attempt(_ change: OptionChange?, by author: NodeID) async throws(APIError)
-        -> ConfigChangeModel
-    {
-        try await inTurn { await self.beginTrial(change, by: author) }
-    }
-
-    package func confirm(_ change: OptionChange?, by author: NodeID) async throws(APIError) {
-        _ = try await inTurn { await self.keepTrial(change, by: author) }
-    }
-
-    package func follow(policy values: [String: [String]]) async {
-        guard values != policy else { return }
-        policy = values
-        _ = try? await inTurn { await self.reapply(self.inputs, saving: false) }
-    }
-
-    private func beginTrial(_ change: OptionChange?, by author: NodeID) async -> Outcome {
-        let previous = trial?.previous ?? inputs
-        let result = if let change { await store(change, saving: false) } else { await reread() }
-        guard case .success = result else { return result }
-        let end = ContinuousClock.now + trialTime
-        trial = Trial(author: author, change: change, previous: previous, end: end)
-        Task {
-            try? await Task.sleep(until: end)
-            _ = try? await inTurn { await self.revertTrial(ending: end) }
-        }
-        return result
-    }
-
-    private func keepTrial(_ change: OptionChange?, by author: NodeID) async -> Outcome {
-        guard let trial, trial.author == author, trial.change == change else {
-            return .failure(Self.trialEnded)
-        }
-        let result = await reapply(inputs, saving: change != nil)
-        if case .success = result { self.trial?.previous = nil }
-        return result
-    }
-
-    private func revertTrial(ending end: ContinuousClock.Instant) async -> Outcome {
-        guard let trial, trial.end == end, let previous = trial.previous else {
-            return .failure(Self.trialEnded)
-        }
-        self.trial = nil
-        logger.warning("reverting the change by \(trial.author.short), which has not confirmed it")
-        return await reapply(previous, saving: false)
-    }
-
-    private static let trialEnded = APIError(
-        .unavailable, "the change was reverted or replaced before it was confirmed",
-        fix: "run the command again")
-
-    private func reapply(_ next: SettingsLoader.Inputs, saving: Bool) async -> Outcome {
-        do throws(CommandFailure) {
-            return .success(
-                try await adopt(next, start.loader.resolve(next.sources), saving: saving))
-        } catch {
-            for problem in error.problems { logger.error("cannot apply the options: \(problem)") }
-            return .failure(APIError(error))
-        }
-    }
-
-    /// Adds those of the policy's values that are valid together with this machine's own.
-    private func addingPolicy(to own: ResolvedOptions, from sources: ConfigSources)
-        -> ResolvedOptions
-    {
-        var (sources, result) = (sources, own)
-        for option in NodeOption.allCases {
-            guard let values = policy[option.rawValue] else { continue }
-            sources.policy[option.rawValue] = values
-            do throws(CommandFailure) {
-                result = try start.loader.resolve(sources)
-            } catch {
-                sources.policy[option.rawValue] = nil
-                for problem in error.problems {
-                    logger.warning("ignoring the policy's \(option.rawValue): \(problem)")
-                }
-            }
-        }
-        return result
-    }
+    var hasFallback: Bool { !accepted.history.fallback(for: accepted.options.configured).isEmpty }
 
     package func check() -> ConfigCheckModel {
-        var paths = inputs.paths
+        var paths = accepted.inputs.paths
         do throws(CommandFailure) {
-            let next = try readAll()
+            let next = try validator.readAll(after: accepted.inputs)
             paths = next.paths
-            let notes = start.loader.notes(next, try validate(next.sources))
+            let notes = start.loader.notes(next, try validator.validate(next.sources))
             return ConfigCheckModel(files: paths, problems: [], notes: notes)
         } catch {
             return ConfigCheckModel(files: paths, problems: error.problems, notes: [])
@@ -176,128 +122,239 @@ package actor SettingsController: SettingsManager {
     }
 
     package func show() -> ConfigModel {
-        let notes = start.loader.notes(inputs, desired) + [reloadFailure].compactMap { $0 }
-        return ConfigModel(desired, active: active, files: inputs.paths, notes: notes)
+        ConfigModel(
+            accepted.options.resolved, active: active, history: accepted.history,
+            files: accepted.inputs.paths,
+            notes: notes + [reloadFailure].compactMap { $0 })
+    }
+
+    private var notes: [String] {
+        start.loader.notes(accepted.inputs, accepted.options.resolved)
+            + accepted.options.findings.map(\.message)
+    }
+
+    package func preview(_ change: OptionChange?) throws(APIError) -> (
+        before: ResolvedOptions, after: ResolvedOptions
+    ) {
+        do throws(CommandFailure) {
+            return (accepted.options.resolved, try propose(change, by: nil).options.resolved)
+        } catch {
+            throw APIError(error)
+        }
     }
 
     /// Returns the settings for a node that continues with the options in effect.
     func currentSettings() -> StartSettings {
         var next = start
-        (next.inputs, next.resolved) = (inputs, active)
+        (next.inputs, next.resolved) = (accepted.inputs, active)
         next.config = start.config.updated(to: active.options)
         next.config.hostname = active.options.hostname
         return next
     }
 
+    // MARK: - Commands
+
+    package func change(_ change: OptionChange?, by author: OptionHistory.Author?)
+        async throws(APIError) -> ConfigChangeModel
+    {
+        try await inTurn { await self.perform(change, by: author) }.mapError(APIError.init).get()
+    }
+
+    package func confirm(_ change: OptionChange?, by author: NodeID) async throws(APIError) {
+        if let error = await inTurn({ await self.keepTrial(change, by: author) }) { throw error }
+    }
+
     /// Runs `body` after all earlier changes. It finishes even if the caller is canceled.
-    private func inTurn(
-        _ body: @escaping @Sendable () async -> Outcome
-    ) async throws(APIError) -> ConfigChangeModel {
+    private func inTurn<Value: Sendable>(_ body: @escaping @Sendable () async -> Value) async
+        -> Value
+    {
         let task = Task { [lastChange] in
-            _ = await lastChange?.value
+            await lastChange?.value
             return await body()
         }
-        lastChange = task
-        return try await task.value.get()
+        lastChange = Task { _ = await task.value }
+        return await task.value
     }
 
-    /// Changes the stored values. Edits of the files wait for a reload.
-    private func store(_ change: OptionChange, saving: Bool) async -> Outcome {
+    private func perform(_ change: OptionChange?, by author: OptionHistory.Author?) async -> Result<
+        ConfigChangeModel, CommandFailure
+    > {
+        let previous = confirmed
         do throws(CommandFailure) {
-            var next = trial?.previous ?? inputs
-            // The file, unlike `inputs`, has a change that was made while the node was starting.
-            let stored =
-                change.unsetAll == true
-                ? StoredOptions() : try readStored()
-            next.sources.stored = try stored.changed(by: change)
-            let resolved = try validate(next.sources, tolerating: inputs.sources)
-            // The next start reads the files as they are now.
-            if var onDisk = try? start.loader.readFiles(after: inputs).sources {
-                onDisk.stored = stored
-                if (try? validate(onDisk)) != nil {
-                    onDisk.stored = next.sources.stored
-                    _ = try validate(onDisk)
+            let next = try propose(change, by: author)
+            if author != nil { try save(next.history) }
+            var result = try await adopt(next, saving: change != nil && author == nil)
+            if author == nil {
+                result.notes += change?.replacedValues(of: previous.options.resolved) ?? []
+            }
+            trial = author.map {
+                Trial(author: $0, change: change, previous: previous, end: .now + trialTime)
+            }
+            if let end = trial?.end {
+                Task {
+                    try? await Task.sleep(until: end)
+                    await inTurn { await self.revertTrial(ending: end) }
                 }
             }
-            let result = try await adopt(next, resolved, saving: saving)
-            trial = nil
+            if change == nil {
+                reloadFailure = nil
+                logger.notice("reloaded the configuration")
+                for note in result.notes { logger.warning("\(note)") }
+            }
             return .success(result)
         } catch {
-            return .failure(APIError(error))
+            if change == nil { recordFailedReload(error.problems) }
+            return .failure(error)
         }
     }
 
-    private func reread() async -> Outcome {
+    private func recordFailedReload(_ problems: [ConfigError]) {
+        for problem in problems { logger.error("cannot reload: \(problem)") }
+        reloadFailure =
+            "the last reload failed, so the node keeps its previous options: "
+            + "\(problems.prefix(1).map(\.description).joined().printable); then run "
+            + "`edgevpn-swift reload`"
+    }
+
+    private func keepTrial(_ change: OptionChange?, by author: NodeID) async -> APIError? {
+        guard let trial, trial.author.id == "\(author)", trial.change == change else {
+            return APIError(
+                .unavailable, "the change was reverted or replaced before it was confirmed",
+                fix: "run the command again")
+        }
         do throws(CommandFailure) {
-            let next = try readAll()
-            let result = try await adopt(next, validate(next.sources), saving: false)
-            (reloadFailure, trial) = (nil, nil)
-            logger.notice("reloaded the configuration")
-            for note in result.notes { logger.warning("\(note)") }
-            return .success(result)
+            try await adopt(accepted, saving: change != nil)
+            self.trial?.previous = nil
+            return nil
         } catch {
-            for problem in error.problems { logger.error("cannot reload: \(problem)") }
-            reloadFailure =
-                "the last reload failed, so the node keeps its previous options: "
-                + "\(error.problems.prefix(1).map(\.description).joined().printable); then run "
-                + "`edgevpn-swift reload`"
-            return .failure(APIError(error))
+            return APIError(error)
         }
     }
 
-    private func readStored() throws(CommandFailure) -> StoredOptions {
-        try StoredOptions(inDirectory: directory.path, fileSystem: directory.fileSystem)
+    private func revertTrial(ending end: ContinuousClock.Instant) async {
+        guard let trial, trial.end == end, trial.previous != nil else { return }
+        let previous = confirmed
+        self.trial = nil
+        logger.audit(
+            "reverting the change by \(trial.author.label), which has not confirmed it",
+            level: .warning)
+        await reapply(previous)
     }
 
-    private func readAll() throws(CommandFailure) -> SettingsLoader.Inputs {
-        var next = try start.loader.readFiles(after: inputs)
-        next.sources.stored = try readStored()
-        return next
+    // MARK: - The mesh
+
+    package func follow(_ mesh: MeshObservation, at now: BootInstant) async {
+        await inTurn { await self.observe(mesh, at: now) }
     }
 
-    /// Resolves `sources`, and checks that the next start would succeed with them.
-    ///
-    /// - Parameter previous: sources whose problems on this machine do not count, so that a port
-    ///   that was taken since does not block unrelated changes.
-    private func validate(
-        _ sources: ConfigSources, tolerating previous: ConfigSources? = nil
-    ) throws(CommandFailure) -> ResolvedOptions {
-        let resolved = try start.loader.resolve(sources)
-        var problems = startProblems(resolved)
-        if !problems.isEmpty, let previous, let old = try? start.loader.resolve(previous) {
-            let known = startProblems(old)
-            problems.removeAll(where: known.contains)
+    private func observe(_ new: MeshObservation, at now: BootInstant) async {
+        let old = exchange(&mesh, with: new)
+        let changed = Set(old.policy.keys).union(new.policy.keys).filter {
+            old.policy[$0] != new.policy[$0]
         }
-        guard problems.isEmpty else { throw .invalid(problems) }
-        return resolved
-    }
-
-    private func startProblems(_ resolved: ResolvedOptions) -> [ConfigError] {
-        var range = start.token.ipv4Range
-        let options = resolved.options
-        let isNewToken = options.token != launched.token || options.tokenFile != launched.tokenFile
-        if isNewToken {
-            do throws(CommandFailure) {
-                range = try start.loader.addressRange(of: options) ?? range
-            } catch {
-                return error.problems
+        for name in changed.sorted() {
+            let values = new.policy[name].map { "sets \(name) to \($0.joined(separator: ", "))" }
+            logger.audit("the access policy \(values ?? "no longer sets \(name)")")
+        }
+        var next = accepted
+        next.history.setRevoked(new.revokedAuthors)
+        // During a trial, a fallback would let the author confirm a change that has cut it off.
+        if let reach = new.reach, trial?.previous == nil {
+            let (configured, expected) = (next.options.configured, next.history.expectedReach)
+            let fallback = next.history.fallback(for: configured)
+            if !fallback.isEmpty { next.schedule.observe(reach, expected: expected, at: now) }
+            // Finding the mesh through a neighbor proves nothing about a new peer.
+            let isPeerProven =
+                fallback[.peer] == nil || configured[.peer].isEmpty || new.hasResponsivePeer
+            if reach >= expected, isPeerProven, !next.schedule.usesFallback,
+                let started = unproven.take(),
+                OptionHistory.connectivityOptions.allSatisfy({
+                    started[$0] == configured[$0]
+                })
+            {
+                next.history.follow(started, isProven: true)
             }
         }
-        let check = StartCheck(resolved)
-        return check.problems(range: range) + check.resourceProblems(besides: launched)
+        if changed.isEmpty, next.history == accepted.history,
+            next.schedule.usesFallback == accepted.schedule.usesFallback
+        {
+            accepted.schedule = next.schedule
+        } else {
+            await reapply(next)
+        }
     }
 
-    private func adopt(
-        _ next: SettingsLoader.Inputs, _ own: ResolvedOptions, saving: Bool
-    ) async throws(CommandFailure) -> ConfigChangeModel {
-        let resolved = addingPolicy(to: own, from: next.sources)
+    // MARK: - Proposing and adopting
+
+    /// - Parameter change: `nil` for a reload.
+    private func propose(_ change: OptionChange?, by author: OptionHistory.Author?)
+        throws(CommandFailure) -> Proposal
+    {
+        var base = confirmed
+        let inputs: SettingsLoader.Inputs
+        if let change {
+            inputs = try validator.applying(change, to: base.inputs, current: base.options.resolved)
+        } else {
+            inputs = try validator.readAll(after: base.inputs)
+            try validator.validate(inputs.sources)
+        }
+        let (old, new) = (base.options.configured, try addingPolicy(to: inputs).configured)
+        base.history.record(
+            change, by: author, from: old, to: new)
+        if change?.options.contains(where: OptionHistory.connectivityOptions.contains) != false {
+            base.schedule = FallbackSchedule()
+        }
+        return try derive(inputs, from: base)
+    }
+
+    private func addingPolicy(to inputs: SettingsLoader.Inputs) throws(CommandFailure)
+        -> EffectiveOptions
+    {
+        EffectiveOptions(
+            try start.loader.resolve(inputs.sources), from: inputs.sources, policy: mesh.policy)
+    }
+
+    private func derive(_ inputs: SettingsLoader.Inputs, from base: Proposal) throws(CommandFailure)
+        -> Proposal
+    {
+        let options = try addingPolicy(to: inputs)
+        var (history, schedule) = (base.history, base.schedule)
+        history.follow(options.configured)
+        history.expect(mesh.reach ?? .lan, with: options.configured)
+        if history.fallback(for: options.configured).isEmpty { schedule = FallbackSchedule() }
+        return Proposal(
+            inputs: inputs, history: history, schedule: schedule,
+            options: options.applying(history, usesFallback: schedule.usesFallback))
+    }
+
+    private func reapply(_ base: Proposal) async {
+        do throws(CommandFailure) {
+            try await adopt(derive(base.inputs, from: base), saving: false)
+        } catch {
+            for problem in error.problems { logger.error("cannot apply the options: \(problem)") }
+        }
+    }
+
+    private func save(_ history: OptionHistory) throws(CommandFailure) {
+        do throws(StorageError) {
+            if history != savedHistory { try history.save(in: directory) }
+            savedHistory = history
+        } catch {
+            throw CommandFailure(NodeServiceError.storage(error))
+        }
+    }
+
+    @discardableResult
+    private func adopt(_ next: Proposal, saving: Bool) async throws(CommandFailure)
+        -> ConfigChangeModel
+    {
         let file = saving ? OptionsFile.file(in: directory) : nil
         let following: ResolvedOptions
         do throws(NodeServiceError) {
             try wrapStorage { () throws(StorageError) in
-                try file?.stage(OptionsFile.payload(next.sources.stored.values))
+                try file?.stage(OptionsFile.payload(next.inputs.sources.stored.values))
             }
-            following = try await follow(resolved)
+            following = try await follow(next.options.resolved)
         } catch {
             file?.discard()
             throw CommandFailure(error)
@@ -306,14 +363,19 @@ package actor SettingsController: SettingsManager {
         do throws(StorageError) {
             try file?.commit()
         } catch {
-            try? file?.store(OptionsFile.payload((trial?.previous ?? inputs).sources.stored.values))
+            try? file?.store(OptionsFile.payload(confirmed.inputs.sources.stored.values))
             if !changed.isEmpty { try? await apply(active.options) }
             throw CommandFailure(NodeServiceError.storage(error))
         }
-        (inputs, desired, active) = (next, resolved, following)
+        // A full disk must not keep a revocation or a policy from applying.
+        try? save(next.history)
+        for finding in next.options.findings where !accepted.options.findings.contains(finding) {
+            logger.warning("\(finding.message)")
+        }
+        (accepted, active) = (next, following)
         let result = ConfigChangeModel(
-            running: true, applied: changed, restartRequired: active.differences(from: desired),
-            notes: start.loader.notes(next, resolved))
+            running: true, applied: changed,
+            restartRequired: active.differences(from: next.options.resolved), notes: notes)
         if !changed.isEmpty { logger.notice("applied \(result.applied.joined(separator: ", "))") }
         if !result.restartRequired.isEmpty {
             logger.notice(

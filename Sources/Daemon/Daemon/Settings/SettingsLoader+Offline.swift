@@ -148,7 +148,8 @@ extension SettingsLoader {
             inputs.sources.stored = try StoredOptions(inDirectory: location.path)
         }
         let known = startProblems(inputs.sources)
-        inputs.sources.stored = try inputs.sources.stored.changed(by: change)
+        inputs.sources.stored = try inputs.sources.stored.changed(
+            by: change, from: inputs.sources.settings)
         let problems = startProblems(inputs.sources)
         let caused = problems.filter { !known.contains($0) }
         guard caused.isEmpty else { throw .invalid(caused) }
@@ -179,9 +180,12 @@ extension SettingsLoader {
 }
 
 extension StoredOptions {
-    func changed(by change: OptionChange) throws(CommandFailure) -> StoredOptions {
+    /// - Parameter current: the settings in effect, whose lists the change may extend.
+    func changed(by change: OptionChange, from current: [NodeOption: Setting])
+        throws(CommandFailure) -> StoredOptions
+    {
         do throws(ConfigErrors) {
-            return try applying(change)
+            return try applying(change.expanded(from: current))
         } catch {
             throw .invalid(error.problems)
         }

@@ -1,5 +1,6 @@
 import Configuration
 import Glibc
+import Logging
 import MeshNode
 import ProcessSupport
 import Storage
@@ -12,6 +13,26 @@ package struct StartSettings: Sendable {
     package internal(set) var loader: SettingsLoader
     package internal(set) var inputs: SettingsLoader.Inputs
     var resolved: ResolvedOptions
+
+    func effective(policy: [String: [String]], _ history: OptionHistory) -> EffectiveOptions {
+        // After a restart within the process, `resolved` is what the previous node ran with.
+        let own = (try? loader.resolve(inputs.sources)) ?? resolved
+        return EffectiveOptions(own, from: inputs.sources, policy: policy).applying(
+            history, usesFallback: false)
+    }
+
+    /// Returns the options that hold from the first packet; `nil` if they equal ``config``.
+    func options(policy: [String: [String]], in directory: StateDirectory, logger: Logger)
+        -> DaemonOptions?
+    {
+        let history = OptionHistory(in: directory) ?? OptionHistory()
+        let active = resolved.following(
+            effective(policy: policy, history).resolved, except: .hostname)
+        guard !active.differences(from: resolved).isEmpty else { return nil }
+        var shared = logger
+        shared.logLevel = active.options.logLevel
+        return active.options
+    }
 }
 
 extension SettingsLoader {

@@ -85,6 +85,8 @@ package struct AccessMachineModel: Codable, Hashable, Sendable {
     package var enforces: Bool = true
     /// Nodes before 0.3.0 omit it.
     package var online: Bool?
+    /// What `access grant` allows it on all machines; absent if nothing.
+    package var granted: [String]?
 
     package init(id: String, hostname: String?, addresses: [String]) {
         self.id = id

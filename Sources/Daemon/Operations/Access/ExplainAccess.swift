@@ -27,8 +27,10 @@ package struct ExplainAccess: NodeOperation {
             }
             return AccessExplanationModel(
                 explainer.explain(
-                    from: try explainer.parties(named: path[0]),
-                    to: try explainer.parties(named: path[1]), service))
+                    from: try explainer.parties(
+                        named: canonicalMachineName(path[0], zone: node.zone)),
+                    to: try explainer.parties(
+                        named: canonicalMachineName(path[1], zone: node.zone)), service))
         } catch {
             throw APIError(.invalid, error.message, fix: error.fix)
         }

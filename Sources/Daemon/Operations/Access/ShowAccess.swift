@@ -16,9 +16,9 @@ package struct ShowAccess: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> AccessModel {
-        let (state, signed, denials, outdated) = await node.runtime.read { node in
+        let (state, log, denials, outdated) = await node.runtime.read { node in
             (
-                AccessState(node), node.adminLog.state.policy, node.recentDenials,
+                AccessState(node), node.adminLog.state, node.recentDenials,
                 Set(node.members.filter { $1.facts.release < .enforcesAccessPolicy }.keys)
             )
         }
@@ -38,6 +38,8 @@ package struct ShowAccess: NodeOperation {
                     state.evaluator?.machine(machine.id, invitedGroups: machine.invitedGroups)
                     .groups
                     ?? []
+                let granted = MachineAccess(rawValue: log.grants[machine.id]?.access ?? 0)
+                if !granted.isEmpty { model.granted = granted.names }
                 model.online = !roster.offline.contains(machine.id)
                 model.enforces = !outdated.contains(machine.id)
                 return model
@@ -48,7 +50,7 @@ package struct ShowAccess: NodeOperation {
                 requestedName: requestedName($0.key), addresses: $0.addresses.map(\.description),
                 member: "\($0.server)", groups: explainer?.groups(ofGuest: $0.key) ?? [])
         }
-        guard let explainer, let signed else { return model }
+        guard let explainer, let signed = log.policy else { return model }
         model.policy = AccessPolicyModel(
             explainer, version: signed.version, content: signed.content)
         model.denials = denials.map { AccessDenialModel($0, explainer, at: SystemClock.boot()) }

@@ -23,6 +23,7 @@ package struct MoveServers: NodeOperation, Codable {
                 .invalid, "from and to must list the same number of machines, and at least one",
                 fix: "specify one agent for each server")
         }
+        try await node.requireWriteAccess(toClusterMachines: from + to)
         let names = zip(from, to).map { (from: $0, to: $1) }
         do throws(ServerMoveError) {
             try await node.runtime.perform { state throws(ServerMoveError) in

@@ -6,7 +6,7 @@ import HTTPAPI
 package struct RemoveMachine: NodeOperation {
     package static let route: Route = "DELETE /v1/cluster/machines/NAME"
 
-    /// The machine's name in the datastore, or a unique hostname.
+    /// The machine's name in the datastore, or in the mesh.
     let machine: String
 
     package init(_ machine: String) { self.machine = machine }
@@ -19,9 +19,11 @@ package struct RemoveMachine: NodeOperation {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
+        try await node.requireWriteAccess(toClusterMachines: [machine])
+        let listed = await node.runtime.read { $0.cluster.listedName(for: machine, $0.machines) }
         do throws(ClusterRemoveError) {
             let name = try await node.runtime.perform { state throws(ClusterRemoveError) in
-                try state.cluster.remove(machine, &state.context)
+                try state.cluster.remove(listed, &state.context)
             }
             return Answer(name: name)
         } catch {

@@ -23,8 +23,11 @@ package struct RestoreCluster: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
         guard let maintenance = node.maintenance else { throw APIError(.notRestorable) }
+        let listed = await node.runtime.read { node in
+            without.map { node.cluster.listedName(for: $0, node.machines) }
+        }
         let command = RestoreCommand(
-            snapshot: snapshot, without: without, allowsForeign: allowForeign ?? false)
+            snapshot: snapshot, without: listed, allowsForeign: allowForeign ?? false)
         try await maintenance.submit(.restore(command))
         return await ShowRestore().perform(on: node)
     }

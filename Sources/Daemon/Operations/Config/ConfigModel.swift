@@ -12,7 +12,8 @@ package struct ConfigModel: Codable, Hashable, Sendable {
 
     /// - Parameter active: what the node runs with; `nil` if it is not running.
     package init(
-        _ desired: ResolvedOptions, active: ResolvedOptions?, files: [String], notes: [String]
+        _ desired: ResolvedOptions, active: ResolvedOptions?,
+        history: OptionHistory = OptionHistory(), files: [String], notes: [String]
     ) {
         let pending = active?.differences(from: desired) ?? []
         running = active != nil
@@ -21,6 +22,9 @@ package struct ConfigModel: Codable, Hashable, Sendable {
         options = NodeOption.allCases.filter { !$0.help.isEmpty || desired.settings[$0] != nil }
             .map { option in
                 var model = OptionModel(option, desired.settings[option])
+                if desired.settings[option]?.source == .set {
+                    model.author = history.author(of: option, in: desired)
+                }
                 model.restartPending = pending.contains(option)
                 if model.restartPending {
                     model.runningValues = active?.settings[option]?.redactedValues
@@ -37,10 +41,12 @@ package struct OptionModel: Codable, Hashable, Sendable {
     package var values: [String]?
     /// A description of the default.
     package var defaultValue: String
-    /// `set`, `flag`, `environment`, `file`, `preset`, `policy` or `default`.
+    /// `set`, `flag`, `environment`, `file`, `preset`, `policy`, `override` or `default`.
     package var source: String
     /// The flag, the variable or `FILE:LINE`; absent for a default.
     package var location: String?
+    /// The machine that stored the value with `set --on`.
+    package var author: OptionHistory.Author?
     /// Whether a running node follows a change of this option.
     package var live: Bool
     /// Whether the node uses another value until it restarts.
@@ -54,7 +60,7 @@ package struct OptionModel: Codable, Hashable, Sendable {
 
     init(_ option: NodeOption, _ setting: Setting?) {
         name = option.rawValue
-        values = setting?.redactedValues
+        values = setting?.shownValues
         defaultValue = option.defaultDescription
         source = setting?.source.rawValue ?? "default"
         location = setting?.location
@@ -110,4 +116,9 @@ package struct ConfigCheckModel: Codable, Hashable, Sendable {
         }
         self.notes = notes
     }
+}
+
+extension Setting {
+    /// `nil` if the setting restores the default.
+    var shownValues: [String]? { values.isEmpty && source == .override ? nil : redactedValues }
 }

@@ -1,20 +1,24 @@
 import Configuration
 import HTTPAPI
 import MeshBase
+import MeshNode
+import Runtime
 
 /// Changes and reports the options of a running node. A change that throws has changed nothing.
 package protocol SettingsManager: Sendable {
-    func change(_ change: OptionChange) async throws(APIError) -> ConfigChangeModel
-    /// Applies a change, or for `nil` the files, and reverts that unless `author` confirms it in time.
-    func attempt(_ change: OptionChange?, by author: NodeID) async throws(APIError)
+    /// Applies a change, or for `nil` the files. A change with an author is reverted unless that
+    /// machine confirms it in time.
+    func change(_ change: OptionChange?, by author: OptionHistory.Author?) async throws(APIError)
         -> ConfigChangeModel
     func confirm(_ change: OptionChange?, by author: NodeID) async throws(APIError)
-    func follow(policy values: [String: [String]]) async
-    func reload() async throws(APIError) -> ConfigChangeModel
+    /// Returns what ``change(_:by:)`` would do.
+    func preview(_ change: OptionChange?) async throws(APIError) -> (
+        before: ResolvedOptions, after: ResolvedOptions
+    )
     func check() async -> ConfigCheckModel
     func show() async -> ConfigModel
-    /// Why some of the configuration on disk is not in effect.
-    var warning: Diagnostic? { get async }
+    /// Why some of the configuration is not in effect, or should be reviewed.
+    var findings: [Diagnostic] { get async }
 }
 
 /// Stores or removes option values, and applies the live ones.
@@ -38,18 +42,11 @@ package struct ChangeConfig: NodeOperation {
     package func perform(on node: RunningNode) async throws(APIError) -> ConfigChangeModel {
         guard change != OptionChange() else {
             throw APIError(
-                .invalid, "the request changes no option", fix: "send set, unset or unsetAll")
+                .invalid, "the request changes no option",
+                fix: "send set, add, remove, unset or unsetAll")
         }
-        guard let author = node.caller else {
-            return try await node.settingsManager().change(change)
-        }
-        // A value that waits for a restart cannot be confirmed.
-        guard change.isLive else {
-            throw APIError(
-                .refused, "another machine can change only options that apply without a restart",
-                fix: "run `edgevpn-swift set` on the machine itself")
-        }
-        return try await node.settingsManager().attempt(change, by: author)
+        try node.authorize(change)
+        return try await node.settingsManager().change(change, by: node.author)
     }
 }
 
@@ -60,8 +57,7 @@ package struct ReloadConfig: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> ConfigChangeModel {
-        guard let author = node.caller else { return try await node.settingsManager().reload() }
-        return try await node.settingsManager().attempt(nil, by: author)
+        try await node.settingsManager().change(nil, by: node.author)
     }
 }
 
@@ -79,15 +75,6 @@ struct ConfirmConfig: NodeOperation {
     func perform(on node: RunningNode) async throws(APIError) -> EmptyAnswer {
         if let author = node.caller { try await node.settingsManager().confirm(change, by: author) }
         return EmptyAnswer()
-    }
-}
-
-extension OptionChange {
-    var isLive: Bool {
-        unsetAll != true
-            && (Array((self.set ?? [:]).keys) + (unset ?? [])).allSatisfy {
-                NodeOption(rawValue: $0)?.isLive == true
-            }
     }
 }
 
@@ -114,7 +101,24 @@ package struct ShowConfig: NodeOperation {
 }
 
 extension RunningNode {
-    fileprivate func settingsManager() throws(APIError) -> any SettingsManager {
+    /// The machine that sent the current request; `nil` for a local client.
+    var author: OptionHistory.Author? {
+        get async {
+            guard let caller else { return nil }
+            return OptionHistory.Author(
+                caller, hostname: await runtime.read { $0.hostnames[caller] } ?? "a member")
+        }
+    }
+
+    func authorize(_ change: OptionChange) throws(APIError) {
+        guard caller != nil, change.options.contains(where: { $0.authority < .remoteCommand })
+        else { return }
+        throw APIError(
+            .refused, "another machine can change only options that apply without a restart",
+            fix: "run `edgevpn-swift set` on the machine itself")
+    }
+
+    func settingsManager() throws(APIError) -> any SettingsManager {
         guard let settings else {
             throw APIError(
                 .unavailable, "this node does not manage its own configuration",

@@ -132,10 +132,11 @@ extension Diagnosis {
         switch (peer.pathState == .probing ? nil : peer.path, peer.via) {
         case (.direct?, nil): return nil
         case (.direct?, let via?):
+            let isProxied = peer.endpoint.flatMap { SocketAddress($0) }?.ip.isPlaceholder == true
+            let location = isProxied ? "through the HTTP proxy" : "at \(peer.endpoint ?? "?")"
             return Diagnostic(
                 .peerOverTCP, .note,
-                "\(name) is connected over \(via.uppercased()) at "
-                    + "\(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
+                "\(name) is connected over \(via.uppercased()) \(location)\(speed)\(why)\(rest)")
         case (.relay?, _):
             let tried = (peer.candidates ?? []).prefix(4).joined(separator: ", ")
             return Diagnostic(

@@ -51,7 +51,7 @@ extension RunningNode {
         details.httpProxyFailure = runtime.httpProxyFailure
         details.serviceFailure = await serviceController?.failure
         details.omittedServices = await serviceController?.omitted
-        if let warning = await settings?.warning { details.warnings.insert(warning, at: 0) }
+        details.warnings.insert(contentsOf: await settings?.findings ?? [], at: 0)
         return await Diagnosis(
             collectingFrom: self, status: await statusModel(status), details: details,
             isProbing: isProbing)

@@ -4,9 +4,10 @@ import HTTPAPI
 import Logging
 import MeshBase
 import MeshNode
+import ProcessSupport
 import Runtime
 
-/// Serves the API calls of other machines, and passes the policy's settings to the node.
+/// Serves the API calls of other machines.
 package struct CallService: Service {
     private let node: RunningNode
     private let logger: Logger
@@ -16,12 +17,6 @@ package struct CallService: Service {
     package func run() async {
         let runtime = node.runtime
         await withDiscardingTaskGroup { group in
-            group.addTask {
-                for await _ in runtime.policyChanges.stream
-                where runtime.options.remoteAccess == .write {
-                    await node.settings?.follow(policy: runtime.read { $0.machines.policyOptions })
-                }
-            }
             for await call in runtime.incomingCalls.stream {
                 group.addTask {
                     let response = await respond(to: call).callBody
@@ -47,18 +42,22 @@ package struct CallService: Service {
         }
         var target = node
         target.caller = call.caller
+        guard RemoteRoutes.isChange(request), let author = await target.author else {
+            return await RemoteRoutes.respond(to: request, on: target)
+        }
+        let summary =
+            "\(author.hostname) (\(author.id)) called \(request.target.prefix { $0 != "?" })"
+        let omitsBody =
+            request.matches(SignKubectlRequest.route) || request.matches(ConfirmConfig.route)
+        // Nothing has validated the body yet, so a mistyped value may be a token.
+        let body = String(decoding: request.body, as: UTF8.self)
+        let arguments = body.split(separator: "\"", omittingEmptySubsequences: false).map {
+            mayHoldToken(String($0)) ? "(redacted)" : withoutPassword(String($0))
+        }
+        logger.audit(omitsBody ? summary : "\(summary) \(arguments.joined(separator: "\""))")
         let response = await RemoteRoutes.respond(to: request, on: target)
-        if RemoteRoutes.requiredAccess(for: request) != .read, !request.matches(ListLogs.route),
-            response.status == 200
-        {
-            let author = await node.runtime.read { $0.hostnames[call.caller] } ?? "a member"
-            let text = String(decoding: request.body, as: UTF8.self)
-            let arguments =
-                request.matches(SignKubectlRequest.route) || request.matches(ConfirmConfig.route)
-                ? "" : " \(text)"
-            logger.notice(
-                "\(author) (\(call.caller)) called \(request.target.prefix { $0 != "?" })\(arguments)"
-            )
+        if response.status != 200 {
+            logger.audit("\(summary), which failed with status \(response.status)")
         }
         return response
     }

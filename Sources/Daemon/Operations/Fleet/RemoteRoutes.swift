@@ -2,6 +2,7 @@ import AccessPolicy
 import Configuration
 import HTTPAPI
 import MeshBase
+import MeshNode
 
 /// The part of the API that other machines can call.
 ///
@@ -12,7 +13,8 @@ package enum RemoteRoutes {
             .read,
             [
                 ListPeers.self, ListSnapshots.self, PingMachine.self, RunDoctor.self,
-                ShowCluster.self, ShowConfig.self, ShowMaintenance.self, ShowServerMove.self,
+                ShowAccess.self, ShowCluster.self, ShowConfig.self, ShowMaintenance.self,
+                ShowServerMove.self,
                 ShowStatus.self,
             ]
         ),
@@ -20,7 +22,8 @@ package enum RemoteRoutes {
             .write,
             [
                 ChangeConfig.self, ConfirmConfig.self, LeaveCluster.self, ListLogs.self,
-                MoveServers.self, RejoinCluster.self, ReloadConfig.self, RemoveMachine.self,
+                MoveServers.self, PlanConfig.self, RejoinCluster.self, ReloadConfig.self,
+                RemoveMachine.self, SaveSnapshot.self,
             ]
         ),
         (.kubectl, [SignKubectlRequest.self]),
@@ -32,15 +35,22 @@ package enum RemoteRoutes {
         return operations.first { $0.types.contains { request.matches($0.route) } }?.access
     }
 
+    /// Whether the request changes the machine, or issues a credential.
+    static func isChange(_ request: APIRequest) -> Bool {
+        requiredAccess(for: request) != .read
+            && ![ListLogs.route, PlanConfig.route].contains(where: request.matches)
+    }
+
+    /// 0.3.0 also responds with this to the routes that it lacks.
+    package static let localOnly: APIError = APIError(
+        .refused, "this operation is not available from another machine",
+        fix: "run it on the machine itself")
+
     /// Returns why a machine with the `granted` access may not send `request` to this node.
     package static func refusal(
         of request: APIRequest, granted: MachineAccess, limit: RemoteAccessLimit
     ) -> APIError? {
-        guard let required = requiredAccess(for: request) else {
-            return APIError(
-                .refused, "this operation is not available from another machine",
-                fix: "run it on the machine itself")
-        }
+        guard let required = requiredAccess(for: request) else { return localOnly }
         guard granted.contains(required) else { return missingGrant(required) }
         guard required == .kubectl || limit == .write || limit == .read && required == .read else {
             return APIError(

@@ -48,7 +48,7 @@ package struct FleetModel: Codable, Hashable, Sendable {
     }
 
     /// Sorted by hostname.
-    package let machines: [Machine]
+    package var machines: [Machine]
     /// Whether the target was the name of one machine.
     package let single: Bool
 }
@@ -85,19 +85,21 @@ struct MachineDirectory: Sendable {
     private(set) var manageable: Set<NodeID> = []
     private let own: NodeID
     private let hostnames: [NodeID: String]
-    private var resolver = MachineResolver(minimumDigits: 4)
+    private var resolver: MachineResolver
 
     @Sendable init(_ node: Node) {
         own = node.configuration.identity.node
         hostnames = node.hostnames
+        resolver = MachineResolver(minimumDigits: 4, zone: node.configuration.zone)
         groups = node.accessEvaluator?.policy.groups.mapValues { _ in [] } ?? [:]
         for id in [own] + node.members.keys {
             let member = node.members[id]
             let requested = member == nil ? node.configuration.hostname : member?.record?.hostname
             resolver.add(
-                id, names: [hostnames[id], requested],
+                id,
+                names: [hostnames[id], requested] + node.machines.addresses(of: id).map { "\($0)" },
                 isOnline: member == nil || member?.state == .alive)
-            for group in node.machines.endpoint(of: id).groups + ["all"] {
+            for group in node.machines.endpoint(of: id).groups + ["all", "everyone"] {
                 groups[group, default: []].insert(id)
             }
             if node.machines.facts(of: id).release >= .servesCalls { manageable.insert(id) }

@@ -65,6 +65,7 @@ extension TrustModel {
         let budget = AdminBudget(log)
         logPercent = budget.logPercent
         quotaPercent = Dictionary(log.admins.map { ("\($0)", budget.quotaPercent(of: $0)) }) { $1 }
+        zone = node.configuration.zone
         unusedInvitation = node.configuration.unusedInvitation?.description
     }
 
@@ -88,6 +89,11 @@ extension TrustModel {
                 }
             }
             if requested != model.hostname { model.requestedHostname = requested }
+            let facts = node.machines.facts(of: member.id)
+            model.addresses = node.machines.addresses(of: member.id).map(\.description)
+            model.routes = facts.offeredNetworks.map(\.description)
+            model.acceptedRoutes = facts.acceptedNetworks.map(\.description)
+            model.offersExit = facts.offeredExit != nil
             model.credential = member.credential.text
             model.role = locations[member.id]?.role
             model.datastoreName = locations[member.id]?.name

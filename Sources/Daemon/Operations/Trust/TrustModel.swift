@@ -50,6 +50,8 @@ package struct TrustModel: Codable, Hashable, Sendable {
     package var quotaPercent: [String: Int]?
     /// The invitation that the node was started with, if it had joined before.
     package var unusedInvitation: String?
+    /// The mesh's DNS zone. Nodes before 0.4.0 omit it.
+    package var zone: String?
 
     package init(meshID: String, node: String, root: String, owner: String) {
         self.meshID = meshID
@@ -88,6 +90,12 @@ package struct TrustMemberModel: Codable, Hashable, Sendable {
     /// The protocol release and the membership certificate. Nodes before 0.3.0 omit them.
     package var release: UInt16?
     package var certificateBase64: String?
+    // Nodes before 0.4.0 omit the following fields.
+    package var addresses: [String]?
+    /// The subnets that the member advertises, and the prefixes within which it accepts routes.
+    package var routes: [String]?
+    package var acceptedRoutes: [String]?
+    package var offersExit: Bool?
 
     package init(id: String, hostname: String?) {
         self.id = id

@@ -50,7 +50,7 @@ private struct ChangeLiveConfig: NodeOperation {
     }
 
     func perform(on node: RunningNode) async throws(APIError) -> ConfigChangeModel {
-        guard change.isLive
+        guard change.options.allSatisfy(\.isLive)
         else {
             throw APIError(
                 .refused, "the web page changes only options that apply without a restart",

@@ -18,16 +18,18 @@ extension MachineDirectory {
             .matches(role(evaluator.policy))
     }
 
-    /// What a member may do on this node.
-    func machineAccess(of caller: NodeID) -> MachineAccess {
+    /// What a member may do on `target`, by default this node.
+    package func machineAccess(of caller: NodeID, on target: NodeID? = nil) -> MachineAccess {
         let granted = MachineAccess(rawValue: rules.state.grants[caller]?.access ?? 0)
         guard let policy = evaluator?.policy else { return granted }
-        return granted.union(policy.access(of: endpoint(of: caller), to: endpoint(of: id)))
+        return granted.union(
+            policy.access(of: endpoint(of: caller), to: endpoint(of: target ?? id)))
     }
 
     /// The option values that the policy sets for this machine.
     package var policyOptions: [String: [String]] {
-        evaluator?.policy.options(for: endpoint(of: id)) ?? [:]
+        guard settings.remoteAccess == .write else { return [:] }
+        return evaluator?.policy.options(for: endpoint(of: id)) ?? [:]
     }
 
     package func endpoint(of node: NodeID) -> AccessEndpoint {
@@ -35,9 +37,9 @@ extension MachineDirectory {
             node, invitedGroups: invitedGroups(of: node))
     }
 
-    func mayBeExit(_ node: NodeID) -> Bool { isListed(node, in: \.exits) }
+    package func mayBeExit(_ node: NodeID) -> Bool { isListed(node, in: \.exits) }
 
-    func mayAdvertise(_ subnet: IPPrefix, _ node: NodeID) -> Bool {
+    package func mayAdvertise(_ subnet: IPPrefix, _ node: NodeID) -> Bool {
         guard let evaluator else { return true }
         return evaluator.mayAdvertise(
             subnet, evaluator.machine(node, invitedGroups: invitedGroups(of: node)))
@@ -60,5 +62,17 @@ extension MachineDirectory {
         evaluator.map { _ in
             Set(([id] + members.keys).filter { isListed($0, in: \.servers) })
         }
+    }
+}
+
+extension NodeParameters {
+    /// What ``MachineDirectory/policyOptions`` will be, for the options with which the node is created.
+    package func policyOptions(in log: AdminLogInstance) -> [String: [String]] {
+        guard settings.remoteAccess == .write, let evaluator = Access(log.state.policy).evaluator
+        else { return [:] }
+        let credential = MembershipRules(self, log: log).credential(of: certificate.delegation)
+        let groups = log.state.groups(of: identity.node, credential: credential)
+        return evaluator.policy.options(
+            for: evaluator.machine(identity.node, invitedGroups: groups))
     }
 }

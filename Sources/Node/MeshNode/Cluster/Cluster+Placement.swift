@@ -18,6 +18,7 @@ extension Cluster {
         else { return }
         var fact = SiteFact(preference: settings.runsDatastore ? settings.clusterRole : .none)
         fact.name = settings.site
+        fact.rejectsRemoteChanges = settings.remoteAccess != .write
         fact.isUnsuitable = settings.isMetered || settings.isEphemeral
         let networks = reachability.interfaces.filter(\.isAnnounced).flatMap(\.prefixes)
             .filter { !$0.address.isLoopback && ($0.address.isIPv4 || !$0.address.isLinkLocal) }
@@ -97,18 +98,41 @@ extension Cluster {
     /// The lease voters change by one node every 20 s, and a move makes two changes.
     private static let leaseVoterLimit: Duration = .seconds(120)
 
+    /// Finds a machine by its name in the datastore or in the mesh.
+    private func machine(named name: String, _ machines: MachineDirectory) -> NodeID? {
+        listedMachines.first { $0.name == name }?.node ?? machines.member(named: name)
+    }
+
+    /// Every machine that a cluster command may select with `name`. The datastore's names start with
+    /// the hostname that a machine had when it joined.
+    package func candidates(for name: String, _ machines: MachineDirectory) -> [NodeID] {
+        let renamed = listedMachines.filter {
+            $0.name.split(separator: "-").dropLast() == name.split(separator: "-")[...]
+        }
+        return ([machine(named: name, machines)] + renamed.map(\.node)).compactMap { $0 }
+    }
+
+    /// Converts a DNS name, an address or a node ID to the machine's name in the datastore. A
+    /// hostname stays, because it may also be that of a previous installation.
+    package func listedName(for text: String, _ machines: MachineDirectory) -> String {
+        guard let id = machine(named: text, machines), machines.hostnames[id] != text else {
+            return text
+        }
+        return listedMachines.first { $0.node == id }?.name ?? text
+    }
+
+    private var listedMachines: [(name: String, node: NodeID?)] {
+        let view = coordinator.view
+        return view.members.map { ($0.name, $0.node) } + view.agents.map { ($0.name, $0.node) }
+    }
+
     /// Starts to move the server role between machines.
     package mutating func moveServers(
         _ names: [(from: String, to: String)], _ machines: MachineDirectory,
         _ context: inout StepContext
     ) throws(ServerMoveError) {
-        let listed = coordinator.view
         func machine(_ name: String) throws(ServerMoveError) -> NodeID {
-            if name == node.description || name == node.short { return node }
-            let found =
-                machines.member(named: name) ?? listed.members.first { $0.name == name }?.node
-                ?? listed.agents.first { $0.name == name }?.node
-            guard let found else { throw .unknown(name) }
+            guard let found = self.machine(named: name, machines) else { throw .unknown(name) }
             return found
         }
         var moves: [ServerMove] = []

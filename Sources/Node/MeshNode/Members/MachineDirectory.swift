@@ -18,6 +18,7 @@ package struct MachineDirectory: Sendable {
     let members: [NodeID: Member]
     let ipv4Range: IPPrefix
     let meshID: [UInt8]
+    let meshName: String
     let rules: MembershipRules
     /// `nil` without an access policy.
     let evaluator: AccessEvaluator?
@@ -45,9 +46,13 @@ package struct MachineDirectory: Sendable {
         node == id ? ownFacts : members[node]?.facts ?? MachineFacts()
     }
 
+    package func addresses(of node: NodeID) -> [IPAddress] {
+        node == id ? [ipv4, ipv6].compactMap { $0 } : members[node]?.addresses ?? []
+    }
+
     /// Finds a member by node ID, unique ID prefix, hostname or overlay address.
     package func member(named text: String) -> NodeID? {
-        let lowered = text.lowercased()
+        let lowered = canonicalMachineName(text, zone: settings.zone(ofMesh: meshName))
         let names = hostnames
         if let exact = names.first(where: { $0.value.lowercased() == lowered })?.key {
             return exact
@@ -60,7 +65,7 @@ package struct MachineDirectory: Sendable {
             .key
         }
         guard lowered.count >= 4 else { return nil }
-        let matches = members.keys.filter { $0.description.hasPrefix(lowered) }
+        let matches = ([id] + members.keys).filter { $0.description.hasPrefix(lowered) }
         return matches.count == 1 ? matches.first : nil
     }
 

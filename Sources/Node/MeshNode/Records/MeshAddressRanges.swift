@@ -9,6 +9,15 @@ package struct OutsideNetwork: Hashable, Sendable {
     package var interface: String
     /// Whether the interface has a carrier. An unplugged interface keeps its addresses.
     package var isLinked: Bool
+    package var source: Source = .host
+
+    package enum Source: Hashable, Sendable {
+        /// An address, or a route that is not known to be announced.
+        case host
+        /// A route from DHCP or a router advertisement.
+        case announcement
+        case anotherMesh
+    }
 
     package init(_ block: IPPrefix, interface: String, isLinked: Bool = true) {
         self.block = block

@@ -126,21 +126,25 @@ extension Records {
         address.priority = hasClusterData ? .used : min(former?.priority ?? .requested, .promised)
         // The datastore's certificates and member list contain the address.
         let isPinned = hasClusterData && former?.priority == .used && former?.ipv4 != fixedIPv4
-        guard fixedIPv4 == nil || isPinned, let kept = former?.ipv4, isUsable(kept) else {
+        guard let kept = former?.ipv4, fixedIPv4 == nil || fixedIPv4 == kept || isPinned,
+            isUsable(kept, isKnownToPeers: !mesh.members.isEmpty)
+        else {
             return claimAddress(mesh, &context)
         }
         address.ipv4 = kept
         // A node that is new or knew no members has not checked its claim for conflicts.
-        if !mesh.members.isEmpty, !isNew || hasClusterData {
+        if fixedIPv4 != kept, !mesh.members.isEmpty, !isNew || hasClusterData {
             address.provenAt = context.now.boot
             address.isSettled = true
         }
         publishRecord(&context)
     }
 
-    /// A datastore's address cannot change, so it is kept even if a local network conflicts.
-    private func isUsable(_ ipv4: IPAddress) -> Bool {
-        plans.current.contains(ipv4) && (plans.conflicts.isEmpty || address.priority > .requested)
+    /// A datastore's address cannot change. Any other address that peers know is kept too, because
+    /// a DHCP server could otherwise take it away by announcing a conflict.
+    private func isUsable(_ ipv4: IPAddress, isKnownToPeers: Bool = false) -> Bool {
+        let conflicts = plans.conflicts.filter { !isKnownToPeers || $0.source == .anotherMesh }
+        return plans.current.contains(ipv4) && (conflicts.isEmpty || address.priority > .requested)
     }
 
     /// Claims the static address, or else the first unclaimed candidate. Claims nothing while a
@@ -212,9 +216,11 @@ extension Records {
         context.act(.addressesChanged(ipv4: address.ipv4, ipv6: ipv6))
     }
 
-    /// Claims an address when a network conflict clears, and releases it when one appears.
+    /// Claims an address when a network conflict clears, and releases an unused one when one appears.
     mutating func reconsiderAddress(_ mesh: MeshView, _ context: inout StepContext) {
-        let isDue = address.ipv4.map { !isUsable($0) } ?? plans.conflicts.isEmpty
+        let isDue =
+            address.ipv4.map { !isUsable($0, isKnownToPeers: !mesh.members.isEmpty) }
+            ?? plans.conflicts.isEmpty
         if isDue { renewAddress(mesh, &context) }
     }
 

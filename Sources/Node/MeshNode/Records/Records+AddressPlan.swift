@@ -87,7 +87,9 @@ extension Records {
     /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
     func addressProblem(_ mesh: MeshView) -> Diagnostic? {
         guard lacksFreeAddress else {
-            return rangeConflict(mesh).map { Diagnostic(.addressRange, .problem, $0) }
+            return rangeConflict(mesh).map {
+                Diagnostic(.addressRange, address.ipv4 == nil ? .problem : .note, $0)
+            }
         }
         let absent = mesh.members.filter { !$1.isPresent && $1.ipv4 != nil }.keys.min()
         let machine = Remedy.Machine(
@@ -111,7 +113,8 @@ extension Records {
         let remedy =
             "remove that route if unused (`\(removal(of: network))`), or renumber that network"
         if address.ipv4 != nil {
-            return "some members are unreachable over IPv4: \(conflict); \(remedy)"
+            return
+                "the mesh takes precedence over a local network: \(conflict); \(remedy), or list it in trusted-network"
         }
         return "no IPv4 address in the mesh: \(conflict); \(remedy)" + otherRemedy(mesh)
     }

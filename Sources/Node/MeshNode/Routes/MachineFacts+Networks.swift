@@ -55,13 +55,6 @@ extension MachineFacts {
     }
 }
 
-extension [IPPrefix] {
-    /// Whether one of these prefixes covers `network`.
-    func cover(_ network: IPPrefix) -> Bool {
-        contains { $0.covers(network) }
-    }
-}
-
 extension IPPrefix {
     fileprivate init?(fact bytes: [UInt8]) {
         var reader = ByteReader(bytes)

@@ -26,7 +26,9 @@ package struct RouteRules: Sendable {
         if let refusal = RouteRules.unconditionalRejection(of: network) { return refusal }
         if let block = mesh.first(where: network.overlaps) { return .mesh(block) }
         if let block = pods.first(where: network.overlaps) { return .pods(block) }
-        if let own = outside.first(where: { $0.block.overlaps(network) }) {
+        if let own = outside.first(where: {
+            $0.source != .announcement && $0.block.overlaps(network)
+        }) {
             return .ownNetwork(own)
         }
         return endpoints.first { network.contains($0.address) }

@@ -74,7 +74,7 @@ struct BootstrapAdvice {
             return Remedy(.configure(option, on: .thisMachine), condition)
         }
         return Remedy(
-            .manual("delete cluster.left in its state directory and restart its node"), condition)
+            .run(.clusterRejoin, on: .thisMachine), condition)
     }
 
     // MARK: - With a founder

@@ -27,6 +27,9 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case ledgerQuarantine = "ledger-quarantine"
     case reloadFailed = "reload-failed"
     case configIgnored = "config-ignored"
+    case optionFallback = "option-fallback"
+    case optionAuthorRevoked = "option-author-revoked"
+    case policySettingIgnored = "policy-setting-ignored"
     case nodeWarning = "node-warning"
 
     case nodePending = "node-pending"
@@ -157,7 +160,8 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
-            .configIgnored, .addressIgnored, .nodeWarning, .notJoined:
+            .configIgnored, .addressIgnored, .nodeWarning, .notJoined, .optionFallback,
+            .optionAuthorRevoked, .policySettingIgnored:
             "node"
         case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
             .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,

@@ -19,9 +19,6 @@ package struct MeshContact: Sendable {
     /// An offline member on which `forget` has an effect. A server must leave the datastore first.
     private var forgettable: Remedy.Machine?
 
-    /// A configured peer responds to a hello or a probe at least once a minute.
-    private static let responseAge: Duration = .seconds(90)
-
     package init(knownPeers: Int = 0, onlinePeers: Int = 0, port: UInt16? = nil) {
         (self.knownPeers, self.onlinePeers, self.port) = (knownPeers, onlinePeers, port)
     }
@@ -36,12 +33,7 @@ package struct MeshContact: Sendable {
         func isRemote(_ id: NodeID) -> Bool { paths.address(of: id).map(paths.isOnLink) == false }
 
         let configured = node.reachability.configured.peers
-        let responding = paths.members(at: configured, now: now, within: Self.responseAge)
-        // A metered node sends no hellos, so the members' own records count too.
-        let hubs = online.filter {
-            responding.contains($0)
-                || !configured.isDisjoint(with: node.members[$0]?.record?.endpoints ?? [])
-        }
+        let hubs = node.configuredPeers(at: now)
         // The peers that a token lists also use that token.
         if hubs.isEmpty, !configured.contains(where: paths.isOwn) {
             unresponsive = configured.sorted()
@@ -64,8 +56,7 @@ package struct MeshContact: Sendable {
     }
 
     private func discoveryFinding(_ addPeer: Remedy.Action) -> Diagnostic? {
-        // A hostname that only an HTTP proxy resolves has a placeholder in 240.0.0.0/8.
-        let hasPlaceholder = unresponsive.contains { $0.ip.isIPv4 && $0.ip.bytes.first == 240 }
+        let hasPlaceholder = unresponsive.contains(where: \.ip.isPlaceholder)
         let addresses = (hasPlaceholder ? ["the configured peer"] : unresponsive.map(\.description))
             .map { Remedy.Machine(nil, name: $0) }
         let contact =

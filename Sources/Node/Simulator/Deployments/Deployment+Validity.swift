@@ -67,7 +67,8 @@ extension Deployment {
         let nat = sites[target.site].nat
         return switch event.kind {
         case .powerCut, .restart, .slowCPU, .sitePowerCut, .accessApply, .revoke, .withdraw,
-            .forget, .setHostname, .setAddress, .reinstall, .destroy, .setMetered, .setRelay:
+            .forget, .setHostname, .setAddress, .reinstall, .destroy, .setMetered, .setRelay,
+            .hostileRoute:
             true
         case .newAddress: nat != .firewall
         case .isolation: usedSites.count > 1
@@ -77,7 +78,7 @@ extension Deployment {
             event.argument.flatMap(machine).map { $0.site != target.site } ?? false
         case .copyHostname: target.index != firstMachine
         case .addGuest: !target.has(.ephemeral) && !earlier.contains { $0.kind == .addGuest }
-        case .clusterLeave, .clusterRemove, .dropClusterOption: isInCluster(target)
+        case .clusterLeave, .clusterRejoin, .clusterRemove, .dropClusterOption: isInCluster(target)
         case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken: token != .meshOnly
         }
     }

@@ -3,6 +3,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
     package enum Kind: String, CaseIterable, Sendable {
         // Faults of a machine
         case powerCut, restart, slowCPU, newAddress
+        /// The machine's DHCP server announces a route to the mesh's whole address range.
+        case hostileRoute
         /// The machine restarts with an empty disk and the same configuration.
         case reinstall
         /// The machine never returns.
@@ -16,6 +18,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         // Operator commands
         case setHostname, setAddress, setMetered, setRelay, addGuest, accessApply
         case revoke, withdraw, forget, clusterLeave, clusterRemove
+        /// `cluster leave`, and then `cluster rejoin`.
+        case clusterRejoin
         // Operator commands for which `machine` selects one of the current servers
         case clusterRestore, clusterUpgrade, clusterMove, rotateServerToken
 
@@ -28,8 +32,11 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         }
         /// Whether no node may log a warning about the cluster.
         var isMaintenance: Bool {
-            [.clusterLeave, .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken]
-                .contains(self)
+            [
+                .clusterLeave, .clusterRejoin, .clusterRestore, .clusterUpgrade, .clusterMove,
+                .rotateServerToken,
+            ]
+            .contains(self)
         }
         var needsAdminKey: Bool { [.revoke, .withdraw, .forget, .accessApply].contains(self) }
         var hasDuration: Bool {

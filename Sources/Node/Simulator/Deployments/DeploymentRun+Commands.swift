@@ -148,6 +148,15 @@ extension DeploymentRun {
         if mayLeave { model.retired.insert(index) }
     }
 
+    func leaveAndRejoinCluster(_ index: Int) throws(DeploymentFailure) {
+        try leaveCluster(index)
+        try converge(completely: true)
+        guard model.retired.remove(index) != nil else { return }
+        if let failure = execute(on: index, { try $0.cluster.rejoin(&$0.context) }) {
+            throw failure
+        }
+    }
+
     /// Switches a machine off permanently, and removes it from the datastore.
     func decommission(_ index: Int) throws(DeploymentFailure) {
         let isListed = model.clusterMachines.contains { $0.index == index }

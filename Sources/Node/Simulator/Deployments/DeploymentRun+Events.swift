@@ -77,6 +77,14 @@ extension DeploymentRun {
             simulation.endStreams(of: machine)
             simulation.move(index)
             model.set(.hub, to: false, on: index)
+        case .hostileRoute:
+            guard let range = simulation.node(of: index)?.ipv4Range else { break }
+            var route = OutsideNetwork(range, interface: "eth0")
+            route.source = .announcement
+            let networks = machine.outsideNetworks
+            simulation.setOutsideNetworks(networks + [route], of: index)
+            try run(seconds: 2 * Self.observationSeconds)
+            simulation.setOutsideNetworks(networks, of: index)
         case .isolation:
             for other in deployment.usedSites where other != machine.site {
                 model.cuts.insert(SiteLink(source: machine.site, destination: other))
@@ -132,6 +140,7 @@ extension DeploymentRun {
             try decommission(index)
             try forget(id(of: index))
         case .clusterLeave: try leaveCluster(index)
+        case .clusterRejoin: try leaveAndRejoinCluster(index)
         case .clusterRemove: try decommission(index)
         case .clusterRestore:
             try maintain(on: server(selectedBy: index)) { simulation.restore(on: $0) }

@@ -1,3 +1,4 @@
+import LinuxIO
 import MeshBase
 import NetAddress
 

@@ -2,14 +2,14 @@ import LinuxIO
 
 /// Runs passes of the reconciler: observe, compare, apply, and again until nothing differs.
 ///
-/// Reading the packet filter takes child processes, and seconds on a large Kubernetes node. It is
+/// Reading other firewalls takes child processes, and seconds on a large Kubernetes node. Rules are
 /// therefore read again only after an event, a change of ours, or the periodic poll.
 struct Convergence {
     /// Enough for the longest chain of changes that wait for each other.
     private static let roundLimit: Int = 12
 
     /// `nil` when out of date.
-    var tables: [NFTable.Name: String]?
+    var tables: [NFTable.Name: NFTable.Outline]?
     /// `nil` when out of date.
     var firewall: HostFirewall?
     /// Whether the last pass depended on the rules of other programs. The first one does, because an
@@ -44,7 +44,7 @@ struct Convergence {
         while true {
             round += 1
             var host = try HostState(readingFor: intent, netlink)
-            host.tables = tables ?? NFTable.listings(for: intent.interface)
+            host.tables = tables ?? NFTable.outlines(of: NFTable.names(for: intent.interface))
             tables = host.tables
             let desired = DesiredState(intent, on: host)
             self.desired = desired
@@ -63,7 +63,7 @@ struct Convergence {
                 }
                 if !desired.isConfined(on: host), failures[.loadTables(desired.tables)] == nil {
                     failures[.loadTables(desired.tables)] = .other(
-                        "nft lists other rules than it loaded; another process may be changing them"
+                        "the kernel has other rules than were loaded; another process may be changing them"
                     )
                 }
                 let status = desired.status(of: host, failures: failures)
@@ -81,7 +81,7 @@ struct Convergence {
                 case .open, .close: firewall = nil
                 default: if failures[change] == nil { continue }
                 }
-                // A program runs once in a pass. Tables that it did not load count as failed.
+                // These run once in a pass. Tables that are then missing count as failed.
                 skipped.insert(change)
             }
         }

@@ -15,13 +15,9 @@ extension HostChange {
             case .addRule(let rule): try netlink.add(rule)
             case .removeRule(let rule): try netlink.remove(rule)
             case .loadTables(let tables):
-                // Declaring a table first makes the deletion succeed if it does not exist.
-                let script = tables.map {
-                    "table \($0.name)\ndelete table \($0.name)\n\($0.definition)"
-                }
-                try runProgram(["nft", "-f", "-"], input: script.joined())
+                try Self.changeTables { () throws(SystemCallError) in try NFTable.load(tables) }
             case .deleteTable(let name):
-                try runProgram(["nft", "delete", "table", name.family, name.table])
+                try Self.changeTables { () throws(SystemCallError) in try NFTable.delete(name) }
             case .open(let command), .close(let command): try runProgram(command)
             case .setSysctl(let sysctl): try Self.set(sysctl, for: intent)
             case .restoreSysctl(let name, let value):
@@ -38,6 +34,17 @@ extension HostChange {
                 ? .missingCapability : error.isDuplicate ? .duplicate : .other(error.reason)
         } catch {
             return error as? ChangeFailure ?? .other("\(error)")
+        }
+    }
+
+    private static func changeTables(_ change: () throws(SystemCallError) -> Void)
+        throws(ChangeFailure)
+    {
+        do {
+            try change()
+        } catch {
+            throw error.isForbidden
+                ? .missingCapability : .other(String(cString: strerror(error.code)))
         }
     }
 

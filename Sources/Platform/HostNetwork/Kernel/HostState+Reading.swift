@@ -2,7 +2,7 @@ import LinuxIO
 import NetAddress
 
 extension HostState {
-    /// Reads everything but the packet filter, which takes child processes.
+    /// Reads everything but the packet filter.
     init(readingFor intent: HostIntent, _ netlink: Netlink) throws(NetlinkError) {
         self.init()
         links = try netlink.interfaces()
@@ -31,26 +31,6 @@ extension Sysctl {
     }
 }
 
-extension NFTable {
-    /// The names of all tables in the kernel.
-    static func allNames() -> [Name] {
-        let families: [UInt8: String] = [
-            1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6",
-        ]
-        return NetlinkEvents.tables().compactMap { family, table in
-            families[family].map { Name(family: $0, table: table) }
-        }
-    }
-
-    static func listings(for interface: String) -> [Name: String] {
-        var listings: [Name: String] = [:]
-        for name in allNames() where names(for: interface).contains(name.table) {
-            listings[name] = output(of: ["nft", "list", "table", name.family, name.table])
-        }
-        return listings
-    }
-}
-
 extension HostFirewall {
     /// The tables of iptables that can drop a packet.
     private static let filterTables: [String] = ["raw", "mangle", "filter"]
@@ -63,6 +43,7 @@ extension HostFirewall {
             output(of: ["nft", "-a", "-t", "list", "ruleset"])
             ?? output(of: ["nft", "-a", "list", "ruleset"])
         var isKnown = ruleset != nil
+        let existing = NFTable.allNames().map(\.description)
         var readThroughIPTables: Set<String> = []
         for (family, program) in [("ip", "iptables"), ("ip6", "ip6tables")] {
             let usesNFT =
@@ -70,7 +51,7 @@ extension HostFirewall {
             var sources = legacyTables(family).map { (usesNFT ? "\(program)-legacy" : program, $0) }
             if usesNFT {
                 sources += filterTables.filter {
-                    ruleset?.contains("table \(family) \($0) ") ?? true
+                    existing.contains("\(family) \($0)")
                 }
                 .map { (program, $0) }
             }

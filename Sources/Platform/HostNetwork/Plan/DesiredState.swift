@@ -6,7 +6,7 @@ import NetAddress
 ///     HostIntent + HostState -> DesiredState -> [HostChange]
 ///
 /// ``ForwardingPlan`` adds what a router needs, and ``PolicyRouting`` what the user of an exit node or
-/// a full tunnel needs. ``IngressPlan`` protects every node from its LAN.
+/// a full tunnel needs. ``IngressPlan`` and ``PinnedRoutes`` protect every node from its LAN.
 package struct DesiredState: Sendable {
     let intent: HostIntent
     package internal(set) var routes: [KernelRoute] = []
@@ -42,7 +42,11 @@ package struct DesiredState: Sendable {
             ForwardingPlan(family, forwarding, intent, host, topology).add(to: &self)
         }
         if let ingress = intent.ingress {
-            tables.append(IngressPlan(ingress, intent, host, topology).table(families))
+            let networks = GuardedNetworks(ingress, intent, host, topology)
+            let plan = IngressPlan(
+                wanted: ingress, intent: intent, networks: networks, topology: topology)
+            tables.append(plan.table(families))
+            PinnedRoutes(wanted: ingress, networks: networks).add(to: &self)
         }
         if intent.opensInput != .never {
             flows.append(.input(from: intent.interface, policy: intent.opensInput))

@@ -66,7 +66,7 @@ extension DesiredState {
         case (.missingCapability, _):
             fix = "run it as root; in a container, pass --cap-add NET_ADMIN"
         case (.missingProgram(let program), _):
-            fix = "install \(program == "nft" ? "nftables" : program)"
+            fix = "install \(program)"
         case (.duplicate, .addRoute(let route)):
             let others = host.routes.filter {
                 $0.destination == route.destination && $0.table == route.table

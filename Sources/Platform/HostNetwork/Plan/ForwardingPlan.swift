@@ -12,7 +12,6 @@ struct ForwardingPlan {
     private let intent: HostIntent
     private let host: HostState
     private let topology: HostTopology
-    private let build: RuleBuilder
     private let mesh: Set<String>
     private let subnets: [PrefixMapping]
     /// The interfaces through which members reach the Internet; empty unless this is an exit node.
@@ -27,7 +26,6 @@ struct ForwardingPlan {
         self.intent = intent
         self.host = host
         self.topology = topology
-        build = RuleBuilder(family: family)
         mesh = [intent.interface]
         subnets = wanted.subnets.filter { $0.lan.family == family }
         exits = wanted.offersExit ? topology.uplinks(family) : []
@@ -37,7 +35,9 @@ struct ForwardingPlan {
         let isRouter = !wanted.subnets.isEmpty || wanted.offersExit
         if isRouter || topology.external.contains(where: forwardsWithoutUs) {
             state.tables.append(
-                NFTable(family, NFTable.mainPrefix + intent.interface, [filter] + translation))
+                NFTable(
+                    NFTable.Family(family), NFTable.mainPrefix + intent.interface,
+                    [filter] + translation))
         }
         state.forwardingSysctls += sysctls
         state.flows += flows
@@ -71,7 +71,7 @@ struct ForwardingPlan {
     /// The interfaces whose incoming packets must be forwarded.
     private var forwarding: Set<String> {
         let outer = subnets.map(interfaces).reduce(exits) { $0.union($1) }.union(downlinks)
-        return outer.isEmpty ? [] : outer.filter(RuleBuilder.isUsable).union(mesh)
+        return outer.isEmpty ? [] : outer.union(mesh)
     }
 
     /// The interfaces that forward only because of us.
@@ -102,84 +102,70 @@ struct ForwardingPlan {
     // MARK: - The table
 
     /// Matches the packets that an exit node forwards to the Internet.
-    private var toInternet: String? {
+    private var toInternet: [NFRule.Statement] {
         let closed = AddressRanges.notInternet + topology.ownNetworks + topology.meshNetworks
-        return build.rule(
-            build.from(mesh), build.to(exits),
-            family == .ipv6 ? build.destination(AddressRanges.ipv6Internet) : "",
-            build.destination(not: closed + closed.compactMap(AddressRanges.nat64)))
+        var conditions: [NFRule.Statement] = [.from(mesh), .to(exits)]
+        if family == .ipv6 { conditions.append(.destination(AddressRanges.ipv6Internet)) }
+        return conditions + [.destination(not: closed + closed.compactMap(AddressRanges.nat64))]
     }
 
     private var filter: NFTable.Chain {
-        let clamp = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
         let isolated = isolated
-        // With br_netfilter, traffic within a bridge passes this hook too.
-        let isolation =
-            isolated.intersection(topology.bridges).sorted().map {
-                build.rule(build.from([$0]), build.to([$0]), "accept")
-            } + [build.rule(build.from(isolated), "oifname != \"\(intent.interface)\" drop")]
+        let isolation: Rules =
+            topology.acceptingBridgedFrames(on: isolated) + [
+                [.from(isolated), .to(not: mesh), .drop]
+            ]
         // Published ports of containers, Kubernetes Services, and 1:1 NAT.
-        let translated: [String?] = ["ct status dnat accept"]
-        let reachable = subnets.filter { !$0.isMapped }.map(\.lan) + wanted.pods
-
-        var rules: [String?] = [
-            build.rule(build.from(mesh), clamp), build.rule(build.to(mesh), clamp),
-            "ct state established,related accept",
+        let translated: Rules = [[.connection(.destinationTranslated), .accept]]
+        var rules: Rules = [
+            [.from(mesh), .clampMSS], [.to(mesh), .clampMSS],
+            [.connection(.establishedOrRelated), .accept],
         ]
         // Docker may start later and publish ports, and it leaves no trace in IPv6's switch.
         rules += family == .ipv4 ? isolation + translated : translated + isolation
-        rules += [
-            build.rule(build.from(mesh), build.destination(reachable), "accept"),
-            build.rule(toInternet, "accept"),
-            build.rule(build.from(mesh), "drop"),
-        ]
-        for subnet in subnets where !wanted.masquerades {
-            rules.append(
-                build.rule(
-                    build.from(interfaces(of: subnet)), build.to(mesh),
-                    build.source([subnet.lan]), "accept"))
+        rules += subnets.filter { !$0.isMapped }.map {
+            [.from(mesh), .to(interfaces(of: $0)), .destination([$0.lan]), .accept]
         }
         rules += [
-            build.rule(
-                build.from(downlinks), build.to(mesh),
-                build.destination(not: topology.meshNetworks), "accept"),
-            build.rule(build.from(topology.external.union(isolated)), build.to(mesh), "drop"),
+            [.from(mesh), .destination(wanted.pods), .accept],
+            toInternet + [.accept],
+            [.from(mesh), .drop],
         ]
-        return NFTable.Chain("forward", "filter hook forward priority 0", rules)
+        for subnet in subnets where !wanted.masquerades {
+            rules.append([.from(interfaces(of: subnet)), .to(mesh), .source([subnet.lan]), .accept])
+        }
+        rules += [
+            [.from(downlinks), .to(mesh), .destination(not: topology.meshNetworks), .accept],
+            [.from(topology.external.union(isolated)), .to(mesh), .drop],
+        ]
+        return NFTable.Chain("forward", hook: .forward, priority: 0, for: [family], rules)
     }
 
     /// The priorities put these chains before those of other programs, since the first match wins.
     private var translation: [NFTable.Chain] {
         let mapped = subnets.filter(\.isMapped)
-        let inbound = mapped.map {
-            build.rule(
-                build.from(mesh), build.destination([$0.advertised]),
-                "dnat to \(replacingPrefix("daddr", with: $0.lan))")
+        let inbound: Rules = mapped.map {
+            [.from(mesh), .destination([$0.advertised]), .translate(.destination, to: $0.lan)]
         }
-        let outbound = mapped.map {
-            build.rule(
-                build.to(mesh), build.source([$0.lan]),
-                build.destination(topology.meshNetworks),
-                "snat to \(replacingPrefix("saddr", with: $0.advertised))")
+        var outbound: Rules = mapped.map {
+            [
+                .to(mesh), .source([$0.lan]), .destination(topology.meshNetworks),
+                .translate(.source, to: $0.advertised),
+            ]
         }
-        let masquerading = [
-            build.rule(
-                build.from(mesh), build.destination(subnets.map(\.lan)),
-                wanted.masquerades ? "masquerade" : "accept"),
-            build.rule(toInternet, "masquerade"),
+        outbound += [
+            [
+                .from(mesh), .destination(subnets.map(\.lan)),
+                wanted.masquerades ? .masquerade : .accept,
+            ],
+            toInternet + [.masquerade],
         ]
         return [
-            NFTable.Chain("prerouting", "nat hook prerouting priority -101", inbound),
             NFTable.Chain(
-                "postrouting", "nat hook postrouting priority 99", outbound + masquerading),
+                "prerouting", .nat, hook: .prerouting, priority: -101, for: [family], inbound),
+            NFTable.Chain(
+                "postrouting", .nat, hook: .postrouting, priority: 99, for: [family], outbound),
         ]
-    }
-
-    /// Bitwise operations work on older kernels than nft's `prefix` keyword, which needs Linux 5.8.
-    private func replacingPrefix(_ field: String, with network: IPPrefix) -> String {
-        let ones: IPAddress = family == .ipv4 ? .v4(.max) : .v6(.max, .max)
-        let hostMask = IPAddress(bytes: ones.masked(to: network.length).bytes.map { ~$0 }) ?? ones
-        return "\(family.keyword) \(field) & \(hostMask) | \(network.address)"
     }
 
     // MARK: - Other firewalls

@@ -71,7 +71,7 @@ extension DesiredState {
     }
 
     func isConfined(on host: HostState) -> Bool {
-        tables.allSatisfy { $0.matches(listing: host.tables[$0.name]) }
+        tables.allSatisfy { $0.outline == host.tables[$0.name] }
     }
 
     /// New addresses come first, because the kernel deletes routes with an interface's last address.
@@ -89,23 +89,32 @@ extension DesiredState {
     /// Routes come before the rules that lead to them, and additions before removals.
     private func routingChanges(_ host: HostState) -> [HostChange] {
         let ownsExitTable = PolicyRouting.ownsExitTable(intent, on: host)
+        let pinned = PinnedRoutes.table(for: intent.interface)
         var present = Set(host.routes.map(\.effect))
         let wanted = Set(routes.map(\.effect))
         let stale = host.routes.filter { route in
             let isOwn =
                 route.table == PolicyRouting.exitTable
-                ? ownsExitTable : route.origin == .node && route.uses(topology.mesh)
+                ? ownsExitTable
+                : route.table == pinned || route.origin == .node && route.uses(topology.mesh)
             return isOwn && !wanted.contains(route.effect)
         }
         let presentRules = Set(host.rules.map(\.effect))
         let staleRules = host.rules.filter {
-            PolicyRouting.owns($0, intent, on: host) && !rules.contains($0.effect)
+            ($0.table == pinned || PolicyRouting.owns($0, intent, on: host))
+                && !rules.contains($0.effect)
         }
-        var changes: [HostChange] = routes.filter { present.insert($0.effect).inserted }
-            .map { .addRoute($0) }
+        let missing = routes.filter { present.insert($0.effect).inserted }
+        // A table holds only one route to a destination.
+        let replaced = stale.filter { old in
+            old.table == pinned
+                && missing.contains { $0.table == pinned && $0.destination == old.destination }
+        }
+        var changes: [HostChange] =
+            replaced.map { .removeRoute($0) } + missing.map { .addRoute($0) }
         changes += rules.filter { !presentRules.contains($0) }.map { .addRule($0) }
         changes += staleRules.map { .removeRule($0) }
-        return changes + stale.map { .removeRoute($0) }
+        return changes + stale.filter { !replaced.contains($0) }.map { .removeRoute($0) }
     }
 
     private func sysctlChanges(_ host: HostState, to wanted: [Sysctl]) -> [HostChange] {

@@ -18,7 +18,10 @@ struct HostTopology {
 
     init(_ host: HostState, _ intent: HostIntent) {
         let mesh = host.link(named: intent.interface)?.index
-        let all = host.routes.filter { $0.table != PolicyRouting.exitTable && $0.kind != .throw }
+        let all = host.routes.filter {
+            $0.table != PolicyRouting.exitTable && !PinnedRoutes.tables.contains($0.table)
+                && $0.kind != .throw
+        }
         let routes = all.filter { !$0.uses(mesh) }
         let routed = all.filter { $0.uses(mesh) && $0.origin != .node }.map(\.destination)
             .filter { !$0.isPartOfDefaultRoute && !AddressRanges.link.cover($0) }
@@ -33,8 +36,11 @@ struct HostTopology {
             links: host.links.map { NetworkLink($0, endpoints: []) }, routes: paths, own: mesh,
             egress: { _ in nil })
         let pods = intent.forwarding?.pods ?? []
+        let podRoutes = routes.filter { pods.cover($0.destination) }
+        let podInterfaces = Set(podRoutes.flatMap { $0.hops.map(\.interface) })
         let inner = topology.containerLinks(among: paths).union(
-            routes.filter { pods.cover($0.destination) }.flatMap { $0.hops.map(\.interface) })
+            links.filter { podInterfaces.contains($0.index) && !$0.mayReachLAN(among: host.links) }
+                .map(\.index))
         external = Set(
             links.filter { link in
                 // Ports of bridges and unconfigured veth pairs come and go with each container.
@@ -45,6 +51,11 @@ struct HostTopology {
     }
 
     var bridges: Set<String> { Set(links.filter { $0.kind == "bridge" }.map(\.name)) }
+
+    /// Rules for the forward hook, which br_netfilter also calls for traffic within a bridge.
+    func acceptingBridgedFrames(on interfaces: Set<String>) -> Rules {
+        bridges.intersection(interfaces).sorted().map { [.from([$0]), .to([$0]), .accept] }
+    }
 
     /// The networks that the machine reaches directly while it uses an exit node.
     var localNetworks: [IPPrefix] {
@@ -76,6 +87,11 @@ struct HostTopology {
 
     /// The routes that carry traffic to a network. Default routes count only if no other covers it.
     func routes(to network: IPPrefix) -> [KernelRoute] {
+        // Another network must not be able to announce that it contains a part of an attached subnet.
+        let attached = links.filter { $0.addresses.map(\.prefix).cover(network) }
+        let routes = routes.filter { route in
+            attached.isEmpty || !route.isAnnounced || attached.contains { route.uses($0.index) }
+        }
         let covering = routes.filter { $0.destination.covers(network) }
         let specific = covering.filter { !$0.destination.isPartOfDefaultRoute }
         let best = Dictionary(grouping: specific.isEmpty ? covering : specific, by: \.table)
@@ -105,4 +121,17 @@ extension KernelRoute {
     }
 
     var hasGateway: Bool { hops.contains { $0.gateway != nil } }
+}
+
+extension NetworkInterface {
+    /// Whether a LAN may be attached. It can announce any route, so its routes prove nothing.
+    fileprivate func mayReachLAN(among links: [NetworkInterface]) -> Bool {
+        switch kind {
+        case "bridge": links.contains { $0.master == index && $0.mayReachLAN(among: []) }
+        // The uplink of a machine that is itself a container.
+        case "veth": ["eth", "en", "lan", "wan", "host"].contains { name.hasPrefix($0) }
+        case "netkit", "tun", "dummy": false
+        default: true
+        }
+    }
 }

@@ -1,4 +1,5 @@
 import LinuxIO
+import MeshNode
 import NetAddress
 
 /// The table that keeps hosts outside the mesh away from its addresses, its pods and the cluster's
@@ -7,118 +8,144 @@ import NetAddress
 /// 1. `addresses` runs before destination NAT, so published ports and NodePorts pass.
 /// 2. `services` runs after it, because a ClusterIP can lead to the API.
 /// 3. `ports` covers the machine's other addresses.
+/// 4. `output` and `forward` drop what a route would send to the LAN instead of the tunnel.
+///
+/// With br_netfilter, the prerouting hook also sees the frames that a bridge passes between other
+/// hosts. Most checks for a bridge therefore wait for `ports` or `forward`.
 struct IngressPlan {
-    private let wanted: IngressIntent
-    private let forwarding: ForwardingIntent
-    private let topology: HostTopology
-    private let intent: HostIntent
-    /// The interfaces on which packets from outside the mesh arrive.
-    private let outside: Set<String>
-    /// The pod networks of all machines, if their traffic uses the mesh.
-    private let pods: [IPPrefix]
-    /// The addresses and networks of `outside` that lie in a protected range. The machine must not
-    /// lose its own LAN to an overlap.
-    private let overlaps: [IPPrefix]
-    private let hasFlannelVXLAN: Bool
+    let wanted: IngressIntent
+    let intent: HostIntent
+    let networks: GuardedNetworks
+    let topology: HostTopology
 
-    /// The devices of CNI plugins on which the packets of other machines' pods arrive.
-    private static let podDevicePrefixes: [String] = [
-        "flannel", "cilium_", "vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "wg-v6.cali",
-        "tunl0", "tun-", "kube-", "antrea-", "ovn", "weave",
-    ]
     private static let flannelPort: UInt16 = 8472
 
-    init(_ wanted: IngressIntent, _ intent: HostIntent, _ host: HostState, _ topology: HostTopology)
-    {
-        (self.wanted, self.intent, self.topology) = (wanted, intent, topology)
-        forwarding = intent.forwarding ?? ForwardingIntent()
-        let stacked = Set(
-            host.links.filter { $0.lower != nil && $0.lower == topology.mesh }.map(\.name))
-        let remotePods = host.routes.filter { route in
-            route.hasGateway && route.origin != .node && !route.destination.isPartOfDefaultRoute
-                && (route.uses(topology.mesh)
-                    || !topology.interfaces(of: [route]).isDisjoint(with: stacked))
-        }.map(\.destination)
-        // flannel's subnet may belong to a cluster that runs on the LAN.
-        let hasPods = wanted.hasKubernetes || !forwarding.pods.isEmpty && !remotePods.isEmpty
-        let outside = topology.external.subtracting(stacked).filter { name in
-            !hasPods || !Self.podDevicePrefixes.contains { name.hasPrefix($0) }
-        }
-        self.outside = outside
-        pods = hasPods ? forwarding.pods + remotePods : []
-        hasFlannelVXLAN = stacked.contains { $0.hasPrefix("flannel") }
-
-        let assigned = host.links.filter { outside.contains($0.name) }.flatMap(\.addresses)
-        let routed = topology.routes.filter {
-            !topology.interfaces(of: [$0]).isDisjoint(with: outside)
-        }
-        let protected = wanted.ranges + pods + [wanted.serviceRange].compactMap { $0 }
-        overlaps = (assigned.map { IPPrefix(host: $0.ip) } + routed.map(\.destination)).filter(
-            protected.cover)
-    }
+    private var forwarding: ForwardingIntent { intent.forwarding ?? ForwardingIntent() }
+    private var bridges: Set<String> { networks.outside.intersection(topology.bridges) }
+    private var pods: [IPPrefix] { networks.localPods + networks.remotePods }
+    /// After an early translation, a packet for a NodePort looks like one that was routed to the pod.
+    private var closedPods: [IPPrefix] { networks.hasEarlyTranslation ? networks.remotePods : pods }
 
     /// - Parameter families: those that the kernel supports.
     func table(_ families: [IPFamily]) -> NFTable {
-        let builders = families.map(RuleBuilder.init)
-        let ports = builders.map { closedPorts($0, to: wanted.hasKubernetes ? $0.anyAddress : nil) }
+        func chain(_ name: String, _ hook: NFTable.Chain.Hook, _ priority: Int32, _ rules: Rules)
+            -> NFTable.Chain
+        {
+            NFTable.Chain(name, hook: hook, priority: priority, for: families, rules)
+        }
         return NFTable(
-            families, NFTable.ingressPrefix + intent.interface,
+            families == [.ipv4] ? .ip : .inet, NFTable.ingressPrefix + intent.interface,
             [
-                NFTable.Chain(
-                    "addresses", "filter hook prerouting priority -140", builders.flatMap(addresses)
-                ),
-                NFTable.Chain(
-                    "services", "filter hook prerouting priority -90",
-                    builders.map { closedPorts($0, to: $0.destination(wanted.ranges)) }),
-                NFTable.Chain(
-                    "ports", "filter hook input priority -10", ports + builders.map(vxlan)),
+                chain("addresses", .prerouting, -140, addresses),
+                chain(
+                    "services", .prerouting, -90, [closingPorts(on: .destination(networks.ranges))]),
+                chain(
+                    "ports", .input, -10,
+                    forgedSources(on: bridges) + ports
+                        + closingPodsOnBridges(closedPods.filter(networks.localPods.cover))),
+                // After destination NAT, this hook would still report the previous interface.
+                chain("output", .output, -140, leaks),
+                chain("forward", .forward, -10, forward),
             ])
     }
 
-    private func addresses(_ build: RuleBuilder) -> [String?] {
-        let from = build.from(outside)
+    private var addresses: Rules {
+        let plain = networks.outside.subtracting(bridges)
         let services = [wanted.serviceRange].compactMap { $0 }
-        // Connection tracking costs throughput, so only machines that have it anyway use it.
-        let isTracking = !pods.isEmpty || !forwarding.subnets.isEmpty
-        var rules = [
-            build.rule(
-                from, build.source(wanted.ranges),
-                build.source(not: overlaps + wanted.trusted.filter(wanted.ranges.cover)), "drop"),
-            build.rule(from, build.source(wanted.trusted), "accept"),
-            build.rule(from, build.source(pods), build.source(not: overlaps), "drop"),
-            build.rule(from, isTracking ? build.anyAddress : nil, "ct direction reply accept"),
+        // Kubernetes translates the addresses of its Services, which no interface has.
+        let received = wanted.hasKubernetes ? networks.ranges + services : networks.meshAddresses
+        let lan = NFRule.Statement.destination(
+            not: networks.lanAddresses.filter(
+                (networks.ranges + networks.remotePods + services).cover))
+        let closed: Rules = [
+            [
+                .from(networks.outside),
+                .destination(
+                    networks.reserved + networks.meshAddresses.filter(networks.shared.cover)),
+                .drop,
+            ],
+            [
+                .from(plain), .destination(networks.ranges + closedPods + services),
+                .destination(not: wanted.overlap.subnets), lan, .drop,
+            ],
+            [
+                .from(bridges), .destination(received), .destination(not: wanted.overlap.subnets),
+                lan, .drop,
+            ],
         ]
-        rules += ["tcp", "udp"].map {
-            build.rule(from, build.source(wanted.dnsClients), "\($0) dport 53 accept")
+        return forgedSources(on: plain) + exemptions(on: networks.outside) + closed
+    }
+
+    private var forward: Rules {
+        topology.acceptingBridgedFrames(on: bridges) + forgedSources(on: bridges) + leaks
+            + closingPodsOnBridges(closedPods)
+    }
+
+    private func closingPodsOnBridges(_ pods: [IPPrefix]) -> Rules {
+        guard !pods.isEmpty else { return [] }
+        return exemptions(on: bridges) + [
+            [.from(bridges), .connection(.destinationTranslated), .accept],
+            [.from(bridges), .destination(pods), .drop],
+        ]
+    }
+
+    private func forgedSources(on links: Set<String>) -> Rules {
+        dropping(.source, on: links)
+    }
+
+    private var leaks: Rules {
+        dropping(.destination, on: networks.outside)
+    }
+
+    /// Drops the packets on `links` whose address on that side belongs to the mesh.
+    private func dropping(_ side: NFRule.Side, on links: Set<String>) -> Rules {
+        let cases: [(guarded: [IPPrefix], exempt: [IPPrefix])] = [
+            (networks.ranges, networks.shared), (networks.reserved, []), (pods, wanted.trusted),
+        ]
+        return cases.map {
+            [
+                .interface(side, links, isNegated: false),
+                .address(side, $0.guarded, isNegated: false),
+                .address(side, $0.exempt, isNegated: true), .drop,
+            ]
+        }
+    }
+
+    private func exemptions(on links: Set<String>) -> Rules {
+        var rules: Rules = [[.from(links), .source(wanted.trusted), .accept]]
+        // Connection tracking costs throughput, so only machines that have it anyway use it.
+        if !pods.isEmpty || !forwarding.subnets.isEmpty {
+            rules.append([.from(links), .connection(.reply), .accept])
+        }
+        for transport in NFRule.Transport.allCases {
+            rules.append([
+                .from(links), .source(wanted.dnsClients), .port(transport, .destination, [53]),
+                .accept,
+            ])
         }
         for subnet in forwarding.subnets where !forwarding.masquerades {
-            let links = topology.interfaces(of: topology.routes(to: subnet.lan))
-            rules.append(build.rule(build.from(links), build.source([subnet.lan]), "accept"))
+            let attached = topology.interfaces(of: topology.routes(to: subnet.lan))
+            rules.append([.from(attached.intersection(links)), .source([subnet.lan]), .accept])
         }
-        let own = intent.addresses.map { IPPrefix(host: $0.ip) }
-        return rules + [
-            build.rule(
-                from, build.destination(wanted.ranges + pods + services),
-                build.destination(not: overlaps), "drop"),
-            build.rule(
-                from,
-                build.destination(own.filter { overlaps.cover($0) && !overlaps.contains($0) }),
-                "drop"),
+        return rules
+    }
+
+    private var ports: Rules {
+        var rules: Rules = wanted.hasKubernetes ? [closingPorts(on: .destination(not: []))] : []
+        // The kernel decapsulates VXLAN from any interface, whichever one the device sends on.
+        if networks.hasFlannelVXLAN {
+            rules.append([
+                .from(networks.outside), .source(not: wanted.trusted),
+                .port(.udp, .destination, [Self.flannelPort]), .drop,
+            ])
+        }
+        return rules
+    }
+
+    private func closingPorts(on destination: NFRule.Statement) -> [NFRule.Statement] {
+        [
+            .from(networks.outside), destination, .source(not: wanted.trusted),
+            .port(.tcp, .destination, Set(wanted.closedPorts)), .drop,
         ]
-    }
-
-    private func closedPorts(_ build: RuleBuilder, to destination: String?) -> String? {
-        guard !wanted.closedPorts.isEmpty else { return nil }
-        let ports = Set(wanted.closedPorts).sorted().map(String.init).joined(separator: ", ")
-        return build.rule(
-            build.from(outside), destination, build.source(not: wanted.trusted),
-            "tcp dport { \(ports) } drop")
-    }
-
-    /// The kernel decapsulates VXLAN from any interface, whichever one the device sends on.
-    private func vxlan(_ build: RuleBuilder) -> String? {
-        build.rule(
-            build.from(outside), hasFlannelVXLAN ? build.anyAddress : nil,
-            build.source(not: wanted.trusted), "udp dport \(Self.flannelPort) drop")
     }
 }

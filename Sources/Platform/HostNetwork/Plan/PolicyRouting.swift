@@ -18,7 +18,7 @@ struct PolicyRouting {
     let host: HostState
     let topology: HostTopology
 
-    private var build: RuleBuilder { RuleBuilder(family: family) }
+    private var mesh: Set<String> { [intent.interface] }
     private var isIPv4: Bool { family == .ipv4 }
 
     func add(to state: inout DesiredState) {
@@ -51,14 +51,14 @@ struct PolicyRouting {
     }
 
     /// Replies get the mark of their connection, or a strict reverse path filter would drop them.
-    private func connectionMarks(_ mark: UInt32, _ incoming: [String?] = []) -> [NFTable.Chain] {
+    private func connectionMarks(_ mark: UInt32, _ incoming: Rules = []) -> [NFTable.Chain] {
         [
             NFTable.Chain(
-                "restore_mark", "filter hook prerouting priority -150",
-                ["ct mark \(mark) meta mark set ct mark"] + incoming),
+                "restore_mark", hook: .prerouting, priority: -150, for: [family],
+                [[.connectionMark(mark), .restoreMark]] + incoming),
             NFTable.Chain(
-                "save_mark", "filter hook postrouting priority -150",
-                ["meta mark \(mark) ct mark set meta mark"]),
+                "save_mark", hook: .postrouting, priority: -150, for: [family],
+                [[.mark(mark), .saveMark]]),
         ]
     }
 
@@ -71,14 +71,13 @@ struct PolicyRouting {
         state.routes += routes
         guard tunnel.hasRules, !tunnel.routes.isEmpty else { return }
         let own = intent.addresses.map { IPPrefix(host: $0.ip) }
-        let guardRule = build.rule(
-            "iifname != \"\(intent.interface)\"", build.destination(own),
-            "fib saddr type != local drop")
+        let raw = NFTable.Chain(
+            "raw", hook: .prerouting, priority: -300, for: [family],
+            [[.from(not: mesh), .destination(own), .localAddress(.source, isNegated: true), .drop]])
         state.tables.append(
             NFTable(
-                family, NFTable.mainPrefix + intent.interface,
-                [NFTable.Chain("raw", "filter hook prerouting priority -300", [guardRule])]
-                    + connectionMarks(tunnel.table)))
+                NFTable.Family(family), NFTable.mainPrefix + intent.interface,
+                [raw] + connectionMarks(tunnel.table)))
         guard !routes.isEmpty else { return }
         if isIPv4 { state.sysctls.append(Sysctl(name: Sysctl.validMark, value: "1")) }
 
@@ -142,80 +141,83 @@ struct PolicyRouting {
                 mark: ExitIntent.mark, isInverted: true))
         state.tables.append(
             NFTable(
-                family, NFTable.exitPrefix + intent.interface,
+                NFTable.Family(family), NFTable.exitPrefix + intent.interface,
                 tunnelChains(exit) + (exit.blocks ? killSwitch : []) + [dnsRedirection(exit)]))
         state.findings += findings(exit)
     }
 
     private func tunnelChains(_ exit: ExitIntent) -> [NFTable.Chain] {
-        let mesh: Set<String> = [intent.interface]
-        let incoming = "iifname != \"\(intent.interface)\" fib daddr type local"
-        let streams = exit.listensTLS && exit.port != 443 ? "{ \(exit.port), 443 }" : "\(exit.port)"
-        let fromExit = build.rule(build.from(mesh), build.source(not: topology.meshNetworks))
-        let own = intent.addresses.map { IPPrefix(host: $0.ip) }
-        return connectionMarks(
-            ExitIntent.mark,
-            ["udp dport \(exit.port)", "tcp dport \(streams)"].map {
-                "\(incoming) \($0) meta mark set \(ExitIntent.mark)"
-            }) + [
-                // The exit node may only deliver replies from the Internet.
-                NFTable.Chain(
-                    "from_exit", "filter hook prerouting priority -149",
-                    [
-                        build.rule(fromExit, build.source(localNetworks), "drop"),
-                        build.rule(fromExit, "fib saddr type != local ct state new drop"),
-                    ]),
-                // The exit node accepts only this machine's address in the mesh as a source.
-                NFTable.Chain(
-                    "to_exit", "nat hook postrouting priority 99",
-                    [
-                        build.rule(
-                            build.to(mesh), build.source(not: own),
-                            build.destination(not: topology.meshNetworks), "masquerade")
-                    ]),
+        let incoming: Rules = [NFRule.Transport.udp, .tcp].map { transport in
+            let ports: Set<UInt16> =
+                exit.listensTLS && transport == .tcp ? [exit.port, 443] : [exit.port]
+            return [
+                .from(not: mesh), .localAddress(.destination),
+                .port(transport, .destination, ports), .setMark(ExitIntent.mark),
             ]
+        }
+        // The exit node may only deliver replies from the Internet.
+        let fromExit: [NFRule.Statement] = [.from(mesh), .source(not: topology.meshNetworks)]
+        let replies: Rules = [
+            fromExit + [.source(localNetworks), .drop],
+            fromExit + [.localAddress(.source, isNegated: true), .connection(.new), .drop],
+        ]
+        // The exit node accepts only this machine's address in the mesh as a source.
+        let own = intent.addresses.map { IPPrefix(host: $0.ip) }
+        let requests: Rules = [
+            [.to(mesh), .source(not: own), .destination(not: topology.meshNetworks), .masquerade]
+        ]
+        return connectionMarks(ExitIntent.mark, incoming) + [
+            NFTable.Chain("from_exit", hook: .prerouting, priority: -149, for: [family], replies),
+            NFTable.Chain(
+                "to_exit", .nat, hook: .postrouting, priority: 99, for: [family], requests),
+        ]
     }
 
     private var killSwitch: [NFTable.Chain] {
-        let marks = Set(otherMarks.map { "meta mark & \($0.markMask) == \($0.mark) accept" })
-        let allowed = localNetworks + AddressRanges.link
-        let block = build.rule(
-            "oifname != { \"lo\", \"\(intent.interface)\" }", build.destination(not: allowed),
-            "drop")
-        let exempt: [String?] = [
-            "meta mark \(ExitIntent.mark) accept",
-            // A redirected DNS query still has the interface of its first destination.
-            "fib daddr type local accept",
-            isIPv4
-                ? "udp sport 68 udp dport 67 accept"
-                : "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept",
+        let block: Rules = [
+            [
+                .to(not: ["lo", intent.interface]),
+                .destination(not: localNetworks + AddressRanges.link), .drop,
+            ]
         ]
-        // With br_netfilter, traffic within a bridge passes the forward hook too.
-        let bridged = topology.bridges.intersection(topology.external).sorted().map {
-            build.rule(build.from([$0]), build.to([$0]), "accept")
+        var exempt: Rules = [
+            [.mark(ExitIntent.mark), .accept],
+            // A redirected DNS query still has the interface of its first destination.
+            [.localAddress(.destination), .accept],
+            isIPv4
+                ? [.port(.udp, .source, [68]), .port(.udp, .destination, [67]), .accept]
+                : [.neighborDiscovery, .accept],
+        ]
+        for other in otherMarks {
+            let rule: [NFRule.Statement] = [.mark(other.mark, mask: other.markMask), .accept]
+            if !exempt.contains(rule) { exempt.append(rule) }
         }
+        let bridged = topology.acceptingBridgedFrames(on: topology.external)
         return [
             NFTable.Chain(
-                "block_output", "filter hook output priority 0",
-                exempt + marks.sorted() + [block]),
-            NFTable.Chain("block_forward", "filter hook forward priority 0", bridged + [block]),
+                "block_output", hook: .output, priority: 0, for: [family], exempt + block),
+            NFTable.Chain(
+                "block_forward", hook: .forward, priority: 0, for: [family], bridged + block),
         ]
     }
 
     /// A router on the local network would pass DNS queries on to its provider.
     private func dnsRedirection(_ exit: ExitIntent) -> NFTable.Chain {
-        var rules: [String?] = []
+        var rules: Rules = []
         if let direct = exit.directDNSServers,
             let own = intent.addresses.first(where: { IPFamily($0.ip) == family })
         {
+            let redirect = NFRule.Statement.translate(.destination, to: IPPrefix(host: own.ip))
             rules = [
-                "meta mark \(ExitIntent.mark) accept",
-                build.rule(build.to(["lo", intent.interface]), "accept"),
-                build.rule(build.destination(direct.map { IPPrefix(host: $0) }), "accept"),
-                "udp dport 53 dnat to \(own.ip)", "tcp dport 53 dnat to \(own.ip)",
+                [.mark(ExitIntent.mark), .accept],
+                [.to(["lo", intent.interface]), .accept],
+                [.destination(direct.map { IPPrefix(host: $0) }), .accept],
+                [.port(.udp, .destination, [53]), redirect],
+                [.port(.tcp, .destination, [53]), redirect],
             ]
         }
-        return NFTable.Chain("redirect_dns", "nat hook output priority -100", rules)
+        return NFTable.Chain(
+            "redirect_dns", .nat, hook: .output, priority: -100, for: [family], rules)
     }
 
     private func findings(_ exit: ExitIntent) -> [HostFinding] {

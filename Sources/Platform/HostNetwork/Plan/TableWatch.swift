@@ -1,3 +1,5 @@
+import LinuxIO
+
 /// Distinguishes another program's changes to our tables from our own reloads.
 ///
 /// A reload proves nothing, because the desired tables can change and change back within one pass,
@@ -14,7 +16,7 @@ package struct TableWatch {
             confirmed = desired.tables
             return false
         }
-        return !confirmed.allSatisfy { $0.matches(listing: host.tables[$0.name]) }
+        return !confirmed.allSatisfy { $0.outline == host.tables[$0.name] }
     }
 
     /// Call after loading or deleting a table.

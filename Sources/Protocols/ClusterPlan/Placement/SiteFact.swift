@@ -5,7 +5,7 @@ import NetAddress
 ///
 ///     1      layout version, 1
 ///     1      role preference
-///     1      flags; 1 = metered or ephemeral
+///     1      flags; 1 = metered or ephemeral, 2 = rejects remote changes
 ///     1      NAT
 ///     1 + n  the value of `--site`, or empty
 ///     1 + n  the public IPv4 address, or empty
@@ -42,6 +42,8 @@ package struct SiteFact: Hashable, Sendable {
     package var preference: RolePreference
     /// Whether the machine is metered or ephemeral, and so never preferred as a server.
     package var isUnsuitable: Bool = false
+    /// Whether `remote-access` is `read` or `off`.
+    package var rejectsRemoteChanges: Bool = false
     package var nat: NAT = .ordinary
     /// The value of `--site`.
     package var name: String?
@@ -80,7 +82,8 @@ extension SiteFact {
             writer.write(UInt8(clamping: min(items.count, Self.listLimit)))
             for item in items.prefix(Self.listLimit) { write(&writer, item) }
         }
-        writer.write(raw: [1, preference.rawValue, isUnsuitable ? 1 : 0, nat.rawValue])
+        let flags: UInt8 = (isUnsuitable ? 1 : 0) | (rejectsRemoteChanges ? 2 : 0)
+        writer.write(raw: [1, preference.rawValue, flags, nat.rawValue])
         writer.write(shortText: name ?? "")
         writer.write(short: publicAddress?.bytes ?? [])
         list(networks) {
@@ -106,7 +109,8 @@ extension SiteFact {
         }
         guard try reader.readByte() >= 1 else { throw .field("version") }
         preference = RolePreference(rawValue: try reader.readByte()) ?? .agent
-        isUnsuitable = try reader.readByte() & 1 != 0
+        let flags = try reader.readByte()
+        (isUnsuitable, rejectsRemoteChanges) = (flags & 1 != 0, flags & 2 != 0)
         nat = NAT(rawValue: try reader.readByte()) ?? .ordinary
         let text = try reader.readShortText()
         guard text.isEmpty || Self.isValidName(text) else { throw .field("name") }

@@ -14,7 +14,6 @@ import { auditView } from "./views/audit.js";
 import { clusterView } from "./views/cluster.js";
 import { diagnosticsView } from "./views/diagnostics.js";
 import { dnsView } from "./views/dns.js";
-import { fleetView } from "./views/fleet.js";
 import { guestsView } from "./views/guests.js";
 import { machineView } from "./views/machine.js";
 import { machinesView } from "./views/machines.js";
@@ -30,7 +29,6 @@ import { settingsView } from "./views/settings.js";
 const pages = [
   { path: "", title: "Overview", icon: "overview", view: overviewView },
   { path: "machines", title: "Machines", icon: "machine", view: machinesView },
-  { path: "fleet", title: "Fleet", icon: "good", view: fleetView },
   { path: "cluster", title: "Cluster", icon: "server", view: clusterView },
   { path: "diagnostics", title: "Diagnostics", icon: "pulse", view: diagnosticsView },
   { path: "dns", title: "DNS", group: "Network", icon: "globe", view: dnsView },
@@ -98,7 +96,8 @@ function render() {
 
 function frame() {
   const [, path = "", id, tab] = location.hash.split("/");
-  const page = pages.find((candidate) => candidate.path === path) ?? pages[0];
+  // In 0.3.0, a part of the Machines page had its own path.
+  const page = pages.find((candidate) => candidate.path === (path === "fleet" ? "machines" : path)) ?? pages[0];
   document.title = `${page.title} · ${mesh?.self.name ?? "edgevpn-swift"}`;
   return [
     html("button", { class: "button skip", onclick: () => document.querySelector("h1")?.focus() }, "Skip to content"),

@@ -4,6 +4,7 @@ import { Resource } from "./api.js";
 
 /** A browser opens six connections to a server, and the status needs one of them. */
 const concurrentRequests = 4;
+const malformed = "The machine sent a malformed response.";
 /** @type {Map<string, Resource<any>>} by path */
 const resources = new Map();
 
@@ -39,6 +40,19 @@ export function readInTurn(wanted) {
 }
 
 /**
+ * The problems that `doctor` finds on a machine; undefined until it has responded.
+ * @param {string} id
+ */
+export function reportedProblems(id) {
+  try {
+    return readInTurn(remote(id).doctor)?.findings.filter(({ level }) => level === "problem")
+      .map(({ section, text }) => `${section}: ${text}`);
+  } catch (_) {
+    return [malformed];
+  }
+}
+
+/**
  * Another machine can send JSON of any shape, which must not stop the rest of the page.
  * @param {() => import("./dom.js").Content} render
  */
@@ -46,6 +60,6 @@ export function guarded(render) {
   try {
     return render();
   } catch (_) {
-    return "The machine sent a malformed response.";
+    return malformed;
   }
 }

@@ -30,7 +30,10 @@ extension AdminSession {
         return outcome
     }
 
-    package func grant(_ names: [String], to machine: String) async throws -> AdminOutcome {
+    /// - Parameter replaces: whether the machine loses the kinds of access that `names` omits.
+    package func grant(_ names: [String], to machine: String, replaces: Bool) async throws
+        -> AdminOutcome
+    {
         let (member, words) = (
             try trust.member(machine, "grant"), listed(in: names).map { $0.lowercased() }
         )
@@ -40,15 +43,31 @@ extension AdminSession {
                 "grant", "this kind of access does not exist",
                 fix: "use read, write or kubectl, or only none")
         }
-        let (node, access) = (try nodeID(member.id, "grant"), MachineAccess(parsed))
+        let node = try nodeID(member.id, "grant")
+        var access = MachineAccess(parsed)
+        // Read and write are two levels of one kind of access, and kubectl is another kind.
+        for kind in [MachineAccess.write, .kubectl]
+        where !replaces && !parsed.isEmpty && access.isDisjoint(with: kind) {
+            access.formUnion(mesh.grant(of: node).intersection(kind))
+        }
         let summary =
             access.isEmpty
             ? "removed the grant of"
             : "granted \(access.names.joined(separator: " and ")) access to"
-        return try await perform(
-            AdminRequest(
-                "\(summary) \(list([member]))",
-                try sign { signer, _ in try signer.grant(access.rawValue, to: node) }))
+        var request = AdminRequest(
+            "\(summary) \(list([member]))",
+            try sign { signer, _ in try signer.grant(access.rawValue, to: node) })
+        let total = MachineAccess(
+            mesh.applying(request.command.entries).rights(of: [node]).map(\.access))
+        if total != access {
+            let kept = total.names.filter { !access.names.contains($0) }.joined(separator: " and ")
+            request.otherRisks = [
+                AdminRisk(
+                    .none, "the access policy still grants \(member.label) \(kept) access",
+                    fix: "to end that, remove it from the policy's grants")
+            ]
+        }
+        return try await perform(request)
     }
 
     package func removePolicy() async throws -> AdminOutcome {
@@ -103,8 +122,19 @@ extension APIClient {
 }
 
 extension AccessModel {
-    /// The policy as a file that can be applied again, with each machine's groups in comments.
+    /// The policy as a file that can be applied again, with each machine's groups and the grants of
+    /// `access grant` in comments.
     package var text: String {
+        let grants = machines.compactMap { machine in
+            machine.granted.map {
+                "#   \(machine.label) (\(shortID(machine.id))): \(list($0))".printable
+            }
+        }
+        let heading = grants.isEmpty ? [] : ["", "# granted on all machines with `access grant`:"]
+        return ([policyText] + heading + grants.sorted()).joined(separator: "\n")
+    }
+
+    private var policyText: String {
         guard let policy else { return "no access policy is in force, so all traffic is allowed" }
         guard policy.readable else {
             return "this node cannot read access policy version \(policy.version), so it denies "
@@ -128,17 +158,21 @@ extension AccessModel {
         guard !denials.isEmpty else {
             return "this node has denied nothing under the current policy"
         }
-        return table(
-            ["LAST SEEN", "DIRECTION", "FROM", "TO", "SERVICE"],
-            denials.map {
-                [
-                    age($0.lastSeenSeconds), $0.direction.rawValue, $0.sourceName ?? $0.source,
-                    $0.destinationName ?? $0.destination, $0.service ?? "-",
-                ]
-            })
+        return table(AccessDenialModel.header, denials.map(\.row))
     }
 
     private func list(_ groups: [String]) -> String {
         groups.isEmpty ? "-" : groups.joined(separator: ", ")
+    }
+}
+
+extension AccessDenialModel {
+    package static let header: [String] = ["LAST SEEN", "DIRECTION", "FROM", "TO", "SERVICE"]
+
+    package var row: [String] {
+        [
+            age(lastSeenSeconds), direction.rawValue, sourceName ?? source,
+            destinationName ?? destination, service ?? "-",
+        ]
     }
 }

@@ -24,9 +24,14 @@ extension AdminSession {
     /// Dismisses an admin and closes its invitations.
     ///
     /// - Parameter keep: the admin's entries that stay valid, `all` or `none`; `nil` to ask.
-    package func dismiss(_ name: String, keep: [String]?) async throws
-        -> AdminOutcome
-    {
+    package func dismiss(_ name: String, keep: [String]?) async throws -> AdminOutcome {
+        if name.count >= 4, trust.owner.hasPrefix(name.lowercased()) {
+            throw CommandFailure.usageError(
+                "KEY", "this is the owner key, which cannot be dismissed",
+                fix:
+                    "replace it with `edgevpn-swift admin move FILE`, or with `edgevpn-swift admin new` if you have no copy"
+            )
+        }
         try requireOwner()
         // Entries that the node has not received yet would be voided without being shown.
         let latest = try await AdminSession(

@@ -37,6 +37,11 @@ extension AdminSession {
 
         var outcome = try await perform(request, wait: .zero)
         outcome.secrets = Self.secrets(of: Array(exposures.values))
+        // No node knows where keys are stored.
+        outcome.notes.append(
+            "if a revoked machine held the owner key, run `edgevpn-swift admin move FILE` with its backup, or "
+                + "`edgevpn-swift admin new` without one; for another admin key, run `edgevpn-swift admin dismiss KEY`"
+        )
         guard !prompt.isDryRun else { return outcome }
         let reachesOutdated = await publishInLedger(nodes.keys.sorted())
         try await waitForRemoval(of: revoked, within: wait, &outcome)

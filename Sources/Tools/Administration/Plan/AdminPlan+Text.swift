@@ -1,10 +1,11 @@
 import MeshNode
+import Operations
 import ProcessSupport
 
 extension AdminPlan {
     /// One indented line for each change.
     package var lines: [String] {
-        let changes = machineLines + credentialLines + keyLines + clusterLines
+        let changes = machineLines + effectLines + credentialLines + keyLines + clusterLines
         return (changes.isEmpty ? ["no membership, group, role or key changes"] : changes).map {
             "  \($0.printable)"
         }
@@ -20,6 +21,23 @@ extension AdminPlan {
         Dictionary(grouping: machines, by: \.change).map { "\(list($1)): \($0)" }.sorted()
     }
 
+    private var effectLines: [String] {
+        func sorted(_ machines: [AdminOutcome.Machine]) -> String {
+            list(machines.sorted { $0.label < $1.label })
+        }
+        var lines = Dictionary(grouping: settings, by: \.change).map {
+            "\(sorted($1.map(\.machine))): setting \($0.text)"
+        }.sorted()
+        let access = Dictionary(grouping: grants) { grant in
+            let targets =
+                grant.targets.count > 8
+                ? counted(grant.targets.count, "machine") : sorted(grant.targets)
+            return "access \(names(grant.before)) -> \(names(grant.after)) on \(targets)"
+        }
+        lines += access.map { "\(sorted($1.map(\.machine))): \($0)" }.sorted()
+        return lines + routes.map { "\($0.text): \($0.ends ? "ends" : "comes into use")" }
+    }
+
     private var credentialLines: [String] {
         let kept = (locksOut ? credentials.kept : []).map { id in
             let command = id == "token" ? "token close" : "invite close \(shortID(id))"
@@ -27,7 +45,8 @@ extension AdminPlan {
                 "\(credentialName(id)): still admits any machine that has it; to close it, run `edgevpn-swift \(command)`"
         }
         return credentials.removed.map { "\(credentialName($0)): admits no more machines" }
-            + credentials.added.map { "\(credentialName($0)): admits machines" } + kept
+            + newMachines.map { "\(credentialName($0)): admits machines; \($1.text)" }.sorted()
+            + kept
     }
 
     private var keyLines: [String] {
@@ -64,18 +83,23 @@ extension AdminPlan {
 
 extension AdminPlan.Machine {
     fileprivate var change: String {
-        func names(_ items: [String]) -> String {
-            items.isEmpty ? "none" : items.joined(separator: ", ")
-        }
         guard before.status == after.status else {
-            let rights = "; groups \(names(after.groups)); allowed roles \(names(after.roles))"
-            return "\(before.status) -> \(after.status)" + (after.status == .member ? rights : "")
+            return "\(before.status) -> \(after.status)"
+                + (after.status == .member ? "; \(after.text)" : "")
         }
         return [
             ("groups", before.groups, after.groups), ("allowed roles", before.roles, after.roles),
         ]
         .filter { $1 != $2 }.map { "\($0) \(names($1)) -> \(names($2))" }.joined(separator: "; ")
     }
+}
+
+extension MachineRights {
+    fileprivate var text: String { "groups \(names(groups)); allowed roles \(names(roles))" }
+}
+
+private func names(_ items: [String]) -> String {
+    items.isEmpty ? "none" : items.joined(separator: ", ")
 }
 
 extension AdminPlan.PolicyChange {

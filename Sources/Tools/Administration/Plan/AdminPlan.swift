@@ -49,6 +49,11 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
     package let machines: [Machine]
     /// `token` and the invitations, as far as they can admit a new machine.
     package let credentials: SetChange
+    /// By credential, the rights of the machines that it admits, if they are new or change.
+    package let newMachines: [String: MachineRights]
+    package let settings: [SettingChange]
+    package let grants: [GrantChange]
+    package let routes: [RouteChange]
     /// The owner's key and the admin keys.
     package let keys: SetChange
     package let newOwner: String?
@@ -70,6 +75,11 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
         credentials = SetChange(
             from: before.log.openCredentials(at: now).map(\.text),
             to: after.log.openCredentials(at: now).map(\.text))
+        let admitted = before.rightsOfNewMachines(at: now)
+        newMachines = after.rightsOfNewMachines(at: now).filter { admitted[$0] != $1 }
+        let effects = Comparison(
+            before: MemberEffects(before), after: MemberEffects(after), members: before.members)
+        (settings, grants, routes) = (effects.settings, effects.grants, effects.routes)
         keys = SetChange(from: before.keys.map(\.description), to: after.keys.map(\.description))
         newOwner = before.log.owner == after.log.owner ? nil : "\(after.log.owner)"
         policy =

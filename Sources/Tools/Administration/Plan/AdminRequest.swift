@@ -1,3 +1,4 @@
+import AccessPolicy
 import AdminLog
 import Membership
 import MeshBase
@@ -52,7 +53,8 @@ package struct AdminRequest {
     package func risks(of plan: AdminPlan, from before: MeshState, to after: MeshState)
         -> [AdminRisk]
     {
-        sideEffects(plan, before, after) + quorumRisks(plan) + releaseRisks(plan, after)
+        sideEffects(plan, before, after) + accessRisks(plan) + quorumRisks(plan)
+            + releaseRisks(plan, after)
             + otherRisks
     }
 
@@ -90,6 +92,46 @@ package struct AdminRequest {
             }
         }
         return effects.map { AdminRisk(.confirmation, $0, fix: "check that you intend this") }
+    }
+
+    private func accessRisks(_ plan: AdminPlan) -> [AdminRisk] {
+        let leaving = plan.machines.filter(\.isExcluded)
+        var risks = plan.routes.filter { route in
+            route.ends && !leaving.contains { $0.id == route.router.id }
+        }.map {
+            AdminRisk(
+                .none, "\($0.text) ends",
+                fix: "to keep it, check networks, exits and settings in the policy")
+        }
+        for (credential, rights) in plan.newMachines.sorted(by: { $0.key < $1.key })
+        where !rights.access.isEmpty {
+            risks.append(
+                AdminRisk(
+                    .none,
+                    "a machine that joins with \(credentialName(credential)) gets \(rights.access.names.joined(separator: " and ")) access",
+                    fix: "check that you intend this"))
+        }
+        let writers = leaving.filter { $0.before.access.contains(.write) }
+        if !writers.isEmpty {
+            risks.append(
+                AdminRisk(
+                    .none,
+                    "the options that \(list(writers)) set on other machines stay, except for trusted networks",
+                    fix:
+                        "check `edgevpn-swift doctor --on all` and `edgevpn-swift config show --on all`"
+                ))
+        }
+        let users = leaving.filter { $0.before.access.contains(.kubectl) }
+        if !users.isEmpty {
+            risks.append(
+                AdminRisk(
+                    .none,
+                    "the kubectl certificate of \(list(users)) works for up to an hour wherever port 6443 is open outside the mesh",
+                    fix:
+                        "delete its role bindings, or run `edgevpn-swift set --cluster-ports closed` on each server"
+                ))
+        }
+        return risks
     }
 
     private func quorumRisks(_ plan: AdminPlan) -> [AdminRisk] {

@@ -16,12 +16,33 @@ package struct MachineRights: Encodable, Hashable, Sendable {
     /// Both are sorted, and empty unless the machine is a member.
     package var groups: [String] = []
     package var roles: [String] = []
+    /// What its grants allow on any machine. ``roles`` lists it too.
+    var access: MachineAccess = []
+
+    private enum CodingKeys: CodingKey { case status, groups, roles }
+}
+
+extension MachineRights {
+    fileprivate init(_ member: AccessEndpoint, grant: MachineAccess, _ policy: ResolvedPolicy) {
+        let roles = [
+            "agent": policy.agents, "exit node": policy.exits, "server": policy.servers,
+            "subnet router": policy.networks.values.flatMap(\.via),
+        ]
+        let access = grant.union(
+            MachineAccess(policy.grants.filter { member.matches($0.from) }.map(\.access)))
+        self.init(
+            status: .member, groups: member.groups,
+            roles: (roles.filter { member.matches($1) }.keys + access.names.map { "\($0) access" })
+                .sorted(), access: access)
+    }
 }
 
 /// A node's members and admin log, as they are or as a command would leave them.
 package struct MeshState {
     let trust: TrustModel
     private(set) var log: AdminState
+    /// The log under which the members have reported their routes.
+    let reportedLog: AdminState
     private var suspendedJoins: [AdminEntry] = []
     /// The nodes that the ledger revokes.
     private(set) var withdrawn: Set<NodeID> = []
@@ -34,6 +55,7 @@ package struct MeshState {
     package init(_ trust: TrustModel, _ answer: ShowAdminLog.Answer?) throws {
         self.trust = trust
         log = try answer?.state() ?? AdminState(owner: NodeID(.zero))
+        reportedLog = log
         suspendedJoins = try answer?.suspendedBase64.map(decodeEntries) ?? []
         for member in trust.members {
             members[try add(member.id, credential: member.credential)] = member
@@ -94,28 +116,45 @@ package struct MeshState {
             ? .forgotten : .member
     }
 
+    /// Decodes the policy.
+    func makeEvaluator() -> AccessEvaluator {
+        policy.map { AccessEvaluator(content: $0.content) } ?? Self.unrestricted
+    }
+
+    func endpoint(of node: NodeID, _ evaluator: AccessEvaluator) -> AccessEndpoint {
+        evaluator.machine(node, invitedGroups: log.groups(of: node, credential: credentials[node]))
+    }
+
+    /// What `access grant` has given a machine.
+    func grant(of node: NodeID) -> MachineAccess {
+        MachineAccess(rawValue: log.grants[node]?.access ?? 0)
+    }
+
     func rights(of nodes: [NodeID]) -> [MachineRights] {
-        let evaluator = policy.map { AccessEvaluator(content: $0.content) } ?? Self.unrestricted
-        let policy = evaluator.policy
-        let roles = [
-            "agent": policy.agents, "exit node": policy.exits, "server": policy.servers,
-            "subnet router": policy.networks.values.flatMap(\.via),
-        ]
+        let evaluator = makeEvaluator()
         return nodes.map { node in
             guard status(of: node) == .member else {
                 return MachineRights(status: status(of: node))
             }
-            let endpoint = evaluator.machine(
-                node, invitedGroups: log.groups(of: node, credential: credentials[node]))
-            let granted = MachineAccess(
-                policy.grants.filter { endpoint.matches($0.from) }.map(\.access)
-            )
-            .union(MachineAccess(rawValue: log.grants[node]?.access ?? 0))
             return MachineRights(
-                status: .member, groups: endpoint.groups,
-                roles: (roles.filter { endpoint.matches($1) }.keys
-                    + granted.names.map { "\($0) access" }).sorted())
+                endpoint(of: node, evaluator), grant: grant(of: node), evaluator.policy)
         }
+    }
+
+    /// The rights of a machine that would join now, by its credential.
+    func rightsOfNewMachines(at now: WallTime) -> [String: MachineRights] {
+        let evaluator = makeEvaluator()
+        var rights: [String: MachineRights] = [:]
+        for credential in log.openCredentials(at: now) {
+            var groups: Set<String> = []
+            if case .invitation(let issuer) = credential {
+                groups = log.invitation(issuer: issuer)?.terms.groups ?? []
+            }
+            rights[credential.text] = MachineRights(
+                evaluator.machine(NodeID(.zero), invitedGroups: groups), grant: [], evaluator.policy
+            )
+        }
+        return rights
     }
 
     /// Without a policy, every machine may have every role.

@@ -3,7 +3,7 @@ import ProcessSupport
 
 /// The result of a command that added entries to the admin log.
 package struct AdminOutcome: Encodable {
-    package struct Machine: Encodable {
+    package struct Machine: Encodable, Hashable, Sendable {
         package let id: String
         package let hostname: String?
 

@@ -77,6 +77,7 @@ struct PairAcceptDialogue {
         case .send(let bytes, let address): network.send(bytes, to: address)
         case .compare(let words, let host, let address):
             self.words = words
+            if hasTerminal { discardTypeAhead() }
             ask(host, address)
         case .warn(let rivals):
             writeLine(

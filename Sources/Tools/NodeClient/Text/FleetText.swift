@@ -52,6 +52,15 @@ package enum FleetText {
         }
     }
 
+    /// Shows each change and each problem once, with the machines that have it.
+    package static func plan(_ results: [FleetResult<ConfigPlanModel>]) -> [String] {
+        let changes = grouped(results) { $0.result?.changes ?? [] }.map { "\($0): \($1.text)" }
+        let problems = grouped(results) { $0.result?.problems ?? [] }.map {
+            "warning: \($0): \($1.text); \($1.fix)"
+        }
+        return (changes + problems).map(\.printable)
+    }
+
     /// Omits the passed checks, and shows each other finding once.
     package static func doctor(_ results: [FleetResult<[DoctorFinding]>], _ layout: TextLayout)
         -> String

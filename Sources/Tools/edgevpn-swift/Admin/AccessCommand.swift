@@ -1,5 +1,6 @@
 import Administration
 import ArgumentParser
+import NodeClient
 import Operations
 import PolicyFile
 import ProcessSupport
@@ -31,7 +32,7 @@ struct AccessCommand: AsyncParsableCommand {
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
-            abstract: "Print the policy in force as a file, and each machine's groups.")
+            abstract: "Print the policy in force as a file, and each machine's groups and grants.")
 
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
@@ -129,11 +130,22 @@ struct AccessCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "denials", abstract: "List the traffic that this node recently denied.")
 
+        @OptionGroup var targets: TargetOptions
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let access = try await node.client().access()
+            let fleet = try await targets.fleet(node)
+            if let fleet, fleet.single == nil {
+                return try output.show(
+                    fleet: await fleet.map { try await $0.ask(ShowAccess()).denials }
+                ) { results in
+                    let text = FleetText.table(results, AccessDenialModel.header) { $0.map(\.row) }
+                    return text.isEmpty
+                        ? "no node has denied anything under the current policy" : text
+                }
+            }
+            let access = try await (fleet?.single ?? node.client()).access()
             try output.show(access.denials) { access.denialTable }
         }
     }
@@ -141,7 +153,8 @@ struct AccessCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove",
-            abstract: "Remove the policy, which allows all traffic. Requires the admin key.")
+            abstract: "Remove the policy, which allows all traffic. Requires the admin key.",
+            aliases: ["rm", "delete"])
 
         @OptionGroup var admin: AdminOptions
 
@@ -155,15 +168,20 @@ struct AccessCommand: AsyncParsableCommand {
             commandName: "grant",
             abstract: "Let a machine manage all others, or use kubectl. Requires the admin key.",
             discussion:
-                "The command replaces the machine's previous grant. To limit a grant to a group, use "
+                "read and write replace each other, kubectl is granted separately, and none removes "
+                + "both. To limit a grant to a group, use "
                 + "the grants section of the policy instead.")
 
-        @Argument(help: "The machine's hostname, node ID or node ID prefix.")
+        @Argument(help: "The machine's hostname, DNS name, address or node ID.")
         var machine: String
         @Argument(help: "Any of read, write and kubectl, or none.")
         var access: [String]
+        @Flag(help: "Remove the kinds of access that you do not list.")
+        var replace = false
         @OptionGroup var admin: AdminOptions
 
-        func run() async throws { try await admin.run { try await $0.grant(access, to: machine) } }
+        func run() async throws {
+            try await admin.run { try await $0.grant(access, to: machine, replaces: replace) }
+        }
     }
 }

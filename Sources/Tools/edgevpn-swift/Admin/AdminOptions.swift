@@ -28,7 +28,7 @@ struct AdminOptions: ParsableArguments {
     }
 }
 
-/// `--dry-run`, on every command that signs.
+/// `--dry-run`, on every command that has a plan.
 struct DryRunOptions: ParsableArguments {
     @Flag(help: "Show what the command would change, and change nothing.")
     var dryRun = false

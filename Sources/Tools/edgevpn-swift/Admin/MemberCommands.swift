@@ -28,7 +28,7 @@ struct ForgetCommand: AsyncParsableCommand {
         abstract: "Remove a retired machine from lists and DNS. Requires the admin key.",
         discussion: "The machine reappears if its node starts again. To lock it out, use `revoke`.")
 
-    @Argument(help: "The machine's hostname, node ID or node ID prefix.")
+    @Argument(help: "The machine's hostname, DNS name, address or node ID.")
     var machine: String
 
     @OptionGroup var admin: AdminOptions

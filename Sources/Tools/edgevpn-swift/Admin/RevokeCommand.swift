@@ -19,7 +19,7 @@ struct RevokeCommand: AsyncParsableCommand {
               edgevpn-swift revoke gamma --keep alpha,beta --yes
             """)
 
-    @Argument(help: "The machines to revoke, by hostname, node ID or node ID prefix.")
+    @Argument(help: "The machines to revoke, by hostname, DNS name, address or node ID.")
     var machines: [String]
 
     @Option(

@@ -20,7 +20,7 @@ struct WithdrawCommand: AsyncParsableCommand {
               edgevpn-swift withdraw laptop
             """)
 
-    @Argument(help: "The machines to revoke, by hostname, node ID or node ID prefix.")
+    @Argument(help: "The machines to revoke, by hostname, DNS name, address or node ID.")
     var machines: [String] = []
 
     @Option(

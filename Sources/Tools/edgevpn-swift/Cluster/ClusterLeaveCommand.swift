@@ -4,12 +4,11 @@ extension ClusterCommand {
     struct Leave: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "leave",
-            abstract: "Remove this machine from the cluster permanently.",
+            abstract: "Remove this machine from the cluster.",
             discussion: """
                 One of the remaining servers removes this machine from the datastore. This \
                 machine then stops its datastore and renames the data. It stays in the mesh. To \
-                join the cluster again later, delete `cluster.left` from the state directory and \
-                restart the node.
+                join the cluster again later, run `cluster rejoin`.
                 """)
 
         @OptionGroup var node: MachineOptions
@@ -30,9 +29,11 @@ extension ClusterCommand {
                 `cluster leave` on that machine instead. If a removed machine comes back, it \
                 moves its data to a backup directory and joins again. To keep it out of the mesh \
                 as well, use `revoke`.
-                """)
+                """,
+            aliases: ["rm", "delete"])
 
-        @Argument(help: "The machine's name in the datastore, or its hostname.") var machine: String
+        @Argument(help: "The machine's name in the datastore, hostname, address or node ID.")
+        var machine: String
         @OptionGroup var node: MachineOptions
         @OptionGroup var output: OutputOptions
 

@@ -9,7 +9,7 @@ extension ClusterCommand {
                 Use this command when the data on this machine is damaged. The datastore stops, \
                 another server removes this machine, the data is renamed, and the machine joins \
                 again. If the other servers have no quorum, the command changes nothing and exits \
-                with status 3.
+                with status 3. The command also undoes `cluster leave`.
                 """)
 
         @OptionGroup var node: MachineOptions

@@ -16,7 +16,7 @@ extension ClusterCommand {
                 discussion:
                     "The file contains all of the cluster's secrets. It stays until you delete it.")
 
-            @OptionGroup var node: APIOptions
+            @OptionGroup var node: MachineOptions
             @OptionGroup var output: OutputOptions
 
             func run() async throws {

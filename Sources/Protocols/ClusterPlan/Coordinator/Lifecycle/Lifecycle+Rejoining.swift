@@ -36,8 +36,14 @@ extension Lifecycle {
             if role == .server, members(in: mesh).isServerTokenRejected { throw .tokenNotLoaded }
             let reason = "an operator ran `cluster rejoin`"
             beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
+        case .retired:
+            // Archiving also finishes an interrupted leave, and then removes its marker.
+            enter(
+                .archivingData(
+                    generation: mesh.founding.generation, reason: "an operator ran `cluster rejoin`"
+                ), at: now)
         case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
-            .leaving, .retired, .alarmed, .revoked:
+            .leaving, .alarmed, .revoked:
             throw .notInside
         }
     }

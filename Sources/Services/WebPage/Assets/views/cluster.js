@@ -29,8 +29,10 @@ export const isSinglePointOfFailure = (item) => item.code === "critical-site" ||
 
 /** @param {Mesh} mesh @param {string} [href] */
 export function clusterStatistic(mesh, href) {
-  const { health } = mesh.status.cluster;
-  const { up, total } = quorum(mesh);
+  const { up, total, needed } = quorum(mesh);
+  let { health } = mesh.status.cluster;
+  // A machine outside the cluster can judge it only by its servers.
+  if (health === "none" && total) health = up === total ? "healthy" : up >= needed ? "degraded" : "unavailable";
   const servers = total ? `${up} of ${counted(total, "server")} up` : health === "none" ? "Mesh only" : "No server yet";
   return statistic("Cluster", capitalized(health), servers, healthTones[health], href);
 }
@@ -39,11 +41,11 @@ export function clusterStatistic(mesh, href) {
 export function clusterView(mesh) {
   const { cluster } = mesh.status;
   const title = heading("Cluster", "The datastore's servers, and how many failures it can tolerate.");
-  if (cluster.phase === "none") {
+  const { total, needed, spare } = quorum(mesh);
+  if (cluster.phase === "none" && !total) {
     return [title, html("div", { class: "card" },
       empty("This node has no cluster. To bootstrap one, start every node with `--cluster etcd` or `--cluster k3s`."))];
   }
-  const { total, needed, spare } = quorum(mesh);
   return [
     title,
     html("div", { class: "statistics" },

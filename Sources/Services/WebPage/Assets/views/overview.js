@@ -3,14 +3,17 @@ import {
   badge, card, empty, eventList, finding, heading, machineLink, searchField, stateBadge, statistic,
 } from "../components.js";
 import { html } from "../dom.js";
-import { milliseconds, rate } from "../format.js";
+import { counted, milliseconds, rate } from "../format.js";
 import { busyRate, meshMap } from "../map.js";
 import { isReachable, traffic } from "../mesh.js";
+import { reportedProblems } from "../remote.js";
 import { clusterStatistic, findingTones, isSinglePointOfFailure } from "./cluster.js";
 
 /** @typedef {import("../mesh.js").Mesh} Mesh */
 
 const listLimit = 5;
+/** Each query opens a session and runs the probes of `doctor`. */
+const queryLimit = 100;
 let query = "";
 
 /** @param {Mesh} mesh */
@@ -64,19 +67,26 @@ function statistics(mesh) {
 }
 
 /**
- * Lists failed machines, then relayed ones.
+ * Lists failed machines, then those that report problems, then relayed ones.
  * @param {Mesh} mesh
  */
 function attention(mesh) {
   const failed = mesh.peers.filter(({ state }) => state === "down" || state === "suspect");
-  const machines = [...failed, ...mesh.peers.filter(({ state, path }) => state === "up" && path === "relay")];
-  if (!machines.length) return card("Needs attention", empty("No machine is down or relayed."));
-  return card("Needs attention",
-    html("ul", { class: "rows" }, machines.slice(0, listLimit).map((machine) =>
-      html("li", { "data-key": machine.id }, machineLink(machine),
-        machine.state === "up" ? badge(`Relayed by ${machine.peer.relay ?? "a peer"}`, "warning")
-          : stateBadge(machine)))),
-    machines.length > listLimit && html("a", { href: "#/machines" }, `All ${machines.length}`));
+  const up = mesh.peers.filter(({ state }) => state === "up");
+  const counts = new Map([mesh.self, ...up].slice(0, queryLimit).map((m) => [m, reportedProblems(m.id)?.length]));
+  const faulty = [...counts.keys()].filter((machine) => counts.get(machine));
+  const machines = [...new Set([...failed, ...faulty, ...up.filter(({ path }) => path === "relay")])];
+  const unchecked = up.filter((machine) => counts.get(machine) === undefined).length;
+  /** @param {import("../mesh.js").Machine} machine */
+  const reason = (machine) => failed.includes(machine) ? stateBadge(machine)
+    : faulty.includes(machine) ? badge(counted(counts.get(machine) ?? 0, "problem"), "bad")
+      : badge(`Relayed by ${machine.peer.relay ?? "a peer"}`, "warning");
+  return card("Needs attention", [
+    machines.length === 0 ? empty("No machine is down or relayed, or reports a problem.")
+      : html("ul", { class: "rows" }, machines.slice(0, listLimit).map((machine) =>
+        html("li", { "data-key": machine.id }, machineLink(machine), reason(machine)))),
+    unchecked > 0 && html("small", { class: "note" }, `No report from ${counted(unchecked, "machine")}.`),
+  ], machines.length > listLimit && html("a", { href: "#/machines" }, `All ${machines.length}`));
 }
 
 /** @param {Mesh} mesh */

@@ -1,0 +1,109 @@
+import Configuration
+import MeshBase
+import MeshNode
+import NetAddress
+
+/// Predicts the problems that valid options would cause in this mesh.
+package struct OptionReview {
+    package private(set) var problems: [ConfigPlanModel.Problem] = []
+
+    private let old: DaemonOptions
+    private let new: DaemonOptions
+
+    package init(from old: DaemonOptions, to new: DaemonOptions, on node: Node) {
+        (self.old, self.new) = (old, new)
+        if new.hostname != old.hostname,
+            node.members.values.contains(where: {
+                $0.state == .alive && $0.record?.hostname == new.hostname
+            })
+        {
+            reject(
+                "another machine already has the hostname \(new.hostname)",
+                fix: "choose a unique hostname")
+        }
+        if let name = new.exitNode, name != old.exitNode { reviewExitNode(name, node) }
+        reviewRoutes(node)
+        reviewConnectivity()
+        for network in new.trustedNetworks
+        where network.length == 0 && !old.trustedNetworks.cover(network) {
+            warn(
+                "\(network) lets any host on the machine's networks reach its mesh addresses and cluster ports",
+                fix: "list only the hosts that need it")
+        }
+    }
+
+    private mutating func reviewExitNode(_ name: String, _ node: Node) {
+        let exits = node.members.filter { $1.facts.offeredExit != nil }.keys
+        let names = node.hostnames.filter { exits.contains($0.key) }.values.sorted()
+        let fix =
+            names.isEmpty
+            ? "first run `edgevpn-swift set --offer-exit` on the exit node"
+            : "use \(names.prefix(8).joined(separator: " or "))"
+        guard let exit = node.machines.member(named: name) else {
+            return reject("no machine is named \(quoted(name))", fix: fix)
+        }
+        if !exits.contains(exit) {
+            reject("\(name) is not an exit node", fix: fix)
+        } else if !node.machines.mayBeExit(exit) {
+            reject(
+                "the access policy does not allow \(name) to be an exit node",
+                fix: "add it to exits")
+        } else if node.members[exit]?.state != .alive {
+            warn("the exit node \(name) is offline", fix: "start it")
+        }
+    }
+
+    private mutating func reviewRoutes(_ node: Node) {
+        let (machines, own) = (node.machines, node.configuration.identity.node)
+        for route in new.offeredNetworks where !old.offeredNetworks.contains(route) {
+            if let range = machines.meshPrefixes.first(where: route.overlaps) {
+                reject(
+                    "\(route) overlaps the mesh's address range \(range)",
+                    fix: "advertise it under another prefix, as LAN=ADVERTISED")
+            } else if !machines.mayAdvertise(route, own) {
+                warn(
+                    "the access policy does not allow the route \(route)", fix: "add it to networks"
+                )
+            }
+        }
+        for route in old.offeredNetworks where !new.offeredNetworks.cover(route) {
+            warn(
+                "the route \(route) is no longer advertised",
+                fix: "to keep the present routes, use `set --add`")
+        }
+        for route in node.routedSubnets
+        where old.acceptedNetworks.cover(route) && !new.acceptedNetworks.cover(route) {
+            warn(
+                "the route \(route) is in use, and is no longer accepted",
+                fix: "to keep it, use `set --add`")
+        }
+        if old.offersExit, !new.offersExit {
+            warn(
+                "machines that use this exit node lose their Internet access",
+                fix: "change their exit-node")
+        } else if new.offersExit, !old.offersExit, !machines.mayBeExit(own) {
+            warn("the access policy does not allow this exit node", fix: "add it to exits")
+        }
+    }
+
+    private mutating func reviewConnectivity() {
+        for peer in old.peers where !new.peers.contains(peer) {
+            warn(
+                "the node no longer contacts \(peer) after a restart",
+                fix: "to keep that peer, use `set --add`")
+        }
+        if old.settings.relayBudget != .off, new.settings.relayBudget == .off {
+            warn(
+                "the node stops relaying and accepts no TCP connections",
+                fix: "check that no machine depends on it")
+        }
+    }
+
+    private mutating func warn(_ text: String, fix: String) {
+        problems.append(.init(text, fix: fix))
+    }
+
+    private mutating func reject(_ text: String, fix: String) {
+        problems.append(.init(text, fix: fix, requiresForce: true))
+    }
+}

@@ -1,0 +1,36 @@
+import AccessPolicy
+import NetAddress
+import PathDiscovery
+
+/// How a machine shares the mesh's IPv4 range with subnets that it is attached to.
+///
+/// The machine needs its gateway and its DNS server, so the subnets stay reachable. The addresses
+/// that the mesh uses still belong to the tunnel. The IPv6 prefix is random, so no LAN needs it.
+package struct RangeOverlap: Codable, Hashable, Sendable {
+    package var subnets: [IPPrefix]
+    /// The addresses of machines, guests and Services within ``subnets``, sorted.
+    package var addressesInUse: [IPAddress]
+
+    package init(subnets: [IPPrefix] = [], addressesInUse: [IPAddress] = []) {
+        (self.subnets, self.addressesInUse) = (subnets, addressesInUse)
+    }
+}
+
+extension Node {
+    package var rangeOverlap: RangeOverlap {
+        let subnets = reachability.interfaces.flatMap { zip($0.addresses, $0.prefixes) }
+            .filter { ipv4Range.contains($0.0) }.map { ipv4Range.covers($1) ? $1 : ipv4Range }
+            .compacted
+        guard ipv4 != nil, !subnets.isEmpty else { return RangeOverlap() }
+        let directory = AccessDirectory(machines, routes, services, guests, cluster)
+        var used = machines.reservedIPv4s.union(directory.guests.flatMap(\.addresses))
+        used.formUnion(directory.services.map(\.prefix.address))
+        // The last address of a subnet is a common choice for its gateway.
+        if cluster.serviceAddress(in: ipv4Range) == nil {
+            used = used.filter { $0 != Cluster.serviceAddress(in: ipv4Range) }
+        }
+        return RangeOverlap(
+            subnets: subnets,
+            addressesInUse: used.filter { subnets.cover(IPPrefix(host: $0)) }.sorted())
+    }
+}

@@ -1,0 +1,19 @@
+import LinuxIO
+
+/// The node's own tables. The interface's name follows each prefix.
+extension NFTable {
+    static let mainPrefix: String = "edgevpn-swift-"
+    static let exitPrefix: String = "edgevpn-exit-"
+    static let ingressPrefix: String = "edgevpn-ingress-"
+    static let prefixes: [String] = [mainPrefix, exitPrefix, ingressPrefix]
+
+    /// The names of all tables that may belong to an interface.
+    static func names(for interface: String) -> [String] { prefixes.map { $0 + interface } }
+}
+
+extension NFTable.Name {
+    var isIngress: Bool { table.hasPrefix(NFTable.ingressPrefix) }
+}
+
+/// The statements of each rule of a chain, for any address family.
+typealias Rules = [[NFRule.Statement]]
