@@ -128,7 +128,9 @@ struct RemoteChangeTests {
         #expect(machine.applied.withLock { $0.isEmpty })
         try await node.changeRemotely(change)
         #expect(try machine.stored() == ["trusted-network": ["192.0.2.2", "192.0.2.3"]])
-        for invalid in [["relay": ["1M"]], ["peer": ["no port"]]] {
+        for invalid in [
+            ["relay": ["1M"]], ["peer": ["no port"]], ["trusted-network": ["192.0.2.9"]],
+        ] {
             change.remove = invalid
             await #expect(throws: APIError.self) { try await node.change(change) }
         }

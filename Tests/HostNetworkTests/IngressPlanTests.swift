@@ -89,6 +89,12 @@ import Testing
         }
     }
 
+    @Test("A container's own uplink is guarded even without an address")
+    func uplinkWithoutAddress() throws {
+        let host = try HostState(links: "eth1 veth\nveth0a1b2c3d veth\nevpn tun", routes: "")
+        #expect(rules(try node(), on: host).first?.hasPrefix(#"iifname { "eth1" } "#) == true)
+    }
+
     @Test("A range in which the machine has no address is not guarded")
     func unusedRange() throws {
         var intent = try node()

@@ -135,7 +135,7 @@ struct StatusOutputTests {
         "wait-for reports what keeps a condition from being met",
         arguments: [
             ("peers:1", nil), ("peers:2", "1 peer is alive"), ("machine:beta", nil),
-            ("machine:gamma", "its state is dead"), ("cluster", "no quorum"),
+            ("machine:gamma", "it is a member, but does not respond"), ("cluster", "no quorum"),
             ("machine:web", "no machine with that name has been discovered"),
         ] as [(String, String?)])
     func waitForReportsBlocker(condition: String, obstacle: String?) throws {

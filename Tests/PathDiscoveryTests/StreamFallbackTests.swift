@@ -73,6 +73,23 @@ func refusedTCP() {
     #expect((1...40).contains(later.count), "\(later.count)")
 }
 
+@Test("Members whose connections time out do not delay the attempts to a configured peer")
+func timeoutsDoNotStarveThePeer() {
+    var (alone, crowded) = (Bench(), Bench())
+    for host: UInt32 in 1...6 {
+        crowded.finder.addCandidate(
+            SocketAddress(ip: .v4(0x2D13_0000 + host), port: 7_001), source: .member,
+            at: crowded.now)
+    }
+    func attempts(_ bench: inout Bench) -> Int {
+        bench.pass(.seconds(10)) { $0.ip == world.ip ? .failed($0, $1) : nil }.count {
+            $0.address == world
+        }
+    }
+    let counts = [attempts(&alone), attempts(&crowded)]
+    #expect(counts[0] > 2 && counts[1] == counts[0])
+}
+
 @Test("At most two streams are opened")
 func twoStreams() {
     var bench = Bench()

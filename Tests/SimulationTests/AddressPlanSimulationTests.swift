@@ -93,6 +93,8 @@ struct AddressPlanSimulationTests {
         world.run(until: world.now + .seconds(10))
         #expect(world.node(of: 1)?.ipv4 == address)
         #expect(world.node(of: 1)?.warnings.count == 1)
+        let overlap = world.node(of: 1)?.rangeOverlap(trusted: [Self.plan.block])
+        #expect(overlap?.addressesInUse == [0, 1].compactMap { world.node(of: $0)?.ipv4 }.sorted())
     }
 
     @Test("A machine releases its address while another mesh has the range, and regains it")

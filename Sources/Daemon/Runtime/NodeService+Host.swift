@@ -98,7 +98,7 @@ extension HostIntent {
 extension IngressIntent {
     package init(_ options: DaemonOptions, _ node: Node) {
         self.init(ranges: node.machines.meshPrefixes)
-        overlap = node.rangeOverlap
+        overlap = node.rangeOverlap(trusted: options.trustedNetworks)
         trusted = options.trustedNetworks
         dnsClients = options.dnsClients.networks
         guard options.clusterRole != .none else { return }

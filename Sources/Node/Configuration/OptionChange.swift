@@ -53,28 +53,35 @@ package struct OptionChange: Codable, Hashable, Sendable {
                         fix: "set it without --add and --remove")
                 ])
             }
-            lists[name] = option.editing(
-                lists[name] ?? current[option]?.values, adding: add?[name] ?? [],
-                removing: remove?[name] ?? [])
+            let old =
+                lists[name] ?? current[option]?.values
+                ?? (option == .dnsClient ? ["containers"] : [])
+            let new = try option.editing(
+                old, adding: add?[name] ?? [], removing: remove?[name] ?? [])
+            // Storing an unchanged list would hide later changes to the files and the policy.
+            if new != old { lists[name] = new }
         }
         return OptionChange(set: lists, unset: unset, unsetAll: unsetAll)
     }
 }
 
 extension NodeOption {
-    /// - Parameter values: `nil` for the default.
-    fileprivate func editing(
-        _ values: [String]?, adding added: [String], removing removed: [String]
-    ) -> [String] {
-        // Values are compared by their effect, because `192.0.2.1` and `192.0.2.1/32` are the same.
-        var excluded = Set(removed.map { DaemonOptions(self, [$0]) })
-        let present = (values ?? (self == .dnsClient ? ["containers"] : [])).filter {
-            !["off", "none"].contains($0)
+    /// Compares values by their effect, because `192.0.2.1` and `192.0.2.1/32` are the same.
+    fileprivate func editing(_ values: [String], adding added: [String], removing removed: [String])
+        throws(ConfigErrors) -> [String]
+    {
+        func effect(_ value: String) -> DaemonOptions { DaemonOptions(self, [value]) }
+        let present = values.filter { !["off", "none"].contains($0) }
+        let known = Set(present.map(effect))
+        if let missing = removed.first(where: { !known.contains(effect($0)) }) {
+            throw ConfigErrors([
+                ConfigError(
+                    path: "set \(flag)", message: "the list does not contain \(quoted(missing))",
+                    fix: "`edgevpn-swift config show` lists its values")
+            ])
         }
+        var excluded = Set(removed.map(effect))
         // An invalid value stays in the list, so that resolving reports it.
-        return (present + added).filter {
-            !accepts($0) || excluded.insert(DaemonOptions(self, [$0])).inserted
-        }
-            + removed.filter { !accepts($0) }
+        return (present + added).filter { !accepts($0) || excluded.insert(effect($0)).inserted }
     }
 }

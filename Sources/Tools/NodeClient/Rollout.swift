@@ -37,12 +37,17 @@ package struct Rollout: Sendable {
             guard change?.add == nil, change?.remove == nil else {
                 throw APIClientError.answered(
                     APIError(
-                        .unavailable, "its release has no --add and --remove",
+                        .unavailable,
+                        "this node or that one runs a release without --add and --remove",
                         fix: "upgrade it, or set the whole list"))
             }
             return ConfigPlanModel(
                 changes: [],
-                problems: [.init("its release cannot check a change in advance", fix: "upgrade it")]
+                problems: [
+                    .init(
+                        "no plan is available, because this node or that one runs an earlier release",
+                        fix: "upgrade it")
+                ]
             )
         }
     }
@@ -52,8 +57,8 @@ package struct Rollout: Sendable {
             let mistake = plans.flatMap({ $0.result?.problems ?? [] }).first(where: \.requiresForce)
         else { return }
         throw .refused(
-            "\(mistake.text.printable), so nothing was changed",
-            fix: "\(mistake.fix.printable); to continue anyway, add --force")
+            "nothing was changed, because \(mistake.text.printable)",
+            fix: "correct the command, or add --force")
     }
 
     /// Returns a result for every machine, sorted by hostname.

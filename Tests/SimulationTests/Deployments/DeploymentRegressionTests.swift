@@ -28,6 +28,20 @@ struct DeploymentRegressionTests {
         expectPasses(Deployment(seed: seed, token: .counted, machines: machines), through: .boot)
     }
 
+    @Test("Relayed traffic fails over at once when its relay is revoked")
+    func revokedRelay() { expectPasses(.revokedRelay, through: .events) }
+
+    @Test("A hub whose sponsor is behind a NAT joins with a new invitation")
+    func invitedHub() { expectPasses(.invitedHub, through: .boot) }
+
+    @Test("A machine without UDP uses the stream that it opened before it was admitted")
+    func admissionWithoutUDP() { expectPasses(.admissionWithoutUDP, through: .events) }
+
+    @Test("A reinstalled server gets its static address once its predecessor is removed")
+    func reinstallWithStaticAddress() {
+        expectPasses(.reinstallWithStaticAddress, through: .events)
+    }
+
     @Test("Relayed traffic survives brief losses while hole punching runs")
     func briefLosses() {
         let losses = Array(repeating: DeploymentEvent(.oneWayCut, 2, 0, seconds: 1), count: 5)

@@ -221,6 +221,89 @@ extension Deployment {
         options: [.addressChanges, .crashes, .datastoreErrors, .heavyLoss],
         events: [.init(.secondUplink, 9), .init(.secondUplink, 6)])
 
+    static let revokedRelay = Deployment(
+        seed: 930_376, token: .counted,
+        sites: [
+            Site(nat: nil, latency: 28), Site(nat: nil, latency: 18),
+            Site(nat: .symmetricSequential, latency: 1), Site(nat: .portRestricted, latency: 24),
+        ],
+        machines: [
+            Machine(0, [.hub, .late], pings: 11), Machine(1, site: 1, role: .agent, [.hub]),
+            Machine(2, site: 2, pings: 11), Machine(3, site: 3), Machine(4, site: 3, role: .agent),
+            Machine(5, site: 3), Machine(6, site: 3, pings: 14), Machine(7, site: 2, role: .agent),
+            Machine(8, site: 2, pings: 13), Machine(9, site: 3, role: .agent, pings: 15),
+            Machine(10, site: 2, [.late]), Machine(11, site: 3), Machine(12, site: 2, pings: 4),
+            Machine(13, site: 3, role: .agent, pings: 12), Machine(14, site: 3, pings: 8),
+            Machine(15, site: 3, [.late]),
+        ],
+        options: [.sameSubnets],
+        events: [.init(.withdraw, 1, 1), .init(.clusterRestore, 2)])
+
+    static let invitedHub = Deployment(
+        seed: 930_667, token: .meshOnly,
+        sites: [
+            Site(nat: nil, latency: 29), Site(nat: .addressRestricted, latency: 25),
+            Site(nat: .addressRestricted, latency: 14), Site(nat: .symmetric, latency: 40),
+            Site(nat: .addressRestricted, latency: 23),
+        ],
+        machines: [
+            Machine(0, [.branchRouter, .hub, .invited, .late], pings: 5),
+            Machine(1, site: 1, [.acceptsRoutes], pings: 5),
+            Machine(2, site: 2, role: .agent, [.acceptsRoutes, .branchRouter, .invited], pings: 6),
+            Machine(3, site: 3, role: .agent, pings: 4),
+            Machine(4, site: 4, role: .agent, [.acceptsRoutes, .late], pings: 1),
+            Machine(5, site: 2, pings: 3), Machine(6, site: 4, [.branchRouter], pings: 4),
+            Machine(7, site: 2, [.acceptsRoutes], pings: 2),
+        ],
+        options: [.birthdayPunching, .noMulticast, .smallAddressRange, .staggeredStart],
+        events: [.init(.withdraw, 5)])
+
+    static let admissionWithoutUDP = Deployment(
+        seed: 930_741, token: .threeNodes,
+        sites: [
+            Site(nat: nil, latency: 11),
+            Site(nat: .addressRestricted, latency: 11, blocksUDP: true),
+            Site(nat: .addressRestricted, latency: 19),
+        ],
+        machines: [
+            Machine(0, role: .agent, [.hub, .invited, .noRelay], pings: 6),
+            Machine(1, site: 1, role: .server, [.invited, .noRelay], pings: 5),
+            Machine(2, site: 2, role: .agent, [.exitNode, .invited], pings: 7),
+            Machine(3, site: 2, role: .none, [.growthToken], pings: 5),
+            Machine(
+                4, site: 1, role: .server, [.acceptsRoutes, .invited, .subnetRouter], pings: 7),
+            Machine(5, site: 2, role: .agent, [.acceptsRoutes], pings: 6),
+            Machine(6, site: 1, role: .server, [.noRelay, .usesExit], pings: 1),
+            Machine(7, site: 2, role: .none, [.exitNode, .growthToken]),
+            Machine(8, site: 2, role: .agent, [.exitNode, .metered], pings: 5),
+        ],
+        options: [.sameSubnets, .staggeredStart], access: AccessMatrix(bits: 55),
+        events: [
+            .init(.setHostname, 6, overlaps: true), .init(.clusterLeave, 0),
+            .init(.reinstall, 1, overlaps: true), .init(.revoke, 4, 1),
+        ])
+
+    static let reinstallWithStaticAddress = Deployment(
+        seed: 930_775, token: .counted,
+        sites: [
+            Site(nat: nil, latency: 28), Site(nat: .fullCone, latency: 20),
+            Site(nat: nil, latency: 3),
+        ],
+        machines: [
+            Machine(0, [.hub], pings: 1), Machine(1, site: 1, role: .none, pings: 4),
+            Machine(2, site: 2, pings: 4),
+            Machine(3, site: 1, role: .none, [.subnetRouter], pings: 6),
+            Machine(4, site: 2, role: .none, [.acceptsRoutes], pings: 1),
+            Machine(5, site: 2, role: .none, pings: 2), Machine(6, site: 1, pings: 1),
+        ],
+        options: [
+            .addressChanges, .birthdayPunching, .crashes, .diskLoss, .heavyLoss, .reordering,
+        ],
+        events: [
+            .init(.setAddress, 0), .init(.setAddress, 0), .init(.addGuest, 2),
+            .init(.copyHostname, 4), .init(.reinstall, 0),
+        ])
+
     static let promotionAfterFaults = Deployment(
         seed: 700_033, token: .namedVoters,
         sites: [

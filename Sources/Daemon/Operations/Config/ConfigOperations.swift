@@ -113,6 +113,11 @@ extension RunningNode {
     func authorize(_ change: OptionChange) throws(APIError) {
         guard caller != nil, change.options.contains(where: { $0.authority < .remoteCommand })
         else { return }
+        if change.unsetAll == true {
+            throw APIError(
+                .refused, "another machine cannot remove all saved values at once",
+                fix: "pass the names of the options")
+        }
         throw APIError(
             .refused, "another machine can change only options that apply without a restart",
             fix: "run `edgevpn-swift set` on the machine itself")

@@ -7,6 +7,8 @@ import NetAddress
 package struct OptionReview {
     package private(set) var problems: [ConfigPlanModel.Problem] = []
 
+    private static let listAdvice: String = "if you meant to extend the list, use `set --add`"
+
     private let old: DaemonOptions
     private let new: DaemonOptions
 
@@ -23,7 +25,7 @@ package struct OptionReview {
         }
         if let name = new.exitNode, name != old.exitNode { reviewExitNode(name, node) }
         reviewRoutes(node)
-        reviewConnectivity()
+        reviewConnectivity(node)
         for network in new.trustedNetworks
         where network.length == 0 && !old.trustedNetworks.cover(network) {
             warn(
@@ -69,13 +71,13 @@ package struct OptionReview {
         for route in old.offeredNetworks where !new.offeredNetworks.cover(route) {
             warn(
                 "the route \(route) is no longer advertised",
-                fix: "to keep the present routes, use `set --add`")
+                fix: Self.listAdvice)
         }
         for route in node.routedSubnets
         where old.acceptedNetworks.cover(route) && !new.acceptedNetworks.cover(route) {
             warn(
                 "the route \(route) is in use, and is no longer accepted",
-                fix: "to keep it, use `set --add`")
+                fix: Self.listAdvice)
         }
         if old.offersExit, !new.offersExit {
             warn(
@@ -86,16 +88,20 @@ package struct OptionReview {
         }
     }
 
-    private mutating func reviewConnectivity() {
+    private mutating func reviewConnectivity(_ node: Node) {
         for peer in old.peers where !new.peers.contains(peer) {
             warn(
                 "the node no longer contacts \(peer) after a restart",
-                fix: "to keep that peer, use `set --add`")
+                fix: Self.listAdvice)
         }
         if old.settings.relayBudget != .off, new.settings.relayBudget == .off {
+            let (names, users) = (node.hostnames, node.relayUsers)
+            let listed = users.map { names[$0] ?? $0.short }.sorted().prefix(8).joined(
+                separator: ", ")
             warn(
-                "the node stops relaying and accepts no TCP connections",
-                fix: "check that no machine depends on it")
+                "the node stops relaying and accepts no TCP connections"
+                    + (users.isEmpty ? "" : ", which may cut off \(listed)"),
+                fix: "check that every site can reach another relay")
         }
     }
 

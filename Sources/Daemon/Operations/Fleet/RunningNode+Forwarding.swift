@@ -20,7 +20,14 @@ extension RunningNode {
             }
             return APIResponse(remote: try await change(machine, request), to: request)
         } catch {
-            return APIResponse(error)
+            // Commands recognize a release without plans by the original error.
+            guard error == RemoteRoutes.localOnly, RemoteRoutes.requiredAccess(for: request) != nil,
+                !request.matches(PlanConfig.route)
+            else { return APIResponse(error) }
+            return APIResponse(
+                APIError(
+                    .refused, "its release does not offer this operation to other machines",
+                    fix: "upgrade it"))
         }
     }
 

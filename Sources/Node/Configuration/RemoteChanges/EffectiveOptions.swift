@@ -71,7 +71,7 @@ package struct EffectiveOptions: Sendable {
     private mutating func distrust(_ option: NodeOption, changedBy author: OptionHistory.Author) {
         let setting = configured.settings[option]
         var text =
-            "the revoked machine \(author.label) changed \(option.rawValue) to \(setting?.summary ?? "its default")"
+            "the revoked machine \(author.label) has changed \(option.rawValue), which is now \(setting?.summary ?? "its default")"
         if option == .trustedNetwork, setting?.source == .set {
             var others = sources
             others.stored = StoredOptions()
@@ -79,7 +79,8 @@ package struct EffectiveOptions: Sendable {
             let set = configured.options.trustedNetworks
             let common = (own.filter(set.cover) + set.filter(own.cover)).compacted
             override(option, with: common.map(\.description), because: "revoked author")
-            text += ", and the networks that it added are no longer trusted"
+            text +=
+                "; only networks that the configuration or the policy also lists are still trusted"
         }
         findings.append(
             Diagnostic(
@@ -94,10 +95,11 @@ package struct EffectiveOptions: Sendable {
     ) {
         guard override(option, with: values, because: "fallback") else { return }
         let used = values.isEmpty ? "the default" : values.joined(separator: ", ")
-        let fix =
-            author == nil
-            ? "correct the policy's setting; if it is right, run `edgevpn-swift reload`"
-            : "correct it with `edgevpn-swift set \(option.flag)`; if it is right, run `edgevpn-swift reload`"
+        let isFromPolicy = author == nil || configured.settings[option]?.source == .policy
+        let correction =
+            isFromPolicy
+            ? "correct the policy's setting" : "set \(option.rawValue) to a value that works"
+        let fix = "\(correction); to try the changed value again, run `edgevpn-swift reload`"
         findings.append(
             Diagnostic(
                 .optionFallback, .problem,

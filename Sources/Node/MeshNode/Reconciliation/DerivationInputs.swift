@@ -34,6 +34,8 @@ struct DerivationInputs: Sendable {
     let nextSearch: BootInstant
     let ipv4: IPAddress?
     let range: Int
+    /// The contested claims that the datastore confirms.
+    let listedClaims: [NodeID: IPAddress]
     let isVoter: Bool
     let guests: GuestTable
     let publishedServices: [MeshService]
@@ -52,6 +54,9 @@ struct DerivationInputs: Sendable {
         revisions = node.context.revisions
         nextSearch = node.membership.nextSearch
         (ipv4, range) = (node.records.address.ipv4, node.records.plans.index)
+        listedClaims = node.records.contestedClaims.filter {
+            node.cluster.coordinator.lists($0, at: $1)
+        }
         isVoter = node.configuration.certificate.roles.contains(.voter)
         guests = node.guests.book
         (publishedServices, usableServices) = (node.services.published, node.services.usable)

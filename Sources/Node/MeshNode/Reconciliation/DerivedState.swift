@@ -78,7 +78,9 @@ extension StaleState {
                 .serviceRoutes)
         }
         if old.ipv4 != new.ipv4 || old.range != new.range { insert(.addresses, .forwarding) }
-        if old.isVoter != new.isVoter { insert(.memberScan) }
+        if old.isVoter != new.isVoter || old.listedClaims != new.listedClaims {
+            insert(.memberScan)
+        }
         if old.guests != new.guests { insert(.memberScan, .forwarding) }
         if new.hasNewRecords, !old.hasNewRecords { insert(.names) }
         if old.host != new.host { insert(.ownFacts, .routes, .forwarding) }

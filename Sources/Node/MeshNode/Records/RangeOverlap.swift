@@ -8,7 +8,7 @@ import PathDiscovery
 /// that the mesh uses still belong to the tunnel. The IPv6 prefix is random, so no LAN needs it.
 package struct RangeOverlap: Codable, Hashable, Sendable {
     package var subnets: [IPPrefix]
-    /// The addresses of machines, guests and Services within ``subnets``, sorted.
+    /// The addresses of machines, guests and Services within ``subnets`` or a trusted network, sorted.
     package var addressesInUse: [IPAddress]
 
     package init(subnets: [IPPrefix] = [], addressesInUse: [IPAddress] = []) {
@@ -17,11 +17,13 @@ package struct RangeOverlap: Codable, Hashable, Sendable {
 }
 
 extension Node {
-    package var rangeOverlap: RangeOverlap {
+    /// - Parameter trusted: the operator's networks, which stay with the LAN in the same way.
+    package func rangeOverlap(trusted: [IPPrefix]) -> RangeOverlap {
         let subnets = reachability.interfaces.flatMap { zip($0.addresses, $0.prefixes) }
             .filter { ipv4Range.contains($0.0) }.map { ipv4Range.covers($1) ? $1 : ipv4Range }
             .compacted
-        guard ipv4 != nil, !subnets.isEmpty else { return RangeOverlap() }
+        let shared = subnets + trusted.filter(ipv4Range.covers)
+        guard ipv4 != nil, !shared.isEmpty else { return RangeOverlap() }
         let directory = AccessDirectory(machines, routes, services, guests, cluster)
         var used = machines.reservedIPv4s.union(directory.guests.flatMap(\.addresses))
         used.formUnion(directory.services.map(\.prefix.address))
@@ -31,6 +33,6 @@ extension Node {
         }
         return RangeOverlap(
             subnets: subnets,
-            addressesInUse: used.filter { subnets.cover(IPPrefix(host: $0)) }.sorted())
+            addressesInUse: used.filter { shared.cover(IPPrefix(host: $0)) }.sorted())
     }
 }

@@ -102,6 +102,10 @@ extension Records {
     ) {
         let now = context.now.boot
         let owners = addressOwners(mesh, at: now)
+        var claims = mesh.members.compactMapValues { $0.record?.ipv4 }
+        claims[node] = address.ipv4
+        let contested = Set(claims.filter { owners[$1] != nil && owners[$1] != $0 }.values)
+        contestedClaims = claims.filter { contested.contains($1) }
         for member in mesh.members.keys.sorted() {
             let claimed = mesh.members[member]?.record?.ipv4
             let assigned = claimed.flatMap { owners[$0] == member ? $0 : nil }

@@ -114,7 +114,8 @@ extension Records {
             "remove that route if unused (`\(removal(of: network))`), or renumber that network"
         if address.ipv4 != nil {
             return
-                "the mesh takes precedence over a local network: \(conflict); \(remedy), or list it in trusted-network"
+                "\(conflict); the addresses of members stay in the tunnel, and other hosts there are "
+                + "reachable only if their subnet is attached or listed in trusted-network"
         }
         return "no IPv4 address in the mesh: \(conflict); \(remedy)" + otherRemedy(mesh)
     }
@@ -123,7 +124,8 @@ extension Records {
     private func removal(of network: OutsideNetwork) -> String {
         let device = network.interface.isEmpty ? "" : " dev \(network.interface)"
         let own = plans.conflicts.first {
-            $0.block.length == 32 && $0.interface == network.interface
+            $0.block.length == 32 && $0.interface == network.interface && $0.source == .host
+                && network.block.covers($0.block)
         }
         return own.map { "ip address flush\(device) to \($0.block)" }
             ?? "ip route delete \(network.block)\(device)"

@@ -36,6 +36,8 @@ package struct Records: Sendable {
 
     var plans: MeshAddressRanges
     var address = OwnAddress()
+    /// The claims on addresses that several machines want.
+    var contestedClaims: [NodeID: IPAddress] = [:]
     /// Whether this machine has or can get an IPv4 address, as last reported to the bootstrap.
     var isAddressable = true
     /// This machine's published facts.

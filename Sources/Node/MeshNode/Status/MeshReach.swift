@@ -30,6 +30,16 @@ extension Node {
         }.map(\.key)
     }
 
+    /// The online members that this node relays for, or that have no UDP path to it.
+    package var relayUsers: [NodeID] {
+        let paths = reachability.paths
+        let ends = Set(paths.forwardedChannels.flatMap { [$0.first, $0.second] })
+        return members.filter { id, member in
+            member.state == .alive
+                && paths.address(of: id).map { $0.isStream || ends.contains($0) } == true
+        }.map(\.key)
+    }
+
     package var reach: MeshReach {
         guard members.values.contains(where: { $0.state == .alive && $0.isConnected }) else {
             return .noMember

@@ -152,6 +152,10 @@ extension DeploymentRun {
         try leaveCluster(index)
         try converge(completely: true)
         guard model.retired.remove(index) != nil else { return }
+        // A machine that insists on being a server may have lost its slot, which deserves a warning.
+        if simulation.machines[index].settings.clusterRole == .server {
+            (model.mayNeedOperator, watchedLogs) = (true, [:])
+        }
         if let failure = execute(on: index, { try $0.cluster.rejoin(&$0.context) }) {
             throw failure
         }

@@ -54,6 +54,8 @@ extension DeploymentRun {
                 }
                 try follow(next)
                 taken.insert(next)
+                // The machines that have just started have findings of their own.
+                if case .start = next.action { seen = [] }
                 lastStep = simulation.now
             } else if limits.allSatisfy({ waited > $0 }) {
                 throw deadEnd(
@@ -78,7 +80,13 @@ extension DeploymentRun {
                     firstPossibleStep(of: editRemedy($0.remedy), reportedBy: machine.index)
                 }
         }
-        return all.sorted { $0.rank < $1.rank }
+        func rank(_ advice: Advice) -> Int {
+            let admitsHub =
+                advice.action == .useToken(.newInvitation, on: .thisMachine)
+                && model.deployment.machine(advice.machine)?.has(.hub) == true
+            return admitsHub ? 0 : advice.rank
+        }
+        return all.sorted { rank($0) < rank($1) }
     }
 
     private func firstPossibleStep(of remedy: Remedy, reportedBy reporter: Int) -> Advice? {

@@ -46,7 +46,9 @@ struct HostTopology {
                 // Ports of bridges and unconfigured veth pairs come and go with each container.
                 let isConfigured = link.addresses.contains { !$0.ip.isLinkLocal }
                 return !inner.contains(link.index)
-                    && (isConfigured || link.master == nil && link.kind != "veth")
+                    && (isConfigured
+                        || link.master == nil
+                            && (link.kind != "veth" || link.mayReachLAN(among: [])))
             }.map(\.name))
     }
 
@@ -129,7 +131,7 @@ extension NetworkInterface {
         switch kind {
         case "bridge": links.contains { $0.master == index && $0.mayReachLAN(among: []) }
         // The uplink of a machine that is itself a container.
-        case "veth": ["eth", "en", "lan", "wan", "host"].contains { name.hasPrefix($0) }
+        case "veth": ["eth", "en", "lan", "wan", "wl", "host"].contains { name.hasPrefix($0) }
         case "netkit", "tun", "dummy": false
         default: true
         }

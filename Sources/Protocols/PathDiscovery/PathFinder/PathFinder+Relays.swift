@@ -115,6 +115,8 @@ extension PathFinder {
         guard !channels.isEmpty else { return }
         for (address, channel) in channels {
             firstContact.remove(address)
+            // The next renewal may be 20 s away.
+            if peers[channel.peer]?.selected == address { relayClient.retryNow(for: channel.peer) }
             peers[channel.peer]?.paths[address] = nil
         }
         actions.append(.channelsChanged)

@@ -82,6 +82,13 @@ extension PathFinder {
             for address in streams.retryByUDP(at: now) {
                 addTarget(address, source: .lan, at: now)
             }
+            // A stream's hellos can end before this node is a member, and no second stream is opened.
+            for address in streams.addresses
+            where streams.kind(of: address) != nil
+                && !peers.values.contains(where: { $0.paths[address] != nil })
+            {
+                addTarget(address, source: .lan, at: now)
+            }
             commands = streams.connect(
                 to: hasUDP ? nil : firstContact.addresses, configured: hubs, among: peers,
                 except: reached, at: now)

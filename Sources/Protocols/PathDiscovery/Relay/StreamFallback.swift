@@ -29,6 +29,8 @@ struct StreamFallback {
     private var attempts: [Attempt: BootInstant] = [:]
     /// Rounds of attempts since a stream last reached a member.
     private var rounds = 0
+    /// The attempts so far in these rounds, to configured peers and to other members.
+    private var turns: (configured: Int, others: Int) = (0, 0)
     /// When a stream that had reached a member last closed, or a standby was first missing.
     private var lostAt: BootInstant?
     /// When to check next whether streams are needed.
@@ -44,7 +46,7 @@ struct StreamFallback {
     private static let responseWait = Duration.milliseconds(1_500)
     /// One stream, plus a standby.
     private static let wantedStreams = 2
-    /// Concurrent attempts: plain TCP and TLS to two members.
+    /// Concurrent attempts: plain TCP and TLS to two configured peers, and to two other members.
     private static let attemptLimit = 4
     /// Longer than the runtime's connect timeout.
     private static let attemptTime = Duration.seconds(10)
@@ -87,7 +89,7 @@ struct StreamFallback {
     }
 
     /// Resets the backoff after a path over a stream closed.
-    mutating func resetBackoff(at now: BootInstant) { (rounds, lostAt) = (0, now) }
+    mutating func resetBackoff(at now: BootInstant) { (rounds, turns, lostAt) = (0, (0, 0), now) }
 
     // MARK: - Whether streams are needed
 
@@ -120,7 +122,7 @@ struct StreamFallback {
 
     /// Returns commands to close the outbound streams, if UDP has worked for long enough.
     mutating func close(at now: BootInstant) -> [SocketCommand] {
-        rounds = 0
+        (rounds, turns) = (0, (0, 0))
         let own = streams.filter { $0.value.kind != nil }.keys
         guard !own.isEmpty else { return [] }
         let since = udpWorkingSince ?? now
@@ -168,20 +170,31 @@ struct StreamFallback {
         }
         let all = possibleAttempts(to: wanted.filter { !reached.contains($0.ip) })
         guard !all.isEmpty else { return [] }
-        var commands: [SocketCommand] = []
-        for offset in all.indices where attempts.count < Self.attemptLimit {
-            let attempt = all[(rounds * Self.attemptLimit + offset) % all.count]
-            guard attempts[attempt] == nil else { continue }
-            attempts[attempt] = now
-            commands.append(.connect(attempt.address, attempt.kind))
-        }
+        // Members behind NATs let attempts time out, which must not delay those to a returning hub.
+        let hubs = Set(configured.map(\.ip))
+        let toHubs = start(all, from: turns.configured, at: now) { hubs.contains($0.address.ip) }
+        let toOthers = start(all, from: turns.others, at: now) { !hubs.contains($0.address.ip) }
+        turns = (turns.configured + toHubs.count, turns.others + toOthers.count)
         rounds += 1
         // The other relay may only be starting later.
         if !own.isEmpty, lostAt == nil { lostAt = now }
         let limit = lostAt.map { now - $0 < Self.outageTime } == true ? 3 : 60
         // 1 s, doubled with every second round.
         check(by: now + .seconds(min(limit, 1 << min(rounds / 2, 6))))
-        return commands
+        return toHubs + toOthers
+    }
+
+    /// Starts the attempts of one group in rotation, up to its limit.
+    private mutating func start(
+        _ all: [Attempt], from turn: Int, at now: BootInstant, where isInGroup: (Attempt) -> Bool
+    ) -> [SocketCommand] {
+        let group = all.filter(isInGroup)
+        let free = max(0, Self.attemptLimit - attempts.keys.count(where: isInGroup))
+        let next = group.indices.map { group[(turn + $0) % group.count] }.filter {
+            attempts[$0] == nil
+        }.prefix(free)
+        for attempt in next { attempts[attempt] = now }
+        return next.map { .connect($0.address, $0.kind) }
     }
 
     /// Returns the addresses at which members may listen.

@@ -56,7 +56,7 @@ package enum FleetText {
     package static func plan(_ results: [FleetResult<ConfigPlanModel>]) -> [String] {
         let changes = grouped(results) { $0.result?.changes ?? [] }.map { "\($0): \($1.text)" }
         let problems = grouped(results) { $0.result?.problems ?? [] }.map {
-            "warning: \($0): \($1.text); \($1.fix)"
+            "\($1.requiresForce ? "needs --force" : "warning"): \($0): \($1.text); \($1.fix)"
         }
         return (changes + problems).map(\.printable)
     }
