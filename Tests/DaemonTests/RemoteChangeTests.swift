@@ -60,6 +60,25 @@ struct RemoteChangeTests {
         #expect(await node.findings.map(\.code) == ["option-fallback"])
     }
 
+    @Test("A revert that fails is tried again", .timeLimit(.minutes(30)))
+    func failedRevert() async throws {
+        let machine = try Machine()
+        let node = try await machine.start(trialTime: .zero)
+        let (attempts, attempted) = AsyncStream<Void>.makeStream()
+        machine.failure.withLock {
+            $0 = { options in
+                guard options.peers.isEmpty else { return nil }
+                attempted.finish()
+                return .failed("the host rejects it")
+            }
+        }
+        _ = try await node.change(OptionChange(set: ["peer": ["typo:1"]]), by: .laptop)
+        for await _ in attempts {}
+        machine.failure.withLock { $0 = { _ in nil } }
+        while await !node.values("peer").isEmpty { try await Task.sleep(for: .milliseconds(10)) }
+        #expect(machine.applied.withLock { $0.map(\.peers.count) } == [1, 0])
+    }
+
     @Test("A fallback reopens nothing, and ends if it does not help")
     func fallbackIsLimited() async throws {
         let machine = try Machine()

@@ -190,12 +190,8 @@ package actor SettingsController: SettingsManager {
             trial = author.map {
                 Trial(author: $0, change: change, previous: previous, end: .now + trialTime)
             }
-            if let end = trial?.end {
-                Task {
-                    try? await Task.sleep(until: end)
-                    await inTurn { await self.revertTrial(ending: end) }
-                }
-            }
+            if let trial { scheduleRevert(ofTrialEnding: trial.end) }
+
             if change == nil {
                 reloadFailure = nil
                 logger.notice("reloaded the configuration")
@@ -231,14 +227,21 @@ package actor SettingsController: SettingsManager {
         }
     }
 
+    private func scheduleRevert(ofTrialEnding end: ContinuousClock.Instant) {
+        Task {
+            try? await Task.sleep(for: trialTime)
+            await inTurn { await self.revertTrial(ending: end) }
+        }
+    }
+
     private func revertTrial(ending end: ContinuousClock.Instant) async {
         guard let trial, trial.end == end, trial.previous != nil else { return }
-        let previous = confirmed
-        self.trial = nil
+
         logger.audit(
             "reverting the change by \(trial.author.label), which has not confirmed it",
             level: .warning)
-        await reapply(previous)
+        if await reapply(confirmed) { self.trial = nil } else { scheduleRevert(ofTrialEnding: end) }
+
     }
 
     // MARK: - The mesh
@@ -327,11 +330,17 @@ package actor SettingsController: SettingsManager {
             options: options.applying(history, usesFallback: schedule.usesFallback))
     }
 
-    private func reapply(_ base: Proposal) async {
+    /// - Returns: whether the node has followed.
+    @discardableResult
+    private func reapply(_ base: Proposal) async -> Bool {
         do throws(CommandFailure) {
             try await adopt(derive(base.inputs, from: base), saving: false)
+            return true
+
         } catch {
             for problem in error.problems { logger.error("cannot apply the options: \(problem)") }
+            return false
+
         }
     }
 
