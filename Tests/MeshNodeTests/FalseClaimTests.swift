@@ -254,7 +254,9 @@ struct FalseClaimTests {
     /// Makes machine 1 give up its IPv4 address and choose one again.
     private func renewAddress(in world: Simulation) throws {
         let plan = try #require(world.node(of: 1)).ipv4Range
-        world.setOutsideNetworks([OutsideNetwork(plan, interface: "eth1")], of: 1)
+        var other = OutsideNetwork(plan, interface: "edgevpn1")
+        other.source = .anotherMesh
+        world.setOutsideNetworks([other], of: 1)
         world.run(until: world.now + .seconds(5))
         try #require(world.node(of: 1)?.ipv4 == nil)
         world.setOutsideNetworks([], of: 1)

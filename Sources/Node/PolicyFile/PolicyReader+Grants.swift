@@ -32,7 +32,7 @@ extension PolicyReader {
                 let known = NodeOption.allCases.filter(\.isSettableByPolicy).map(\.rawValue)
                 let fix: String =
                     switch NodeOption(rawValue: entry.key.lowercased())?.authority {
-                    case .remoteCommand: "use `edgevpn-swift set --on`"
+                    case .remoteCommand: "use `edgevpn-swift set --on MACHINE`"
                     case .some: "set it in each machine's configuration file"
                     case nil:
                         suggestion(

@@ -54,7 +54,11 @@ extension MeshTests {
                 let status: ClusterStatus? = try await nodeStatus(at: anna.socket)
                 return status?.cluster.role == "agent" && status?.cluster.phase == "joined"
             }
-            #expect(try await !anna.ask(["doctor"]).output.contains("HTTP proxy"))
+            let mentions = try await anna.ask(["doctor"]).output.split(separator: "\n")
+                .filter { $0.contains("HTTP proxy") }
+            #expect(
+                mentions.map { $0.contains("connected over TLS through the HTTP proxy") } == [true],
+                "\(mentions)")
         }
     }
 }

@@ -191,7 +191,6 @@ package actor SettingsController: SettingsManager {
                 Trial(author: $0, change: change, previous: previous, end: .now + trialTime)
             }
             if let trial { scheduleRevert(ofTrialEnding: trial.end) }
-
             if change == nil {
                 reloadFailure = nil
                 logger.notice("reloaded the configuration")
@@ -236,12 +235,10 @@ package actor SettingsController: SettingsManager {
 
     private func revertTrial(ending end: ContinuousClock.Instant) async {
         guard let trial, trial.end == end, trial.previous != nil else { return }
-
         logger.audit(
             "reverting the change by \(trial.author.label), which has not confirmed it",
             level: .warning)
         if await reapply(confirmed) { self.trial = nil } else { scheduleRevert(ofTrialEnding: end) }
-
     }
 
     // MARK: - The mesh
@@ -336,11 +333,9 @@ package actor SettingsController: SettingsManager {
         do throws(CommandFailure) {
             try await adopt(derive(base.inputs, from: base), saving: false)
             return true
-
         } catch {
             for problem in error.problems { logger.error("cannot apply the options: \(problem)") }
             return false
-
         }
     }
 
