@@ -86,5 +86,4 @@ struct GuestEndpointOption: ParsableArguments {
                 + "own address)",
             valueName: "host[:port]"))
     var endpoint: String?
-
 }

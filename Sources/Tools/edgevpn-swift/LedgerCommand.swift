@@ -102,6 +102,5 @@ struct LedgerCommand: AsyncParsableCommand {
             try await LedgerWatch(bucket: bucket, key: key, json: output.json)
                 .run(try node.client(timeout: .seconds(70)), count: count)
         }
-
     }
 }

@@ -76,5 +76,4 @@ struct SettingsValidator: Sendable {
         let check = StartCheck(resolved)
         return check.problems(range: range) + check.resourceProblems(besides: launched)
     }
-
 }

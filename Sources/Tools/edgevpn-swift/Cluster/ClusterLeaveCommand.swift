@@ -41,6 +41,5 @@ extension ClusterCommand {
             let removed = try await node.client().removeFromCluster(machine)
             try output.show(removed) { "\(removed.name) was removed from the datastore" }
         }
-
     }
 }
