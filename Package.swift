@@ -25,8 +25,7 @@ let optimizedForSize: Set<String> = [
 /// docs/development/decisions/0002-what-the-daemon-links.md.
 func optimization(for name: String) -> [SwiftSetting] {
     guard !optimizedForSpeed.contains(name) else { return settings }
-    // With one object for the module, LLVM merges similar functions from different files.
-    var flags = ["-Osize", "-Xfrontend", "-enable-single-module-llvm-emission"]
+    var flags = ["-Osize"]
     if !optimizedForSize.contains(name) { flags += ["-Xfrontend", "-disable-sil-perf-optzns"] }
     return settings + [.unsafeFlags(flags, .when(configuration: .release))]
 }
@@ -46,7 +45,7 @@ func tests(
     isOptimized: Bool = false
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude,
+        name: name, dependencies: dependencies + ["Prerequisites"], exclude: exclude,
         swiftSettings: settings + [
             // A separate job for the module would expand every macro again.
             .unsafeFlags(["-no-emit-module-separately-wmo"] + (isOptimized ? [] : ["-Onone"]))
@@ -60,15 +59,22 @@ func fuzzing(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
         path: "Tests/FuzzTests/\(folder)", swiftSettings: optimization(for: "\(folder)Fuzzing"))
 }
 
-/// Links Swift's runtime into the executable, and redirects its lookups to CConformances. See
-/// docs/development/decisions/0033-cheap-processes.md.
-let indexedRuntime: [String] =
-    Context.environment["EDGEVPN_SHARED_RUNTIME"] != nil
-    ? []
-    : ["-static-stdlib", "-use-ld=lld", "-l_FoundationCShims", "-l_FoundationCollections"]
-        + ["", "Common", "WithExecutionContext"].flatMap {
-            ["-Xlinker", "--wrap=swift_conformsToProtocol\($0)"]
-        }
+/// - Parameter name: a folder of Sources/C.
+func cModule(_ name: String, _ dependencies: [Target.Dependency] = [], links: [String] = [])
+    -> Target
+{
+    .target(
+        name: name, dependencies: dependencies, path: "Sources/C/\(name)",
+        cSettings: [
+            .define("_FORTIFY_SOURCE", to: "2", .when(configuration: .release)),
+            .unsafeFlags(["-fstack-protector-strong", "-fstack-clash-protection"]),
+        ], linkerSettings: links.map { .linkedLibrary($0) })
+}
+
+/// Full RELRO, and a build ID for the crash log. `.packaging/link` passes the same flags.
+let hardenedLinking: LinkerSetting = .unsafeFlags([
+    "-Xlinker", "-zrelro", "-Xlinker", "-znow", "-Xlinker", "--build-id=sha1",
+])
 
 let values: [Target.Dependency] = ["MeshBase", "NetAddress", "Cryptography"]
 let nio: [Target.Dependency] = [
@@ -120,23 +126,16 @@ let package = Package(
         .systemLibrary(
             name: "CSeccomp", path: "Sources/C/CSeccomp", pkgConfig: "libseccomp",
             providers: [.apt(["libseccomp-dev"])]),
-        .target(
-            name: "CSandbox", dependencies: ["CSeccomp"], path: "Sources/C/CSandbox",
-            linkerSettings: [.linkedLibrary("seccomp")]),
-        .target(name: "CLinux", path: "Sources/C/CLinux"),
-        .target(name: "CProcess", path: "Sources/C/CProcess"),
+        cModule("CSandbox", ["CSeccomp"], links: ["seccomp"]),
+        cModule("CLinux"),
+        cModule("CProcess"),
         .systemLibrary(
             name: "CLwIPSystem", path: "Sources/C/CLwIPSystem", pkgConfig: "lwip",
             providers: [.apt(["liblwip-dev"])]),
-        .target(name: "CLwIP", dependencies: ["CLwIPSystem"], path: "Sources/C/CLwIP"),
-        .target(name: "CWebAssets", path: "Sources/C/CWebAssets"),
-        .target(name: "CChecksum", path: "Sources/C/CChecksum"),
-        .target(
-            name: "CConformances", path: "Sources/C/CConformances",
-            linkerSettings: [.unsafeFlags(indexedRuntime)]),
-        .target(
-            name: "CPacketCipher", dependencies: ["CSodium"], path: "Sources/C/CPacketCipher",
-            linkerSettings: [.linkedLibrary("dl")]),
+        cModule("CLwIP", ["CLwIPSystem"]),
+        cModule("CWebAssets"),
+        cModule("CChecksum"),
+        cModule("CPacketCipher", ["CSodium"], links: ["dl"]),
 
         // Base: values, without I/O
         module("Base/MeshBase"),
@@ -160,8 +159,8 @@ let package = Package(
         // Node: the node as a value, its options and its simulator, without I/O
         module("Node/MeshNode", values + cores),
         module("Node/Simulator", values + cores + ["MeshNode"]),
-        module("Node/Configuration", values + ["ClusterPlan", "MeshNode", logging]),
-        module("Node/YAML", ["CYaml", "Configuration", "MeshBase"]),
+        module("Node/YAML", ["CYaml", "MeshBase"]),
+        module("Node/Configuration", values + ["ClusterPlan", "MeshNode", "YAML", logging]),
         module(
             "Node/PolicyFile",
             values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
@@ -174,13 +173,11 @@ let package = Package(
             values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
         module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
         module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
-        module("Platform/HTTPAPI", ["Configuration", "MeshBase", "MeshNode", "NetAddress"] + nio),
+        module("Platform/HTTPAPI", ["MeshBase", "NetAddress"] + nio),
         module(
             "Platform/HostNetwork",
             values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode"]),
-        module(
-            "Platform/ProcessSupport",
-            ["Configuration", "LinuxIO", "MeshBase", "MeshNode", "Storage", logging]),
+        module("Platform/ProcessSupport", ["LinuxIO", "MeshBase", "Storage", logging]),
 
         // Services: socket servers, each on its own thread
         module(
@@ -197,7 +194,7 @@ let package = Package(
             ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Proxy", "Transport", logging]),
         .target(
             name: "WebPage",
-            dependencies: values + ["CWebAssets", "Configuration", "HTTPAPI", "LinuxIO"],
+            dependencies: values + ["CWebAssets", "HTTPAPI", "LinuxIO"],
             path: "Sources/Services/WebPage", exclude: ["Assets"],
             swiftSettings: optimization(for: "WebPage")),
 
@@ -297,14 +294,14 @@ let package = Package(
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "Administration", "CConformances", "PolicyFile",
+                "Administration", "PolicyFile",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
                 "Simulator",
                 "Storage", "SupportReport", "Tunnel", "YAML", arguments,
             ], path: "Sources/Tools/edgevpn-swift",
-            swiftSettings: optimization(for: "edgevpn-swift")),
+            swiftSettings: optimization(for: "edgevpn-swift"), linkerSettings: [hardenedLinking]),
 
         .executableTarget(
             name: "packet-benchmarks",
@@ -323,6 +320,7 @@ let package = Package(
             name: "mesh-client", dependencies: ["EdgeVPN"], path: "docs/examples/mesh-client",
             swiftSettings: optimization(for: "mesh-client")),
 
+        .target(name: "Prerequisites", path: "Tests/Prerequisites", swiftSettings: settings),
         .target(
             name: "StateComparison", path: "Tests/MeshBaseTests/StateComparison",
             swiftSettings: settings),
@@ -392,7 +390,7 @@ let package = Package(
             "SimulationTests", values + cores + ["Simulator", "MeshNode", "Sabotage"],
             exclude: ["Sabotage"]),
         tests("ConfigurationTests", values + ["Configuration", "ClusterPlan", "YAML"]),
-        tests("HTTPAPITests", ["HTTPAPI", "Configuration", "NetAddress"]),
+        tests("HTTPAPITests", ["HTTPAPI", "MeshBase", "NetAddress"]),
         tests(
             "OperationsTests",
             [
@@ -412,7 +410,7 @@ let package = Package(
         tests(
             "PolicyFileTests",
             values + ["AccessPolicy", "Configuration", "MeshNode", "PolicyFile"]),
-        tests("YAMLTests", ["YAML", "Configuration"]),
+        tests("YAMLTests", ["MeshBase", "YAML"]),
         tests(
             "KairosTests",
             values + ["Kairos", "Configuration", "ClusterPlan", "Consensus", "MeshNode"]),
@@ -440,7 +438,7 @@ let package = Package(
                 "AdminLog", "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
         tests(
-            "WebPageTests", ["Configuration", "HTTPAPI", "MeshBase", "NetAddress", "WebPage"],
+            "WebPageTests", ["HTTPAPI", "MeshBase", "NetAddress", "WebPage"],
             exclude: ["Browser"]),
         tests("ProcessSupportTests", ["MeshBase", "ProcessSupport"]),
         tests("SupportReportTests", ["MeshBase", "Pairing", "SupportReport"]),

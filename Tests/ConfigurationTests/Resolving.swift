@@ -1,6 +1,6 @@
 import ClusterPlan
 import Configuration
-import YAML
+import MeshBase
 
 func resolve(
     file: String? = nil, environment: [String: String] = [:], flags: [NodeOption: [String]] = [:],

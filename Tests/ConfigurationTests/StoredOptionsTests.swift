@@ -1,6 +1,6 @@
 import Configuration
+import MeshBase
 import Testing
-import YAML
 
 @Suite("Stored options and live changes")
 struct StoredOptionsTests {

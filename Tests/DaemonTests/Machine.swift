@@ -79,7 +79,7 @@ extension SettingsController {
 
     func reload() async throws(APIError) -> ConfigChangeModel { try await change(nil, by: nil) }
 
-    func follow(policy: [String: [String]]) async {
-        await follow(MeshObservation(policy: policy), at: .zero)
+    func update(policy: [String: [String]]) async {
+        await update(for: MeshObservation(policy: policy), at: .zero)
     }
 }

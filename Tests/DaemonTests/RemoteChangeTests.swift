@@ -121,7 +121,7 @@ struct RemoteChangeTests {
         var edit = OptionChange()
         edit.add = ["trusted-network": ["192.0.2.40"]]
         _ = try await first.change(edit)
-        await first.follow(MeshObservation(revokedAuthors: [NodeID(.zero)]), at: .zero)
+        await first.update(for: MeshObservation(revokedAuthors: [NodeID(.zero)]), at: .zero)
         for node in [first, try await machine.start()] {
             #expect(await node.values("trusted-network") == ["192.0.2.40/32"])
             #expect(
@@ -182,8 +182,8 @@ extension SettingsController {
         _ reach: MeshReach, at seconds: Int..., policy: [String: [String]] = [:]
     ) async {
         for second in seconds {
-            await follow(
-                MeshObservation(policy: policy, reach: reach),
+            await update(
+                for: MeshObservation(policy: policy, reach: reach),
                 at: BootInstant.zero + .seconds(second))
         }
     }

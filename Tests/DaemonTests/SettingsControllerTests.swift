@@ -204,7 +204,7 @@ struct SettingsControllerTests {
         func optionsFromPolicy() async -> [String] {
             await node.show().options.filter { $0.source == "policy" }.map(\.name)
         }
-        await node.follow(policy: [
+        await node.update(policy: [
             "log-level": ["debug"], "accept-routes": ["all"], "shards": ["2"],
             "relay": ["nonsense"],
         ])
@@ -213,7 +213,7 @@ struct SettingsControllerTests {
         #expect(await optionsFromPolicy() == [])
         _ = try await node.change(OptionChange(unset: ["log-level"]))
         #expect(await optionsFromPolicy() == ["log-level"])
-        await node.follow(policy: [:])
+        await node.update(policy: [:])
         #expect(await optionsFromPolicy() == [])
         #expect(machine.applied.withLock { $0.count } == 4)
     }

@@ -1,12 +1,12 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Disassembles the release binary to check that the compiler kept the packet path free of unwanted
 /// calls.
 ///
-/// Build it with `.scripts/build`, or set EDGEVPN_BINARY to another path. Needs objdump
-/// (binutils) and symbols.
-@Suite("Machine code of the packet path")
+/// It reads the regular binary, which has the same objects as the static one and is not stripped.
+@Suite("Machine code of the packet path", .needsReleaseBuild, .needs("objdump"))
 struct MachineCodeTests {
     static let worker: String = "9DataPlane12PacketWorkerV"
 
@@ -37,11 +37,8 @@ struct MachineCodeTests {
 
     @Test("The packet loops call only allowlisted functions")
     func packetLoopCallsAreAllowlisted() throws {
-        let path =
-            ProcessInfo.processInfo.environment["EDGEVPN_BINARY"] ?? ".build/release/edgevpn-swift"
-        try #require(
-            FileManager.default.fileExists(atPath: path),
-            "\(path) is missing; build it with: .scripts/build")
+        let path = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath()
+            .deletingLastPathComponent().appending(path: "edgevpn-swift").path
         let functions = try callsByFunction(path)
         for loop in MachineCodeTests.loops {
             // A mangled name is prefixed with its length.

@@ -4,7 +4,6 @@ import Installer
 import MeshNode
 import ProcessSupport
 import Testing
-import YAML
 
 @Suite(.serialized) final class InstallationTests {
     private let root: String = NSTemporaryDirectory() + "installation-\(UUID())"

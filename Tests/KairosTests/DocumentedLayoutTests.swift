@@ -2,6 +2,7 @@ import ClusterPlan
 import Configuration
 import Consensus
 import Kairos
+import MeshBase
 import MeshNode
 import Testing
 

@@ -6,14 +6,13 @@ private let layers: [String: Int] = [
     "MeshBase": 0, "CSodium": 0, "CLinux": 0, "CNetlink": 0, "CPacketCipher": 0,
     "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0, "CYaml": 0,
     "CQRCode": 0, "CLwIP": 0, "CLwIPSystem": 0, "CWebAssets": 0, "CSeccomp": 0, "CSandbox": 0,
-    "CConformances": 0,
     "Cryptography": 1, "NetAddress": 1,
     "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,
     "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2, "AdminLog": 2,
     "AccessPolicy": 2,
     "MeshNode": 3, "LinuxIO": 3,
-    "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4,
-    "HostNetwork": 5, "Simulator": 5, "YAML": 5, "HTTPAPI": 5, "ProcessSupport": 5,
+    "DataPlane": 4, "Storage": 4, "Transport": 4, "YAML": 4, "HTTPAPI": 4,
+    "HostNetwork": 5, "Simulator": 5, "Configuration": 5, "ProcessSupport": 5,
     "DNSService": 6, "PortForwarding": 6, "BridgedSockets": 6, "ClusterHost": 6, "Kairos": 6,
     "WebPage": 6,
     "PolicyFile": 6,
@@ -73,6 +72,9 @@ private let rules = [
     Rule(
         targets: ["HTTPAPI", "ClusterHost"], modules: ["Runtime"],
         reason: "only Operations connects the HTTP server and the datastores to a node"),
+    Rule(
+        targets: ["HTTPAPI", "ProcessSupport", "YAML"], modules: ["MeshNode", "Configuration"],
+        reason: "general utilities must not wait for the node to compile"),
     Rule(
         targets: ["Simulator"], modules: ["Runtime", "LinuxIO"],
         reason: "the simulator replaces the runtime as the interpreter of a node"),

@@ -36,16 +36,6 @@ struct TidyTests {
         }
     }
 
-    @Test("No source needs the Unicode character names, which the static binary leaves out")
-    func noCharacterNames() throws {
-        for path in SourceTree.files(in: "Sources", suffixes: [".swift"]) {
-            let text = try SourceTree.text(path)
-            for use in ["properties.name", "\\N{", "\\p{na", "Regex("] {
-                #expect(text.range(of: use, options: .literal) == nil, "\(path) contains \(use)")
-            }
-        }
-    }
-
     @Test("The top level contains only the expected files")
     func topLevelHasOnlyExpectedFiles() throws {
         let allowed: Set<String> = [

@@ -1,4 +1,3 @@
-import Configuration
 import HTTPAPI
 import NetAddress
 import Testing

@@ -1,4 +1,4 @@
-import Configuration
+import MeshBase
 import Testing
 import YAML
 

@@ -23,9 +23,8 @@ enum ProcessRun {
         }
         let labels = [
             "Start until the interface has a route, ms", "CPU time of the start, ms",
-            "Memory (PSS) after 2 s, MB", "Memory (PSS) after 20 s, MB",
-            "Memory (PSS) after a `status`, MB",
-            "Of that, anonymous, MB", "`status`, ms", "Executable, MB",
+            "Resident memory (PSS), MB", "Private memory (anonymous), MB", "`status`, ms",
+            "Executable, MB",
         ]
         let rows = labels.indices.map { row in
             [labels[row]]
@@ -51,13 +50,13 @@ enum ProcessRun {
         let start = -begin.timeIntervalSinceNow
         Thread.sleep(forTimeInterval: 2)
         let family = ProcessFamily(of: [process])
-        let early: [Double?] = [start * 1e3, family.cpuSeconds * 1e3, family.megabytes("Pss")]
-        // Our processes unmap their start-up code after 10 s.
-        Thread.sleep(forTimeInterval: 18)
-        let idle = family.megabytes("Pss")
+        let cpuMilliseconds = family.cpuSeconds * 1e3
+        // Memory is read in normal use, after the node has served its API.
         let status = subject.isOurs ? try statusMilliseconds(subject.binary, site.lab) : nil
-        return early + [
-            idle, family.megabytes("Pss"), family.megabytes("Pss_Anon"), status,
+        Thread.sleep(forTimeInterval: 5)
+        return [
+            start * 1e3, cpuMilliseconds, family.megabytes("Pss"), family.megabytes("Pss_Anon"),
+            status,
             Double(try execute(["stat", "-Lc%s", "/proc/\(process)/exe"]).output.firstLine).map {
                 $0 / 1e6
             },

@@ -430,9 +430,7 @@ int clinux_pipe(int ends[2]) {
 }
 
 void clinux_forbid_core(void) {
-    static const int deaths[] = {SIGQUIT, SIGILL, SIGTRAP, SIGABRT, SIGFPE, SIGBUS, SIGSEGV};
     prctl(PR_SET_DUMPABLE, 0);
-    for (size_t place = 0; place < sizeof deaths / sizeof *deaths; place++) {
-        signal(deaths[place], SIG_DFL);
-    }
+    // Swift's backtracer would print registers and the memory that they point to.
+    signal(SIGQUIT, SIG_DFL);
 }

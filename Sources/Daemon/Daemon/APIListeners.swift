@@ -5,6 +5,7 @@ import Logging
 import Membership
 import MeshBase
 import MeshNode
+import NetAddress
 import ProcessSupport
 import Runtime
 import WebPage

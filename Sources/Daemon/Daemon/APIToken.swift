@@ -2,6 +2,7 @@ import Configuration
 import Glibc
 import LinuxIO
 import MeshBase
+import NetAddress
 import ProcessSupport
 import Storage
 

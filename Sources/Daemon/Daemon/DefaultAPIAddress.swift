@@ -1,6 +1,7 @@
 import Configuration
 import Glibc
 import MeshBase
+import NetAddress
 import Storage
 
 /// The default API socket: the system-wide one, or one in the user's state directory if the user

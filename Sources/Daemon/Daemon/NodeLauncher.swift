@@ -15,11 +15,12 @@ package enum NodeLauncher {
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler(write: ProcessLog.log) }
         logger.logLevel = config.logLevel
         ProcessLog.format = config.logFormat
+        CrashLog.setSubject("the node")
         OpenFileLimit.raise()
         Heap.releaseLargeBlocks()
         // A reload must not terminate a node that is still starting.
         signal(SIGHUP, SIG_IGN)
-        let ciphers = try choosePacketCiphers(config.cipherLibrary)
+        let ciphers = try choosePacketCiphers(config.cipherLibrary, allowsAES: config.allowsAES)
         let notification = ServiceNotification(
             socket: ProcessInput.current.environment["NOTIFY_SOCKET"])
         let (sandbox, model) = try enter(start, logger)
@@ -66,11 +67,6 @@ package enum NodeLauncher {
                 NotificationService(
                     notification: notification, node: node,
                     pause: ServiceNotification.watchdogInterval(environment)))
-        }
-        Task {
-            // The first peers have usually connected by then.
-            try await Task.sleep(for: .seconds(10))
-            StartupMemory.release()
         }
         try await node.run(alongside: services)
     }

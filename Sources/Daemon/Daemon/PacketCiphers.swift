@@ -6,10 +6,11 @@ import ProcessSupport
 /// Selects the libraries that encrypt this process's packets. Call it before any session is
 /// created.
 @discardableResult
-package func choosePacketCiphers(_ library: CipherLibrary?) throws(CommandFailure) -> [CipherSpeed]
-{
+package func choosePacketCiphers(
+    _ library: CipherLibrary?, allowsAES: Bool = true
+) throws(CommandFailure) -> [CipherSpeed] {
     do throws(MissingCipherLibrary) {
-        return try CipherSelection.make(library)
+        return try CipherSelection.make(library, allowsAES: allowsAES)
     } catch {
         throw .usageError(
             "--packet-cipher", "\(error.library.rawValue) is not available on this machine",

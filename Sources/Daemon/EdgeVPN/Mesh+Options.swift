@@ -1,6 +1,7 @@
 import Configuration
 import Daemon
 import Logging
+import MeshBase
 import MeshNode
 import ProcessSupport
 

@@ -11,7 +11,7 @@ extension NodeRuntime {
     /// Passes the options and the node's addresses and routes to the reconciler. The packet threads
     /// know them by now.
     func updateHost() {
-        host?.update { $0.follow(options, node) }
+        host?.update { $0.update(from: options, node) }
         if node.configuration.exitNode != nil { updateExitUpstreams() }
     }
 

@@ -30,7 +30,7 @@ extension NodeRuntime {
         if new.exitNode != nil, former.exitNode == nil || new.exitFallback != former.exitFallback {
             try await tryExit(of: new)
         }
-        try await follow(new)
+        try await switchOptions(to: new)
     }
 
     private func beginChange() async {
@@ -75,16 +75,16 @@ extension NodeRuntime {
         var trial = former
         (trial.exitNode, trial.exitFallback) = (new.exitNode, new.exitFallback)
         trial.offersExit = false
-        try await follow(trial)
+        try await switchOptions(to: trial)
         guard let failure = host?.status.failures.first(where: { $0.subject == .exit }) else {
             return
         }
-        try? await follow(former)
+        try? await switchOptions(to: former)
         throw .noExit(failure.text, fix: failure.fix)
     }
 
     /// Throws only before it has changed anything.
-    private func follow(_ new: DaemonOptions) async throws(NodeServiceError) {
+    private func switchOptions(to new: DaemonOptions) async throws(NodeServiceError) {
         let former = options
         let guardFailure = await onHost { host -> SystemCallError? in
             do throws(SystemCallError) {

@@ -29,7 +29,7 @@ extension NodeService {
         var intent = HostIntent(interface: device.name)
         intent.isRunning = true
         intent.retiredAddresses = Set(device.inheritedAddresses)
-        intent.follow(config, node)
+        intent.update(from: config, node)
         intent.forwarding?.pods = node.configuration.pods.networks
         return intent
     }
@@ -70,7 +70,7 @@ extension NodeService {
 extension HostIntent {
     /// Sets everything that follows from the options and the node's state. Pod networks and firewall
     /// openings come from observing the host, and stay.
-    mutating func follow(_ options: DaemonOptions, _ node: Node) {
+    mutating func update(from options: DaemonOptions, _ node: Node) {
         var forwarding = forwarding ?? ForwardingIntent()
         forwarding.subnets = options.offeredNetworks.map {
             PrefixMapping(lan: options.mappedNetworks[$0] ?? $0, advertised: $0)

@@ -114,7 +114,8 @@ package final class NodeService: Service {
         }
         // If this file cannot be created, the disk is full; continue without it.
         if !isEmbedded,
-            let file = try? fileSystem.open(store.directory.path(of: "trap"), .readWriteCreating),
+            let file = try? fileSystem.open(
+                store.directory.path(of: CrashRecord.fileName), .readWriteCreating),
             let trap = try? CrashRecord.exchange(in: file.rawValue)
         {
             store.quarantineAfterCrash(trap, trustedOwners: [identity.node, token.root])

@@ -30,8 +30,8 @@ extension NodeStore {
     /// `trustedOwners`, this node and the admin key, are kept; peers resend the rest one by one.
     package func quarantineAfterCrash(_ trap: CrashRecord, trustedOwners: Set<NodeID>) {
         note(
-            "the previous run crashed; see its log for details, and please report this bug"
-        )
+            "the previous run crashed\(trap.location.map { " (\($0))" } ?? ""); "
+                + "please report this bug, with the output of `edgevpn-swift report`")
         if trap.isStart {
             let kept = restored.ledgerEntries.filter { bytes in
                 (try? LedgerEntry(decoding: bytes)).map { trustedOwners.contains($0.owner) }

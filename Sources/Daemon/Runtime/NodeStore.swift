@@ -21,7 +21,7 @@ import WireGuard
 ///     timestamp     the newest handshake timestamp that may be used
 ///     peers, port   cached peer endpoints, and the UDP port
 ///     dht           cached DHT contacts
-///     trap          what the process was handling when it crashed; see CrashRecord
+///     trap          where the process last crashed, and what it was handling; see CrashRecord
 ///     quarantine    ledger entries that are skipped because they caused a crash
 ///     exposed       exposed ports; see PortExposure
 ///     defaults      the version of the defaults that the node was created with

@@ -5,6 +5,7 @@ import Glibc
 import HostNetwork
 import LinuxIO
 import Logging
+import MeshBase
 import NetAddress
 import Runtime
 

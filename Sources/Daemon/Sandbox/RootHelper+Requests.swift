@@ -94,7 +94,10 @@ extension RootHelper {
         case .makeDirectory(let path, let mode): try files.makeDirectory(path, mode: mode)
         case .restrict(let path, let mode): try files.restrict(path, to: mode)
         case .names(let path): return value(try files.names(in: path))
-        case .open(let path, let access): return descriptor(try files.open(path, access).rawValue)
+        case .open(let path, let access):
+            let file = try files.open(path, access).rawValue
+            if path == "\(setup.statePath)/\(CrashRecord.fileName)" { CrashRecord.share(file) }
+            return descriptor(file)
         case .rename(let source, let target): try files.rename(source, to: target)
         case .remove(let path): try files.remove(path)
         case .synchronizeDirectory(let path): try files.synchronizeDirectory(path)

@@ -7,6 +7,7 @@ import HTTPAPI
 import HostNetwork
 import LinuxIO
 import Logging
+import MeshBase
 import ProcessSupport
 import Runtime
 import Storage
@@ -40,6 +41,7 @@ package final class RootHelper: Sendable {
 
     package static func run() -> Never {
         csandbox_set_name("evpn-helper")
+        CrashLog.setSubject("the root helper")
         // A terminal signals both processes, and the node needs its helper to shut down. Children
         // would inherit SIG_IGN.
         for number in [SIGTERM, SIGINT, SIGHUP, SIGPIPE] { signal(number) { _ in } }
@@ -55,10 +57,6 @@ package final class RootHelper: Sendable {
         ProcessLog.format = options.logFormat
         let helper = RootHelper(setup, options, channel)
         channel.send(HelperChannel.Message(call: 0, true))
-        try? WorkerThread(name: "evpn-request") {
-            sleep(10)
-            StartupMemory.release()
-        }.detach()
         while let message = channel.receive() { helper.accept(message) }
         _exit(0)
     }

@@ -1,3 +1,5 @@
+import MeshBase
+
 /// The options in one configuration file. The YAML module creates it from text.
 package struct ConfigFile: Codable, Sendable {
     package let path: String

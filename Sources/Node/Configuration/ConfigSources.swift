@@ -1,3 +1,5 @@
+import MeshBase
+
 /// The sources of settings, in increasing order of precedence.
 package struct ConfigSources: Codable, Sendable {
     /// The values that the access policy sets for this machine, by option name.

@@ -1,6 +1,7 @@
 import ClusterPlan
 import Cryptography
 import Logging
+import MeshBase
 import MeshNode
 import NetAddress
 
@@ -51,6 +52,8 @@ package struct DaemonOptions: Hashable, Sendable {
     package var k3sConfigDirectory: String?
     /// The number of packet threads, 0...16; 0 selects it automatically.
     package var shards = 0
+    /// Whether sessions may use the AES variant of WireGuard.
+    package var allowsAES: Bool = true
     /// The library that encrypts packets; `nil` selects the fastest on this machine.
     package var cipherLibrary: CipherLibrary?
     /// Whether to accept TLS on port 443 from peers whose network blocks all other traffic.
@@ -206,13 +209,6 @@ package enum DNSIntegrationMode: String, Codable, Hashable, Sendable, CaseIterab
     case resolvconf
     /// A file is mounted over /etc/resolv.conf while the node runs.
     case file
-}
-
-/// How the node writes its log.
-package enum LogFormat: String, Hashable, Sendable {
-    case text
-    /// One object per line.
-    case json
 }
 
 /// What manages the datastore's process.

@@ -1,3 +1,4 @@
+import MeshBase
 import MeshNode
 
 /// The options that a running node follows, each with a function that copies its value.

@@ -260,6 +260,13 @@ extension NodeOption {
     ) { $0.shards = $1 }
     .settable(by: .localCommand)
 
+    package static let aes = NodeOption.toggle(
+        "aes",
+        "Use a variant of WireGuard with AES-256-GCM when both CPUs have AES instructions. Turn "
+            + "this off to use only standard WireGuard, which is slower. (default: on)"
+    ) { $0.allowsAES = $1 }
+    .settable(by: .localCommand)
+
     package static let packetCipher = NodeOption(
         "packet-cipher", "library",
         "Select the library that encrypts packets: \(cipherLibraryChoices). auto selects "

@@ -1,6 +1,8 @@
 import ClusterPlan
 import Logging
+import MeshBase
 import MeshNode
+import NetAddress
 
 /// Options for the datastore, the API and the log.
 extension NodeOption {

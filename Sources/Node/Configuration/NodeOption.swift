@@ -1,4 +1,5 @@
 import ClusterPlan
+import MeshBase
 
 /// The definition of an option of `up`: its names, its help, its accepted values and how it sets
 /// ``DaemonOptions``. The options are declared in the NodeOption+*.swift files.
@@ -157,7 +158,7 @@ extension NodeOption: CaseIterable {
         openFirewall, trustedNetwork, clusterPorts, clusterNetwork, route, acceptRoutes,
         routeMasquerade, routeDNS,
         offerExit, exitNode,
-        exitFallback, proxy, proxyLogin, forward, serve, shards, packetCipher, cluster, role,
+        exitFallback, proxy, proxyLogin, forward, serve, shards, aes, packetCipher, cluster, role,
         site,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
         sandbox, logLevel, logFormat,

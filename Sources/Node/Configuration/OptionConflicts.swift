@@ -1,4 +1,5 @@
 import ClusterPlan
+import MeshBase
 import MeshNode
 import NetAddress
 

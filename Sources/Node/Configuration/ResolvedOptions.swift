@@ -1,4 +1,5 @@
 import ClusterPlan
+import MeshBase
 
 /// Valid options, together with the settings that they were resolved from.
 package struct ResolvedOptions: Sendable {

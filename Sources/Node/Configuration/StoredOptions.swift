@@ -1,3 +1,5 @@
+import MeshBase
+
 /// The values that `set` stored, by option name. Names that this release does not know are kept.
 package struct StoredOptions: Codable, Hashable, Sendable {
     package private(set) var values: [String: [String]]

@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 import YAML
 
 /// A setting and its location in a file.

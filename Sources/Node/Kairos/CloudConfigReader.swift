@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 import YAML
 
 /// Looks up values by key path, and collects errors.

@@ -1,5 +1,6 @@
 import Configuration
 import Consensus
+import MeshBase
 import MeshNode
 import YAML
 

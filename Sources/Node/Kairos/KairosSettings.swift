@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 import MeshNode
 
 /// The facts about this machine that affect the translation of a cloud-config.

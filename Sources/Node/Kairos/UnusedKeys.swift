@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 
 /// Finds the valid keys of a cloud-config that have no effect with the rest of its settings.
 struct UnusedKeys {

@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 import YAML
 
 extension YAMLValue {

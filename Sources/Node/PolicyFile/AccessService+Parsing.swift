@@ -1,5 +1,6 @@
 import AccessPolicy
 import Configuration
+import MeshBase
 
 extension AccessService {
     /// Parses a service in any case, also as other firewalls write it: `22/tcp`, `tcp:22`, `any`.

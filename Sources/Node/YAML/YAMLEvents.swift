@@ -1,5 +1,5 @@
 internal import CYaml
-import Configuration
+import MeshBase
 
 /// A stream of libyaml parser events.
 struct YAMLEvents: ~Copyable {

@@ -1,4 +1,4 @@
-import Configuration
+import MeshBase
 
 /// Returns the top-level entries of the first document in `text` whose keys are in `names`.
 ///

@@ -1,4 +1,4 @@
-import Configuration
+import MeshBase
 
 /// A location in a file.
 package struct YAMLLocation: Hashable, Sendable {

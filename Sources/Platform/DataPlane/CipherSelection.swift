@@ -30,12 +30,14 @@ package enum CipherSelection {
     /// because their keys are expanded for one library.
     ///
     /// - Parameter library: The library to use, or `nil` for the fastest one for each suite.
+    /// - Parameter allowsAES: `false` makes AES unavailable, as on a CPU that lacks it.
     /// - Returns: The selected library for each suite.
     @discardableResult
     package static func make(
-        _ library: CipherLibrary? = nil
+        _ library: CipherLibrary? = nil, allowsAES: Bool = true
     ) throws(MissingCipherLibrary) -> [CipherSpeed] {
         let candidates = measure(library.map { [$0] } ?? CipherLibrary.allCases)
+            .filter { allowsAES || $0.suite != .aes256GCM }
         if let library, candidates.isEmpty { throw MissingCipherLibrary(library: library) }
         var chosen: [CipherSpeed] = []
         for suite in PacketSuite.allCases {

@@ -1,4 +1,4 @@
-import MeshNode
+import MeshBase
 
 /// An API error with a human-readable message.
 package struct APIError: Error, Hashable, Sendable {

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MeshBase
 
 /// Encodes JSON with sorted keys, so that the output is deterministic. It is safe for a terminal.
 package func encodeJSON(_ value: some Encodable, pretty: Bool = false) throws -> [UInt8] {

@@ -1,4 +1,4 @@
-import MeshNode
+import MeshBase
 
 /// Writes the unprintable characters that JSON allows in a string as `\uXXXX`: DEL, C1 controls,
 /// line separators and bidirectional controls. The values stay the same.

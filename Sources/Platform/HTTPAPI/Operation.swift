@@ -1,3 +1,5 @@
+import MeshBase
+
 /// An API operation. A value holds the arguments, and the type is the only thing that the command,
 /// the route, the client and the node share:
 ///

@@ -2,42 +2,71 @@ import CLinux
 import Glibc
 import MeshBase
 
-/// A crash record of what a process was handling when it trapped. A signal handler writes it to an
+/// Where a process crashed, and what it was handling. A signal handler writes the record to an
 /// already open file, and the next run reads it.
 package struct CrashRecord: Hashable, Sendable {
+    /// In the state directory.
+    package static let fileName: String = "trap"
+    private static let recordSize: Int = MemoryLayout<clinux_trap>.size
+
     /// Whether the process trapped during startup, before it handled external input.
     package var isStart: Bool
     /// The SHA-256 hashes of the ledger entries that were still being processed.
     package var entries: [Bytes32]
+    /// The time and the message of ``CrashLog``. Releases up to 0.3.0 do not write it.
+    package var location: String?
 
-    package init(isStart: Bool, entries: [Bytes32]) {
+    package init(isStart: Bool, entries: [Bytes32], location: String? = nil) {
         self.isStart = isStart
         self.entries = entries
+        self.location = location
     }
 
-    /// Reads and clears the previous run's record in `file`, and installs the handlers that write
-    /// this run's record there. Takes ownership of the descriptor.
+    /// Reads and clears the previous run's record in `file`, and makes this run write its record
+    /// there. The location stays, for ``lastLocation(in:)``. Takes ownership of the descriptor.
     ///
     /// - Returns: `nil` if the previous run did not trap.
     package static func exchange(in file: Int32) throws(SystemCallError) -> CrashRecord? {
-        var found = clinux_trap()
-        let size = MemoryLayout<clinux_trap>.size
-        let isWhole = pread(file, &found, size, 0) == size
+        let found = contents(of: file)
+        var cleared = found
+        cleared.replaceSubrange(..<recordSize, with: repeatElement(0, count: recordSize))
         // Allocate the space now, because the disk may be full at the time of a crash.
-        var empty = clinux_trap()
-        guard pwrite(file, &empty, size, 0) == size else {
+        guard pwrite(file, cleared, cleared.count, 0) >= recordSize else {
             throw SystemCallError("write the crash record", closing: file)
         }
-        clinux_watch_traps(file)
-        return isWhole ? CrashRecord(found) : nil
+        clinux_record_traps(file, true)
+        return CrashRecord(found)
     }
 
-    private init?(_ record: clinux_trap) {
-        let bytes = withUnsafeBytes(of: record) { Array($0) }
+    /// Makes this process record its crash in a file that another process has exchanged.
+    package static func share(_ file: Int32) {
+        clinux_record_traps(fcntl(file, F_DUPFD_CLOEXEC, 0), false)
+    }
+
+    /// Returns the location of the most recent crash, however many runs ago it was.
+    package static func lastLocation(in file: Int32) -> String? {
+        location(in: contents(of: file))
+    }
+
+    /// Pads a shorter file with zeros.
+    private static func contents(of file: Int32) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: recordSize + Int(CLINUX_CRASH_TEXT))
+        _ = pread(file, &bytes, bytes.count, 0)
+        return bytes
+    }
+
+    private static func location(in contents: [UInt8]) -> String? {
+        let text = contents.dropFirst(recordSize).prefix { $0 != 0 }
+        return text.isEmpty ? nil : String(decoding: text, as: UTF8.self).printable
+    }
+
+    /// The layout is that of `clinux_trap`.
+    private init?(_ bytes: [UInt8]) {
         guard bytes.starts(with: Array("EVtr".utf8)) else { return nil }
-        isStart = record.is_start != 0
-        let count = min(Int(record.count), Int(CLINUX_TRAP_ENTRIES))
+        isStart = bytes[4] != 0
+        let count = min(Int(bytes[5]), Int(CLINUX_TRAP_ENTRIES))
         entries = (0..<count).compactMap { Bytes32(bytes.dropFirst(6 + 32 * $0).prefix(32)) }
+        location = Self.location(in: bytes)
     }
 
     /// Marks the calling thread as the one that handles external input.

@@ -15,10 +15,12 @@ package struct WorkerThread: ~Copyable {
     ) throws(SystemCallError) {
         let start = ThreadStart {
             clinux_thread_configure(name, Int32(clamping: processor ?? -1))
-            // Only the control thread handles signals.
+            // Only the main thread handles signals that other processes send.
             var all = sigset_t()
             sigfillset(&all)
             pthread_sigmask(SIG_BLOCK, &all, nil)
+            let signalStack = clinux_begin_crash_logging()
+            defer { clinux_end_crash_logging(signalStack) }
             body()
         }
         let argument = Unmanaged.passRetained(start)

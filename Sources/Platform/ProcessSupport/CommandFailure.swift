@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import MeshBase
 
 /// The exit statuses (docs/reference/exit-codes.md).
 package enum CommandExit: Int32 {

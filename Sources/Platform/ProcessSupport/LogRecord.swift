@@ -1,8 +1,6 @@
-import Configuration
 import FoundationEssentials
 import Logging
 import MeshBase
-import MeshNode
 
 /// One message of the log.
 package struct LogRecord: Codable, Hashable, Sendable {

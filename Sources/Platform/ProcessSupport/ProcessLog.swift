@@ -1,8 +1,7 @@
-import Configuration
 import Glibc
 import LinuxIO
 import Logging
-import MeshNode
+import MeshBase
 import Synchronization
 
 /// The log on standard error. Messages from before the node starts and from a failed start take the
@@ -12,24 +11,10 @@ package enum ProcessLog {
 
     package static var format: LogFormat {
         get { state.withLock { $0.format } }
-        set { state.withLock { $0.format = newValue } }
-    }
-
-    /// Selects the format of `up` before its command line is parsed, which can fail.
-    package static func selectFormat(from input: ProcessInput) {
-        guard input.arguments.first == "up" else { return }
-        let option = NodeOption.logFormat
-        let words = input.arguments.flatMap { $0.split(separator: "=", maxSplits: 1) }
-        let passed = zip(words, words.dropFirst()).filter { $0.0 == option.flag }.map { "\($0.1)" }
-        selectFormat(
-            from: ConfigSources(
-                environment: input.environment, flags: passed.isEmpty ? [:] : [option: passed]))
-    }
-
-    /// Selects the format even if other options are invalid, so that their errors have it too.
-    package static func selectFormat(from sources: ConfigSources) {
-        let chosen = sources.settings[.logFormat]?.values.last
-        format = chosen.flatMap { LogFormat(rawValue: $0.lowercased()) } ?? .text
+        set {
+            state.withLock { $0.format = newValue }
+            CrashLog.setFormat(isJSON: newValue == .json, isJournal: isJournal)
+        }
     }
 
     package static var recent: RecentLog { state.withLock { $0.recent } }

@@ -1,6 +1,5 @@
-import Configuration
 import Glibc
-import MeshNode
+import MeshBase
 
 /// Writes one message to standard error, with control characters other than line feeds escaped.
 package func printError(_ message: String) {

@@ -78,7 +78,7 @@ package final class TLSSession {
             ERR_clear_error()
             let count = SSL_read(session, &chunk, Int32(chunk.count))
             guard count > 0 else {
-                judge(count)
+                recordError(of: count)
                 return
             }
             plain.append(contentsOf: chunk[..<Int(count)])
@@ -95,7 +95,7 @@ package final class TLSSession {
         ERR_clear_error()
         // A memory BIO never accepts a partial write.
         let count = SSL_write(session, bytes, Int32(clamping: bytes.count))
-        if count <= 0 { judge(count) }
+        if count <= 0 { recordError(of: count) }
     }
 
     /// Removes and returns the bytes to send to the peer.
@@ -111,14 +111,14 @@ package final class TLSSession {
         guard !isOpen, failure == nil else { return }
         ERR_clear_error()
         let result = SSL_do_handshake(session)
-        guard result == 1 else { return judge(result) }
+        guard result == 1 else { return recordError(of: result) }
         isOpen = true
         let buffered = pendingPlaintext
         pendingPlaintext = []
         send(buffered)
     }
 
-    private func judge(_ result: Int32) {
+    private func recordError(of result: Int32) {
         switch SSL_get_error(session, result) {
         case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: break
         case SSL_ERROR_ZERO_RETURN: hasEnded = true

@@ -1,4 +1,3 @@
-import Configuration
 import HTTPAPI
 import LinuxIO
 import NetAddress

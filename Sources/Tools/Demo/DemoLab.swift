@@ -1,6 +1,7 @@
 import Configuration
 import Glibc
 import LinuxIO
+import NetAddress
 import ProcessSupport
 import Storage
 

@@ -1,6 +1,7 @@
 import ClusterPlan
 import Configuration
 import Glibc
+import MeshBase
 import ProcessSupport
 
 /// One run of the demo, from its options to the cleanup.

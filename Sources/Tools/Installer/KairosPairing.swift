@@ -3,6 +3,7 @@ import Configuration
 import Glibc
 import Kairos
 import LinuxIO
+import MeshBase
 import YAML
 
 /// Gives Kairos' installer a cloud-config with the token that a member sends by pairing.

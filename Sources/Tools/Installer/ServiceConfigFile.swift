@@ -2,7 +2,6 @@ import ClusterHost
 import Configuration
 import Daemon
 import MeshBase
-import YAML
 
 /// Generates the service's configuration file, which lists every option of `up` with its help.
 package enum ServiceConfigFile {

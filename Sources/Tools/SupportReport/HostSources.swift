@@ -57,6 +57,9 @@ struct HostSources {
     var sections: [(title: String, text: String)] {
         var sections = logs
         if let stateDirectory {
+            if let crash = Self.lastCrash(in: stateDirectory) {
+                sections.append(("Last crash", crash))
+            }
             sections.append(("State directory", Self.output(of: ["ls", "-ln", stateDirectory])))
         }
         sections += Self.commands.map { ($0.joined(separator: " "), Self.output(of: $0)) }
@@ -126,6 +129,14 @@ struct HostSources {
         var file = stat()
         guard stat(path, &file) == 0, file.st_mode & S_IFMT == S_IFREG else { return "" }
         return fileText(path, limit: sectionLimit) ?? ""
+    }
+
+    private static func lastCrash(in stateDirectory: String) -> String? {
+        let path = "\(stateDirectory)/\(CrashRecord.fileName)"
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        return CrashRecord.lastLocation(in: descriptor)
     }
 
     /// Returns the last lines of a file.

@@ -58,7 +58,6 @@ package enum TunnelRuntime {
             .listening(
                 interface: interfaceName, port: control.plane.port,
                 publicKey: control.configuration.privateKey.publicKey))
-        StartupMemory.release()
         try control.run(until: signals.descriptor, report: report)
         try control.run(configuration.hooks.preDown, report: report)
     }

@@ -3,6 +3,7 @@ import Configuration
 import Daemon
 import Glibc
 import HTTPAPI
+import MeshBase
 import NodeClient
 import Operations
 import ProcessSupport

@@ -72,9 +72,9 @@ struct EdgeVPNCommand: AsyncParsableCommand {
 
 @main
 enum Program {
-    /// Not `async`, because the main thread would then exit by unwinding its stack, which takes the
-    /// static binary longer than most commands.
+    /// Not `async`, because the guards and the root helper must start before any other thread.
     static func main() {
+        CrashLog.install()
         if CommandLine.arguments.dropFirst().first == supervisorArgument {
             exit(superviseDatastore(CommandLine.arguments))
         }

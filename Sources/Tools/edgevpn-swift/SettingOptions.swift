@@ -44,6 +44,7 @@ final class SettableOptions: ParsableArguments {
     @Option(.forward) var forward: [Setting] = []
     @Option(.serve) var serve: [Setting] = []
     @Option(.shards) var shards: Setting?
+    @Option(.aes) var aes: Setting?
     @Option(.packetCipher) var packetCipher: Setting?
     @Option(.logLevel) var logLevel: Setting?
     @Option(.logFormat) var logFormat: Setting?

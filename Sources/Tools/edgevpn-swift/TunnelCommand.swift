@@ -2,6 +2,7 @@ import ArgumentParser
 import Configuration
 import Daemon
 import LinuxIO
+import MeshBase
 import ProcessSupport
 import Runtime
 import Tunnel

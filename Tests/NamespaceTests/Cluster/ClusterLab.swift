@@ -273,7 +273,8 @@ final class ClusterNode {
         }
         let isInstalled = kind == .k3s && wrapper.isEmpty
         let machine = isInstalled ? try installedK3s() : wrapper
-        let words = try command((isInstalled ? [] : k3sOptions) + options)
+        var words = try command((isInstalled ? [] : k3sOptions) + options)
+        if clock != nil { words[0] = try Lab.dynamicBinary() }
         runs.append(try host.start(machine + (faked ?? []) + words))
     }
 

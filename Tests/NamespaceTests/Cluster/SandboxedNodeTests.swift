@@ -66,23 +66,38 @@ import Testing
         }
     }
 
-    @Test("An idle root helper unmaps the code that only its start needed")
-    func helperReleasesStartupCode() async throws {
-        try await withMesh { mesh in
-            let daemon = try await mesh.machine("anna").up(["--dht", "off", "--no-mdns"])
-            let tasks = "/proc/\(daemon.identifier)/task"
-            let children = try FileManager.default.contentsOfDirectory(atPath: tasks).flatMap {
-                Lab.contents(of: "\(tasks)/\($0)/children")?.split(separator: " ") ?? []
-            }
-            let helper = try #require(
-                children.first { Lab.contents(of: "/proc/\($0)/comm") == "evpn-helper\n" })
-            // The start maps about 14 MB of the executable, whose code is the first such mapping.
-            try await eventually("the helper maps less than 6 MB of code", within: .seconds(60)) {
-                let words = (Lab.contents(of: "/proc/\(helper)/smaps") ?? "")
-                    .split(whereSeparator: \.isWhitespace)
-                let size = words.drop { $0 != "r-xp" }.drop { $0 != "Rss:" }.dropFirst().first
-                return try #require(size.flatMap { Int($0) }) < 6_000
-            }
+    @Test(
+        "A crash is located in the log, at the next start and in the report",
+        arguments: ["the node", "the root helper"])
+    func crashIsLocated(subject: String) async throws {
+        try await withClusterLab(count: 1, policy: ["--nodes", "3"]) { cluster in
+            let node = cluster.nodes[0]
+            try node.start()
+            let daemon = try #require(node.daemon)
+            try await daemon.waitForOutput("notice: starting")
+            kill(subject == "the node" ? daemon.identifier : try #require(node.helper()), SIGILL)
+            #expect(try await daemon.end(within: waitLimit) != 0)
+            let crash = try #require(
+                daemon.output.firstMatch(of: /critical: (the [a-z ]+ crashed: SIGILL .*)/)?.1,
+                "\(daemon.output)")
+            #expect(crash.hasPrefix(subject))
+
+            try node.start()
+            try await #require(node.daemon).waitForOutput(String(crash))
+            let report = try await cluster.lab.command([
+                "ip", "netns", "exec", node.host.namespace, "env",
+                "EDGEVPN_STATE_DIR=\(node.state)", Lab.binary(), "report", "--output", "-",
+                "--api", "unix:\(node.directory)/api",
+            ])
+            let section = try #require(report.firstMatch(of: /== Last crash ==\n.*/)?.0)
+            #expect(section.hasSuffix(crash), "\(section)")
+
+            let names = try await node.host.run([
+                "env", "PATH=\(ProcessInfo.processInfo.environment["PATH"] ?? "")",
+                checkout.appending(path: ".scripts/symbolize").path, Lab.symbols(),
+                cluster.lab.file("report", report),
+            ])
+            #expect(names.contains("Program.main()"), "\(names)")
         }
     }
 

@@ -100,6 +100,15 @@ final class Lab: Sendable {
         return String(cString: real)
     }
 
+    /// Returns the symbol file that `.scripts/dist` writes, or else the binary, which has its symbols.
+    static func symbols() throws -> String {
+        let binary = try binary()
+        return access("\(binary).debug", R_OK) == 0 ? "\(binary).debug" : binary
+    }
+
+    /// Returns the binary for a test that uses LD_PRELOAD, which a static binary ignores.
+    static func dynamicBinary() throws -> String { try helper("edgevpn-swift") }
+
     /// Returns the path of a helper that is built next to the test executable.
     static func helper(_ name: String) throws -> String {
         let tests = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")

@@ -99,7 +99,9 @@ struct SimulatedOperator {
     }
 
     private func shell(_ command: [String]) throws -> [String] {
-        let programs = URL(filePath: try Lab.binary()).deletingLastPathComponent().path
+        let preloads = commandPrefix.contains { $0.hasPrefix("LD_PRELOAD=") }
+        let programs = URL(filePath: try preloads ? Lab.dynamicBinary() : Lab.binary())
+            .deletingLastPathComponent().path
         let path = "PATH=\(host.lab.directory)/bin:\(LabProcess.path):\(programs)"
         return commandPrefix + ["env", path] + settings.map { "\($0.key)=\($0.value)" } + command
     }

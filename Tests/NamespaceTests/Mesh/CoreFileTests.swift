@@ -65,7 +65,7 @@ struct CoreFileTests {
                     "unix:\(lab.directory)/api",
                 ]
             let daemon = try host.start(command)
-            // The socket exists before the crash handler does.
+            // The socket exists before the crash record does.
             try await daemon.waitForOutput("notice: starting")
             // Positive control: another process does dump core.
             let other = try host.start(allowed + ["sleep", "60"])
@@ -77,7 +77,10 @@ struct CoreFileTests {
                 #expect(try await process.end(within: waitLimit) == 128 + SIGABRT)
             }
             #expect(other.dumpedCore && !daemon.dumpedCore)
-            #expect(!daemon.output.contains("rashed"), "\(daemon.output)")
+            // Swift's backtracer would print registers and memory.
+            let crash = daemon.output.split(separator: "\n").drop { !$0.contains("rashed") }
+            #expect(crash.first?.contains("the node crashed: SIGABRT") == true)
+            #expect(!daemon.output.contains("Registers"), "\(daemon.output)")
             let next = try host.start(command)
             try await next.waitForOutput("the previous run crashed")
         }

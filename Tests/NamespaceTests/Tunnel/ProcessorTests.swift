@@ -9,14 +9,14 @@ import Testing
         struct ProcessorTests {
             /// Small edge machines lack AES instructions, as does Intel's Nehalem. Intel's library
             /// cannot be used without them.
-            @Test("A node without AES instructions negotiates ChaCha20-Poly1305 with its peers")
+            @Test("A node without AES instructions, or with --aes off, uses ChaCha20-Poly1305")
             func negotiatesChaCha20WithoutAES() async throws {
                 try Lab.requireTool("qemu-x86_64", package: "qemu-user")
                 try await withMesh { mesh in
                     let machines = try await mesh.lan(["anna", "bert", "olga"])
                     let (anna, bert, olga) = (machines[0], machines[1], machines[2])
                     _ = try await anna.up()
-                    _ = try await bert.up()
+                    let daemon = try await bert.up()
                     let emulated = try olga.host.start(
                         ["qemu-x86_64", "-cpu", "Nehalem"] + olga.upCommand)
                     try await olga.answers(emulated)
@@ -28,6 +28,13 @@ import Testing
                     }
                     try await anna.reaches(bert)
                     #expect(try await anna.suite(with: bert) == "aes-256-gcm")
+
+                    // The option has the same effect, also on a peer that has used AES before.
+                    daemon.send(SIGTERM)
+                    #expect(try await daemon.end(within: waitLimit) == 0)
+                    _ = try await bert.up(["--aes", "off"])
+                    try await anna.reaches(bert, within: .seconds(60))
+                    #expect(try await anna.suite(with: bert) == "chacha20-poly1305")
                 }
             }
         }

@@ -4,6 +4,7 @@
 #include <linux/filter.h>
 #include <malloc.h>
 #include <stddef.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -147,14 +148,26 @@ void clinux_prepare_names(void);
 int clinux_pipe(int ends[2]);
 
 // Disables core dumps, and stops other processes of the same user from reading this process's
-// memory (prctl(2), PR_SET_DUMPABLE). Also makes a crash terminate the process at once: otherwise
-// Swift's backtracer, if installed, would spend time printing registers and the memory they point
-// to. Child processes are not affected.
+// memory (prctl(2), PR_SET_DUMPABLE). Child processes are not affected.
 void clinux_forbid_core(void);
 
-// Crash records for traps, such as an integer overflow or an index out of range.
+// Crashes: traps, such as an integer overflow or an index out of range, and other fatal signals.
 
-enum { CLINUX_TRAP_ENTRIES = 64 };
+// Installs signal handlers that log the crash, write the crash record and terminate the process.
+void clinux_log_crashes(void);
+// Sets what the message calls this process. The string must live as long as the process.
+void clinux_set_crash_subject(const char *name);
+void clinux_set_crash_format(bool is_json, bool is_journal);
+// Lets the handlers run on the calling thread, also after a stack overflow. Before the thread
+// exits, pass the result to clinux_end_crash_logging.
+void *clinux_begin_crash_logging(void);
+void clinux_end_crash_logging(void *signal_stack);
+
+enum {
+    CLINUX_TRAP_ENTRIES = 64,
+    // The size of the crash's description, which follows the record and is padded with zeros.
+    CLINUX_CRASH_TEXT = 1536,
+};
 
 // The on-disk record of what a process was handling when it trapped.
 struct clinux_trap {
@@ -168,17 +181,14 @@ struct clinux_trap {
     unsigned char entries[CLINUX_TRAP_ENTRIES][32];
 };
 
-// Installs signal handlers that write the crash record to fd and then terminate the process as
-// usual.
-void clinux_watch_traps(int fd);
+// Selects the file for the crash record, and takes ownership of fd.
+void clinux_record_traps(int fd, bool is_starting);
 // Marks the calling thread as the one that handles external input.
 void clinux_handle_here(void);
 // Records the 32-byte digest of a ledger entry that is about to be processed.
 void clinux_note_entry(const unsigned char *digest);
 // Clears the recorded entries, once all of them are fully processed.
 void clinux_forget_entries(void);
-// Writes the crash record, as the signal handler does.
-void clinux_write_trap(void);
 
 // Bind mounts of files. Both functions return 0 or a negative errno.
 

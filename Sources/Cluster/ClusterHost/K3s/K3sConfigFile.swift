@@ -1,5 +1,6 @@
 import ClusterPlan
 import Configuration
+import MeshBase
 import YAML
 
 /// A K3s configuration file, parsed as K3s parses it (pkg/configfilearg/parser.go).

@@ -1,5 +1,6 @@
 import ClusterPlan
 import Configuration
+import MeshBase
 import NetAddress
 
 extension Datastore {

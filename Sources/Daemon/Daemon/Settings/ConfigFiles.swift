@@ -3,7 +3,6 @@ import Glibc
 import MeshBase
 import ProcessSupport
 import Storage
-import YAML
 
 /// Reads a configuration file and its drop-in files.
 package enum ConfigFiles {

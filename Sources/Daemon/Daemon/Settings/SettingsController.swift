@@ -75,7 +75,7 @@ package actor SettingsController: SettingsManager {
         }
         var history = stored ?? OptionHistory()
         let options = start.effective(policy: policy, history)
-        history.follow(options.configured)
+        history.acceptValues(of: options.configured)
         history.expect(.lan, with: options.configured)
         accepted = Proposal(
             inputs: start.inputs, history: history, schedule: FallbackSchedule(), options: options)
@@ -243,7 +243,7 @@ package actor SettingsController: SettingsManager {
 
     // MARK: - The mesh
 
-    package func follow(_ mesh: MeshObservation, at now: BootInstant) async {
+    package func update(for mesh: MeshObservation, at now: BootInstant) async {
         await inTurn { await self.observe(mesh, at: now) }
     }
 
@@ -272,7 +272,7 @@ package actor SettingsController: SettingsManager {
                     started[$0] == configured[$0]
                 })
             {
-                next.history.follow(started, isProven: true)
+                next.history.acceptValues(of: started, isProven: true)
             }
         }
         if changed.isEmpty, next.history == accepted.history,
@@ -319,7 +319,7 @@ package actor SettingsController: SettingsManager {
     {
         let options = try addingPolicy(to: inputs)
         var (history, schedule) = (base.history, base.schedule)
-        history.follow(options.configured)
+        history.acceptValues(of: options.configured)
         history.expect(mesh.reach ?? .lan, with: options.configured)
         if history.fallback(for: options.configured).isEmpty { schedule = FallbackSchedule() }
         return Proposal(
@@ -358,7 +358,7 @@ package actor SettingsController: SettingsManager {
             try wrapStorage { () throws(StorageError) in
                 try file?.stage(OptionsFile.payload(next.inputs.sources.stored.values))
             }
-            following = try await follow(next.options.resolved)
+            following = try await applyLiveOptions(next.options.resolved)
         } catch {
             file?.discard()
             throw CommandFailure(error)
@@ -389,7 +389,7 @@ package actor SettingsController: SettingsManager {
     }
 
     /// Applies what the node can follow, and returns the options that it then runs with.
-    private func follow(
+    private func applyLiveOptions(
         _ resolved: ResolvedOptions, except held: NodeOption? = nil
     ) async throws(NodeServiceError) -> ResolvedOptions {
         let following = active.following(resolved, except: held)
@@ -400,7 +400,7 @@ package actor SettingsController: SettingsManager {
         } catch {
             // A machine in a cluster keeps its hostname until it restarts.
             guard case .needsRestart = error, changed.contains(.hostname) else { throw error }
-            return try await follow(resolved, except: .hostname)
+            return try await applyLiveOptions(resolved, except: .hostname)
         }
     }
 }

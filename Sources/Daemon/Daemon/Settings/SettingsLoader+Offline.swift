@@ -1,6 +1,8 @@
 import Configuration
 import Glibc
+import MeshBase
 import MeshNode
+import NetAddress
 import Operations
 import ProcessSupport
 import Storage

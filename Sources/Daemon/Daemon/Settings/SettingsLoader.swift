@@ -6,7 +6,6 @@ import MeshNode
 import NetAddress
 import ProcessSupport
 import Storage
-import YAML
 
 /// Reads the configuration for a process that is not allowed to.
 package protocol ConfigReader: Sendable {

@@ -44,7 +44,7 @@ struct SettingsService: Service {
                 mesh.hasResponsivePeer = !node.configuredPeers(at: SystemClock.boot()).isEmpty
                 return mesh
             }
-            await controller.follow(mesh, at: SystemClock.boot())
+            await controller.update(for: mesh, at: SystemClock.boot())
             if await controller.hasFallback {
                 timer = Task { [changes = runtime.meshChanges.continuation] in
                     try await Task.sleep(for: Self.fallbackInterval)

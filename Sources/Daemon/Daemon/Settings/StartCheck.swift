@@ -2,6 +2,7 @@ import Configuration
 import Cryptography
 import LinuxIO
 import Logging
+import MeshBase
 import MeshNode
 import NetAddress
 import PortForwarding

@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 
 /// The response of `config show`.
 package struct ConfigModel: Codable, Hashable, Sendable {

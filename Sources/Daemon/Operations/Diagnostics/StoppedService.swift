@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 import MeshNode
 import ProcessSupport
 

@@ -111,7 +111,7 @@ package struct OptionHistory: Codable, Hashable, Sendable {
     ///
     /// - Parameter isProven: whether to accept all values, because the node has started with them
     ///   and found the mesh.
-    package mutating func follow(_ options: ResolvedOptions, isProven: Bool = false) {
+    package mutating func acceptValues(of options: ResolvedOptions, isProven: Bool = false) {
         for option in Self.connectivityOptions {
             var baseline = baselines[option.rawValue] ?? Baseline()
             let source = options.settings[option]?.source

@@ -25,13 +25,13 @@ struct FirewallTrace {
         self.flow = flow
         self.chains = chains
         self.ignores = ignores
-        if !follow(base.name, isCertain: true) { isDropped = base.dropsByDefault }
+        if !trace(base.name, isCertain: true) { isDropped = base.dropsByDefault }
     }
 
     /// Returns whether the chain decided about the rest of the flow.
     ///
     /// - Parameter isCertain: whether the whole flow enters the chain.
-    private mutating func follow(_ name: String, isCertain: Bool) -> Bool {
+    private mutating func trace(_ name: String, isCertain: Bool) -> Bool {
         guard visited[isCertain, default: []].insert(name).inserted else { return false }
         for rule in chains[name]?.rules ?? [] where !ignores(rule) {
             let share = rule.conditions.map { $0.share(of: flow) }.min() ?? .all
@@ -51,9 +51,9 @@ struct FirewallTrace {
                     destinationDrop = rule
                 }
             case .jump(let target):
-                if follow(target, isCertain: isWhole) { return true }
+                if trace(target, isCertain: isWhole) { return true }
             case .goto(let target):
-                if follow(target, isCertain: isWhole) { return true }
+                if trace(target, isCertain: isWhole) { return true }
                 if share == .all { return false }
             case .return:
                 if share == .all { return false }

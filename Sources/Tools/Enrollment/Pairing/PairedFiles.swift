@@ -7,7 +7,6 @@ import NetAddress
 import Pairing
 import ProcessSupport
 import Storage
-import YAML
 
 /// The files in which a new machine stores the received token and options.
 package struct PairedFiles {

@@ -4,6 +4,7 @@ import Cryptography
 import Daemon
 import Glibc
 import Kairos
+import MeshBase
 import MeshNode
 import ProcessSupport
 import Storage

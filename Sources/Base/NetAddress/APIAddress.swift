@@ -1,5 +1,3 @@
-import NetAddress
-
 /// The address on which the API listens, or to which a command connects.
 package enum APIAddress: Hashable, Sendable {
     /// An absolute path of a unix socket.
@@ -34,6 +32,6 @@ extension APIAddress: CustomStringConvertible {
 }
 
 /// Parses a literal `ADDRESS:PORT`. As in Go, `:PORT` means all IPv4 addresses.
-func listenAddress(_ text: String) -> SocketAddress? {
+package func listenAddress(_ text: String) -> SocketAddress? {
     SocketAddress(text.hasPrefix(":") ? "0.0.0.0\(text)" : text)
 }

@@ -1,4 +1,5 @@
-import Configuration
+import MeshBase
+import YAML
 
 // A configuration file is a flat mapping whose values are scalars or lists of scalars.
 //

@@ -1,0 +1,70 @@
+import Foundation
+import LinuxIO
+import Prerequisites
+import Testing
+
+@inline(never) private func readPastTheEnd(of values: [Int]) -> Int { values[values.count] }
+
+@inline(never) private func recurseWithoutEnd(_ depth: Int) -> Int {
+    depth < 0 ? 0 : recurseWithoutEnd(depth + 1) ^ recurseWithoutEnd(depth + 2)
+}
+
+private func crashOnWorkerThread(_ body: @escaping @Sendable () -> Int) throws {
+    CrashLog.install()
+    try WorkerThread(name: "evpn-\"test\"") { exit(Int32(truncatingIfNeeded: body())) }.join()
+}
+
+/// Each test crashes a child process.
+@Suite("The crash log", .needs("readelf", "llvm-symbolizer"))
+struct CrashLogTests {
+    @Test("A trap on a worker thread is logged, and resolves to its function")
+    func trapResolvesToItsFunction() async throws {
+        let result = await #expect(
+            processExitsWith: .failure, observing: [\.standardErrorContent]
+        ) {
+            try crashOnWorkerThread { readPastTheEnd(of: [1]) }
+        }
+        let log = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
+        #expect(log.contains("critical: edgevpn-swift crashed: SIG"), "\(log)")
+        let (status, names) = try symbolize(log)
+        #expect(status == 0 && names.contains("readPastTheEnd"), "\(names)")
+
+        let foreign = try symbolize(log.replacing("build ID ", with: "build ID 00"))
+        #expect(foreign.status == 1 && !foreign.output.contains("readPastTheEnd"))
+    }
+
+    @Test("A stack overflow is logged as JSON with the current time")
+    func stackOverflowIsLoggedAsJSON() async throws {
+        let result = await #expect(
+            processExitsWith: .signal(SIGSEGV), observing: [\.standardErrorContent]
+        ) {
+            CrashLog.setFormat(isJSON: true, isJournal: false)
+            try crashOnWorkerThread { recurseWithoutEnd(0) }
+        }
+        let log = Data(try #require(result).standardErrorContent)
+        let record = try JSONDecoder().decode([String: String].self, from: log)
+        #expect(record["level"] == "critical")
+        let time = try Date.ISO8601FormatStyle(includingFractionalSeconds: true)
+            .parse(record["time"] ?? "")
+        #expect(abs(time.timeIntervalSinceNow) < 3_600)
+        #expect(try symbolize(record["message"] ?? "").output.contains("recurseWithoutEnd"))
+    }
+
+    private func symbolize(_ log: String) throws -> (status: Int32, output: String) {
+        let (process, input, output) = (Process(), Pipe(), Pipe())
+        process.executableURL = URL(filePath: #filePath).deletingLastPathComponent()
+            .appending(path: "../../.scripts/symbolize")
+        process.arguments = [
+            try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
+        ]
+        (process.standardInput, process.standardOutput, process.standardError) = (
+            input, output, output
+        )
+        try process.run()
+        try input.fileHandleForWriting.write(contentsOf: Data(log.utf8))
+        try input.fileHandleForWriting.close()
+        let text = output.fileHandleForReading.readDataToEndOfFile()
+        process.waitUntilExit()
+        return (process.terminationStatus, String(decoding: text, as: UTF8.self))
+    }
+}
