@@ -13,10 +13,10 @@ import Testing
             FoundingSummary(
                 phase: .starting, generation: 1, startDeadline: bootTime() + .seconds(600)),
             owner: 0)
-        try #require(mesh.run { $0.foundingReady != nil }, "\(mesh.story)")
+        try #require(mesh.run { $0.foundingReady != nil }, "\(mesh.stateDescription)")
         mesh.setFounding(
             FoundingSummary(phase: .ready, generation: 1, caHash: mesh.foundingReady), owner: 0)
-        try #require(mesh.run { $0.view(0).members.count == 1 }, "\(mesh.story)")
+        try #require(mesh.run { $0.view(0).members.count == 1 }, "\(mesh.stateDescription)")
         return mesh
     }
 
@@ -73,7 +73,7 @@ import Testing
         unlink(file)
         #expect(problem { try restore.reset(to: file, number: 2) } != "")
         executor.resume()
-        #expect(mesh.run { _ in restore.isReady }, "\(mesh.story)")
+        #expect(mesh.run { _ in restore.isReady }, "\(mesh.stateDescription)")
         #expect(mesh.etcdctl(as: 0, at: 0, ["get", "late"]).1.contains("kept"))
     }
 }

@@ -41,12 +41,12 @@ import Testing
     )
     func revokedLeaderBlocksNoWrite() throws {
         let mesh = LiveMesh(roles: [.auto, .auto, .auto], firstHost: 81)
-        try #require(found(mesh), "\(mesh.story)")
+        try #require(found(mesh), "\(mesh.stateDescription)")
         try #require(
             mesh.run {
                 isComplete($0, servers: 3, agents: 0)
                     && $0.members[1].coordinator.readyServers.count == 3
-            }, "\(mesh.story)")
+            }, "\(mesh.stateDescription)")
         let isLeader = { (index: Int) in
             mesh.etcdctl(as: index, at: index, ["endpoint", "status"]).1.split(separator: ",")
                 .dropFirst(4).first == " true"
@@ -84,16 +84,16 @@ import Testing
             if status != 0 { failures.append(output) }
             return others.allSatisfy { mesh.view($0).members.count == 2 }
         }
-        #expect(isRemoved, "\(mesh.story)")
+        #expect(isRemoved, "\(mesh.stateDescription)")
         #expect(failures == [])
     }
 
     @Test("Three servers and an agent form one cluster that survives a frozen leader")
     func threeServersAndAnAgentFormOneCluster() throws {
         let mesh = LiveMesh(roles: [.auto, .auto, .auto, .auto], firstHost: 21)
-        #expect(found(mesh), "\(mesh.story)")
+        #expect(found(mesh), "\(mesh.stateDescription)")
         #expect(mesh.leftBeforeReady == [])
-        #expect(mesh.run { isComplete($0, servers: 3, agents: 1) }, "\(mesh.story)")
+        #expect(mesh.run { isComplete($0, servers: 3, agents: 1) }, "\(mesh.stateDescription)")
         let agent = try #require(mesh.members.indices.first { mesh.view($0).role == .agent })
 
         // Only servers hold the CA key, and node keys are readable only by their owner.
@@ -145,21 +145,21 @@ import Testing
             mesh.run { mesh in
                 let put = ["--command-timeout=2s", "put", "after", "loss"]
                 return mesh.etcdctl(as: other, at: other, put).0 == 0
-            }, "\(mesh.story)")
+            }, "\(mesh.stateDescription)")
     }
 
     @Test("A founder that lost its data never bootstraps again")
     func wipedFounderNeverBootstrapsAgain() throws {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: 51)
-        #expect(found(mesh), "\(mesh.story)")
-        #expect(mesh.run { isComplete($0, servers: 1, agents: 0) }, "\(mesh.story)")
+        #expect(found(mesh), "\(mesh.stateDescription)")
+        #expect(mesh.run { isComplete($0, servers: 1, agents: 0) }, "\(mesh.stateDescription)")
         mesh.members[0].executor.execute(.stop(reason: "the disk breaks"))
         #expect(mesh.run { etcdProcess(in: $0.members[0].directory) == nil })
         run(["/bin/rm", "-rf", mesh.path(0, "etcd")])
         mesh.crash(0)
         #expect(
             mesh.run { $0.view(0).reason.contains("data is missing on this machine") },
-            "\(mesh.story)")
+            "\(mesh.stateDescription)")
         #expect(!mesh.view(0).isServing)
         #expect(record(of: 0, in: mesh).contains("phase=server"), "its disk may be mounted late")
         #expect(etcdProcess(in: mesh.members[0].directory) == nil)
@@ -168,8 +168,8 @@ import Testing
     @Test("A killed datastore process is restarted with its data")
     func killedDatastoreRestarts() throws {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: 31)
-        #expect(found(mesh), "\(mesh.story)")
-        #expect(mesh.run { isComplete($0, servers: 1, agents: 0) }, "\(mesh.story)")
+        #expect(found(mesh), "\(mesh.stateDescription)")
+        #expect(mesh.run { isComplete($0, servers: 1, agents: 0) }, "\(mesh.stateDescription)")
         #expect(mesh.etcdctl(as: 0, at: 0, ["put", "kept", "yes"]).0 == 0)
         let first = try #require(etcdProcess(in: mesh.members[0].directory))
         kill(first, SIGKILL)
@@ -178,25 +178,25 @@ import Testing
                 let process = etcdProcess(in: mesh.members[0].directory)
                 return process != nil && process != first
                     && isComplete(mesh, servers: 1, agents: 0)
-            }, "\(mesh.story)")
+            }, "\(mesh.stateDescription)")
         // The process is back before the datastore responds.
         #expect(
             mesh.run { $0.etcdctl(as: 0, at: 0, ["get", "kept"]).1.contains("yes") },
-            "\(mesh.story)")
+            "\(mesh.stateDescription)")
     }
 
     @Test("A member that lost its data rejoins the cluster")
     func wipedMemberRejoins() throws {
         let mesh = LiveMesh(roles: [.auto, .auto, .auto], firstHost: 41)
-        #expect(found(mesh), "\(mesh.story)")
-        #expect(mesh.run { isComplete($0, servers: 3, agents: 0) }, "\(mesh.story)")
+        #expect(found(mesh), "\(mesh.stateDescription)")
+        #expect(mesh.run { isComplete($0, servers: 3, agents: 0) }, "\(mesh.stateDescription)")
         let lost = try #require(
             mesh.view(0).members.first { $0.node == testNode(3) })
         mesh.members[2].executor.execute(.stop(reason: "the disk breaks"))
         mesh.members[2].executor.execute(.setAside(generation: 1))
         #expect(mesh.run { _ in access(mesh.path(2, "record"), F_OK) != 0 })
         mesh.crash(2)
-        #expect(mesh.run { isComplete($0, servers: 3, agents: 0) }, "\(mesh.story)")
+        #expect(mesh.run { isComplete($0, servers: 3, agents: 0) }, "\(mesh.stateDescription)")
         #expect(mesh.view(0).members.contains { $0.name == lost.name })
         #expect(mesh.etcdctl(as: 2, at: 2, ["put", "again", "here"]).0 == 0)
         let kept = run(["/bin/ls", "-d", mesh.members[2].directory + ".fenced-g1"])
@@ -207,24 +207,24 @@ import Testing
     @Test("A reset aborts a join that hangs")
     func resetAbortsHungJoin() throws {
         let mesh = LiveMesh(roles: [.auto, .auto], firstHost: 91)
-        #expect(found(mesh), "\(mesh.story)")
+        #expect(found(mesh), "\(mesh.stateDescription)")
         let former = try #require(mesh.foundingReady)
         #expect(
             mesh.run { mesh in
                 record(of: 1, in: mesh).contains("phase=joining")
-            }, "\(mesh.story)")
+            }, "\(mesh.stateDescription)")
         kill(try #require(etcdProcess(in: mesh.members[0].directory)), SIGSTOP)
         mesh.setFounding(
             FoundingSummary(
                 phase: .starting, generation: 2, startDeadline: mesh.now.boot + .seconds(60)),
             owner: 1)
         // Without the reset, the join would be retried for two minutes.
-        #expect(mesh.run(within: 60) { $0.foundingReady != former }, "\(mesh.story)")
+        #expect(mesh.run(within: 60) { $0.foundingReady != former }, "\(mesh.stateDescription)")
         #expect(record(of: 1, in: mesh).contains("generation=2"))
         // The data is renamed, not deleted. Stopping the hung process takes a while.
         #expect(
             mesh.run { mesh in
                 mesh.members.allSatisfy { access($0.directory + ".fenced-g1", F_OK) == 0 }
-            }, "\(mesh.story)")
+            }, "\(mesh.stateDescription)")
     }
 }

@@ -174,7 +174,7 @@ final class LiveMesh {
     func view(_ index: Int) -> ClusterView { members[index].coordinator.view }
 
     /// The state of all nodes, for failure messages.
-    var story: String {
+    var stateDescription: String {
         members.indices.map { index in
             let view = view(index)
             let names = view.members.map { $0.name + ($0.isVoter ? "" : "(learner)") }

@@ -6,7 +6,7 @@ import NetAddress
 /// `NO_PROXY`.
 extension K3sDriver {
     /// What a server reported when this machine joined. A grant cannot carry these settings, because
-    /// the previous release rejects a grant with an unknown key.
+    /// 0.1.0 rejects a grant with an unknown key.
     private var reportedConfigFile: String { directory + "/reported-config" }
 
     var coreDNS: CoreDNSZone? { k3s.podZone.map(CoreDNSZone.k3s) }

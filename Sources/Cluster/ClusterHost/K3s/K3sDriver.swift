@@ -228,7 +228,7 @@ final class K3sDriver: DatastoreDriver {
 
     func followSecretRotation(received: [UInt8]?, isStarting: Bool) throws(HostFailure) -> Bool {
         if let received { serverToken.receive(String(decoding: received, as: UTF8.self)) }
-        return try serverToken.follow(isStarting: isStarting)
+        return try serverToken.adoptNewest(isStarting: isStarting)
     }
 
     var rotatedSecret: [UInt8]? { serverToken.rotated.map { Array($0.utf8) } }

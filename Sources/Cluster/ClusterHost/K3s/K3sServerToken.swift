@@ -45,7 +45,7 @@ final class K3sServerToken {
     ///
     /// - Parameter isStarting: whether K3s is about to start, so that the search cannot wait.
     /// - Returns: whether the token changed.
-    func follow(isStarting: Bool) throws(HostFailure) -> Bool {
+    func adoptNewest(isStarting: Bool) throws(HostFailure) -> Bool {
         guard let current = secret(in: file) else { return false }
         let candidates = Set(received + [secret(in: k3s.serverToken)].compactMap { $0 })
             .subtracting([current])
