@@ -158,6 +158,73 @@ import Testing
         #expect(joiner.ask(.inspect) == .inspected(.agent(cluster)))
     }
 
+    @Test("A probe lists an agent and a member that never started, until they are removed")
+    func listsAndRemovesAgentAndUnstartedMember() throws {
+        let cluster = try found(on: server)
+        let agent = Host(3, host: 64)
+        guard case .requestMade(let request) = agent.ask(.makeRequest(agent.identity)) else {
+            throw Problem(text: "no request")
+        }
+        var asAgent = admission(request, cluster)
+        (asAgent.joiner, asAgent.joinerKey) = (agent.identity, agent.key.publicKey)
+        guard case .admitted(_, _, .agent, let sealed) = server.ask(.admit(asAgent)),
+            case .admitted(_, _, .server, _) = server.ask(
+                .admit(admission(request, cluster, preference: .server)))
+        else { throw Problem(text: "no grant") }
+        let delivery = GrantDelivery(
+            sealed: sealed, nonce: nonce, identity: agent.identity, cluster: cluster)
+        #expect(agent.ask(.startAgent(delivery)) == .running(cluster, .agent))
+        func observe(on host: Host) throws -> Observation {
+            guard case .observed(let seen) = host.ask(.probe()) else {
+                throw Problem(text: "no observation")
+            }
+            return seen
+        }
+        let seen = try observe(on: agent)
+        #expect(seen.agents.map(\.node) == [agent.identity.node] && seen.clients.isEmpty)
+        let learner = try #require(seen.members.first { !$0.isStarted })
+        #expect(learner.isLearner && learner.name == "" && learner.ipv4 == joiner.identity.ipv4)
+
+        #expect(server.ask(.evict(memberID: learner.id)) == .evicted(memberID: learner.id))
+        // An agent is identified by its node ID, because its hostname may have changed.
+        var renamed = agent.identity
+        renamed.name = "other-000000"
+        #expect(server.ask(.expel(renamed, nonce: nonce)) == .expelled(renamed.node, nonce: nonce))
+        let rest = try observe(on: server)
+        #expect(rest.members.map(\.name) == [server.identity.name] && rest.agents.isEmpty)
+        // An agent that keeps running registers again at its second probe.
+        for _ in 0..<2 { #expect(try observe(on: agent).agents.isEmpty) }
+        #expect(try observe(on: server).agents.count == 1)
+    }
+
+    @Test("A server whose learner was evicted before its first start finds that it was removed")
+    func evictedJoinerIsRemoved() throws {
+        let cluster = try found(on: server)
+        guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)),
+            case .admitted(_, _, .server, let sealed) = server.ask(
+                .admit(admission(request, cluster, preference: .server))),
+            case .observed(let seen) = server.ask(.probe()),
+            let learner = seen.members.first(where: \.isLearner)
+        else { throw Problem(text: "no learner") }
+        #expect(server.ask(.evict(memberID: learner.id)) == .evicted(memberID: learner.id))
+        let delivery = GrantDelivery(
+            sealed: sealed, nonce: nonce, identity: joiner.identity, cluster: cluster)
+        #expect(
+            joiner.ask(.startJoined(delivery))
+                == .startFailed(.removed, reason: "this member was removed from the cluster"))
+    }
+
+    @Test("A deadline that is renewed during the bootstrap stays in effect")
+    func renewedDeadlineStaysInEffect() throws {
+        let first = bootTime() + .seconds(10)
+        server.executor.execute(.found(server.identity, generation: 1, deadline: first))
+        guard case .founded = server.ask(.extendDeadline(first + .seconds(600))) else {
+            throw Problem(text: "not founded")
+        }
+        #expect(eventually { bootTime() > first + .seconds(3) })
+        #expect(server.box.takeAll() == [] && etcdProcess(in: server.directory) != nil)
+    }
+
     @Test("A malformed, forged or RSA certificate request is rejected")
     func rejectsInvalidCSR() throws {
         let cluster = try found(on: server)

@@ -60,14 +60,14 @@ import Testing
     }
 
     @Test(
-        "Hooks run around a joiner's first start, with or without a driver",
-        arguments: [false, true]) func hooksRunAroundFirstJoin(isDriven: Bool) throws
+        "Hooks run around a joiner's first start, with etcd and with an operator's program",
+        arguments: [false, true]) func hooksRunAroundFirstJoin(isProgram: Bool) throws
     {
         let program = URL(filePath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent().appending(path: "DatastoreStandIns/plain-etcd").path
-        let runner = isDriven ? DatastoreRunner.program(path: program, interface: "lo") : .etcd
-        let server = HookedMachine(isDriven ? 72 : 74, runner)
-        let joiner = HookedMachine(isDriven ? 73 : 75, runner)
+        let runner = isProgram ? DatastoreRunner.program(path: program, interface: "lo") : .etcd
+        let server = HookedMachine(isProgram ? 72 : 74, runner)
+        let joiner = HookedMachine(isProgram ? 73 : 75, runner)
         server.hook("after.server", "echo after >>\(server.log)")
         let report = server.ask(
             .found(server.identity, generation: 1, deadline: bootTime() + .seconds(600)))

@@ -30,7 +30,7 @@ package final class ClusterExecutor: Sendable {
         package var inform: @Sendable (String) -> Void = { _ in }
         /// How long a start may take before its progress is reported, and how often after that.
         package var progressInterval: Duration = .seconds(25)
-        /// The join timeout of a driver-based datastore. Must be shorter than the coordinator's
+        /// How long a joiner may take to become ready. Must be shorter than the coordinator's
         /// command timeout.
         package var joinTimeout = Duration.seconds(150)
 
@@ -67,7 +67,7 @@ package final class ClusterExecutor: Sendable {
         self.settings = settings
         startThread(named: "evpn-cluster") { [self] in
             let rollback = RollbackDetector()
-            let host = settings.runner.make(settings, mailbox) { outcome in
+            let host = DatastoreHost(settings: settings, mailbox: mailbox) { outcome in
                 if case .exited(let reason) = outcome {
                     // A member also exits when it leaves. The node warns if an outage follows.
                     settings.inform("the datastore stopped: \(reason)")
@@ -75,7 +75,7 @@ package final class ClusterExecutor: Sendable {
                 rollback.note(outcome)
                 report(outcome)
             }
-            let local = host.etcd
+            let local = host.driver.etcd
             etcd.withLock { $0 = local }
             host.run(rollback)
         }

@@ -98,28 +98,8 @@ package struct DatastorePreflightError: Error, Hashable, Sendable {
     }
 }
 
-/// A factory for a ``DatastoreHost``, called on the executor's thread.
+/// A factory for a ``DatastoreDriver``, called on the executor's thread.
 package struct DatastoreRunner: Sendable {
-    typealias Make =
-        @Sendable (
-            ClusterExecutor.Settings, CommandMailbox, @escaping @Sendable (HostReport) -> Void
-        ) -> any DatastoreHost
-
-    let make: Make
-
-    /// Runs a datastore through a driver.
-    ///
-    /// - Parameter driver: creates the driver from the executor's directory and a descriptor that
-    ///   interrupts commands when it is readable.
-    static func driven(
-        _ driver:
-            @escaping @Sendable (_ directory: String, _ interrupt: Int32) ->
-            any DatastoreDriver
-    ) -> DatastoreRunner {
-        DatastoreRunner { settings, mailbox, report in
-            DriverHost(
-                settings: settings, driver: driver(settings.directory, mailbox.interrupt),
-                mailbox: mailbox, report: report)
-        }
-    }
+    /// `interrupt` is a descriptor that aborts the driver's commands when it is readable.
+    let makeDriver: @Sendable (ClusterExecutor.Settings, _ interrupt: Int32) -> any DatastoreDriver
 }

@@ -70,7 +70,7 @@ package struct CoreDNSZone {
     }
 }
 
-extension DriverHost {
+extension DatastoreHost {
     /// Only the ready server with the lowest address writes, so that servers do not compete.
     func configureCoreDNS(among nodes: [DatastoreNode], _ record: HostRecord) {
         let servers = nodes.filter { $0.isVoter && $0.isReady }.compactMap(\.ipv4)

@@ -3,8 +3,8 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// The datastore-specific operations that ``DriverHost`` needs for K3s, k0s, kubeadm or an
-/// operator's program. A driver makes no decisions, and any call may be repeated after a crash.
+/// The datastore-specific operations that ``DatastoreHost`` needs for etcd, K3s, k0s, kubeadm or an
+/// operator's program. Any call may be repeated after a crash.
 protocol DatastoreDriver: DatastoreProcess, DatastoreStorage, DatastoreCredentials,
     DatastoreJoining, DatastoreMembership, DatastoreWorkloads
 {}
@@ -14,6 +14,8 @@ protocol DatastoreProcess: AnyObject {
     /// The name used in messages.
     var name: String { get }
     var logName: String { get }
+    /// Whether a machine in `role` runs a process. If not, it is only a client of the servers.
+    func hasProcess(_ role: DatastoreRole) -> Bool
     /// Returns the service name in the init system.
     func unit(_ role: DatastoreRole) -> String
     /// Returns the init system that manages the process. `child` works on any machine.
@@ -21,6 +23,9 @@ protocol DatastoreProcess: AnyObject {
     /// How long a machine that the cluster has accepted may take to become ready before its first
     /// start is aborted. The executor's `joinTimeout` applies if that is longer.
     var firstStartLimit: Duration { get }
+    /// How long a member's start waits for readiness. After that, a running process is enough,
+    /// because after a site-wide cold start a quorum depends on other servers.
+    var restartLimit: Duration { get }
     /// Writes the configuration for the next start. `servers` are probably reachable, best first.
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure)
     /// Returns the command that runs the datastore in the foreground. It must contain no secrets.
@@ -30,7 +35,7 @@ protocol DatastoreProcess: AnyObject {
     /// Provides what the datastore needs from the host. Called before each start and at each probe.
     func maintainHost(_ record: HostRecord)
     /// Runs the setup steps that need the started process, such as `kubeadm join`. Called after
-    /// every start.
+    /// every start, also in a role without a process.
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure)
     /// - Throws: if the datastore on this machine is not ready yet.
     func checkReadiness(_ record: HostRecord) throws(HostFailure)
@@ -67,6 +72,9 @@ protocol DatastoreStorage: AnyObject {
     func agentLossReason(_ record: HostRecord) -> String?
     /// Returns a message if this member was removed from the cluster and must rejoin.
     func removal(_ record: HostRecord) -> String?
+    /// Whether the other members no longer list this one. Called only after a failed start, so it
+    /// may be slower than ``removal(_:)``.
+    func wasRemoved(_ record: HostRecord) -> Bool
     /// Moves the data to a backup location. The datastore is stopped.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure)
 }
@@ -75,6 +83,10 @@ protocol DatastoreStorage: AnyObject {
 protocol DatastoreCredentials: AnyObject {
     /// Whether a new cluster's CA has a validity period that depends on the system clock.
     var caDependsOnClock: Bool { get }
+    /// Creates the CA of a new cluster and the files that depend on it, before `record` is stored.
+    ///
+    /// - Returns: the CA's hash, or `nil` if the datastore creates its own CA.
+    func createCA(_ record: HostRecord) throws(HostFailure) -> Bytes32?
     /// Returns the CA certificate, whose certified hash identifies the cluster. If `record` is
     /// `nil`, returns the CA of any data found on this machine.
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8]
@@ -101,22 +113,27 @@ protocol DatastoreCredentials: AnyObject {
 
 /// Both sides of a join.
 protocol DatastoreJoining: AnyObject {
-    /// Sent by a joiner and checked by the admitting server, so that different datastores never
-    /// mix.
-    var kind: String { get }
-    var joinLock: any ServerJoinLock { get }
+    /// Returns the datastore-specific part of a join request.
+    ///
     /// - Throws: why this machine should not request to join yet. It is called again in a few seconds.
-    func prepareRequest() throws(HostFailure)
+    func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8]
+    /// Whether a joiner's request is one for this datastore.
+    func isValid(request: [UInt8]) -> Bool
     /// Returns why this cluster can never admit `joiner`, or `nil`.
     func refusal(of joiner: HostIdentity) -> JoinRejectionReason?
-    /// Returns the secret that `joiner` needs, at most ``DatastoreGrant/secretLimit`` bytes, or
-    /// `nil` to postpone the join.
-    func grant(
-        _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole
+    func nextAction(for admission: Admission, among nodes: [DatastoreNode]) throws(HostFailure)
+        -> AdmissionAction
+    /// Returns the encoded grant, which is secret, or `nil` if another server is joining.
+    ///
+    /// - Parameter endpoints: the ready servers, starting with this one.
+    func makeGrant(
+        _ admission: Admission, role: DatastoreRole, _ record: HostRecord, endpoints: [IPAddress]
     ) throws(HostFailure) -> [UInt8]?
-    /// Configures this machine to join `record.endpoints` with the secret from
-    /// ``grant(_:to:role:)``.
-    func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure)
+    /// Verifies a grant and stores its credentials. Returns this machine's new record.
+    func accept(_ delivery: GrantDelivery, role: DatastoreRole, key: StaticPrivateKey)
+        throws(HostFailure) -> HostRecord
+    /// Lets other servers join, if the server called `name` is holding them up.
+    func releaseJoinLock(from name: String) throws(HostFailure)
     /// Whether the cluster has already listed this machine in its current role.
     func hasJoined(_ record: HostRecord) -> Bool
     /// Whether this machine's grant is still unused, so that a later grant may have invalidated it.
@@ -133,12 +150,12 @@ protocol DatastoreMembership: AnyObject {
     /// Adds what the members of ``etcd`` show to a list of Nodes.
     func combine(_ nodes: [DatastoreNode], with members: [DatastoreMember]) -> [DatastoreNode]
     func isOwn(_ node: DatastoreNode, _ record: HostRecord) -> Bool
-    /// Whether the node accepts connections, regardless of its status in the datastore.
-    func acceptsConnections(_ node: DatastoreNode) -> Bool
-    /// Whether the node's kubelet has stopped, although Kubernetes still reports it as ready.
-    func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool
-    /// Removes a server or an agent. Succeeds if it is already gone.
-    func remove(_ node: DatastoreNode, _ record: HostRecord) throws(HostFailure)
+    /// Checks at each probe that the datastore still lists this agent.
+    func checkAgent(_ record: HostRecord, among nodes: [DatastoreNode]) throws(HostFailure)
+    /// Removes a server or an agent, and logs that with `reason`. Succeeds if it is already gone.
+    func remove(
+        _ node: DatastoreNode, _ record: HostRecord, reason: String, log: (String) -> Void
+    ) throws(HostFailure)
 }
 
 /// What only Kubernetes has.
@@ -159,10 +176,12 @@ extension DatastoreDriver {
     var logName: String { "datastore.log" }
     var caDependsOnClock: Bool { false }
     var firstStartLimit: Duration { .zero }
+    var restartLimit: Duration { .seconds(20) }
     var isForeign: Bool { false }
     var etcd: LocalEtcd? { nil }
     var coreDNS: CoreDNSZone? { nil }
-    func prepareRequest() throws(HostFailure) {}
+    func hasProcess(_ role: DatastoreRole) -> Bool { true }
+    func createCA(_ record: HostRecord) throws(HostFailure) -> Bytes32? { nil }
     func environment(_ record: HostRecord) -> [String] { [] }
     func maintainHost(_ record: HostRecord) {}
     func kubernetes(_ role: DatastoreRole) -> KubernetesClient? { nil }
@@ -180,6 +199,7 @@ extension DatastoreDriver {
     func agentLossReason(_ record: HostRecord) -> String? { nil }
     func refusal(of joiner: HostIdentity) -> JoinRejectionReason? { nil }
     func removal(_ record: HostRecord) -> String? { nil }
+    func wasRemoved(_ record: HostRecord) -> Bool { false }
     func followCARotation(_ record: HostRecord, servers: [IPAddress]) {}
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 { sha256(authority) }
     func rotatedCAHash(_ record: HostRecord) -> Bytes32? { nil }
@@ -200,8 +220,6 @@ extension DatastoreDriver {
     func checkSettings(_ record: HostRecord) throws(HostFailure) {}
     func checkHealth(_ record: HostRecord) throws(HostFailure) { try checkReadiness(record) }
     func isOwn(_ node: DatastoreNode, _ record: HostRecord) -> Bool { node.ipv4 == record.address }
-    func acceptsConnections(_ node: DatastoreNode) -> Bool { true }
-    func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool { false }
 }
 
 extension HostRecord {

@@ -3,7 +3,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// The join grant for a datastore with a ``DatastoreDriver``, sealed to the joiner's key.
+/// The join grant for a datastore with a ``TokenDriver``, sealed to the joiner's key.
 ///
 /// Layout: version (1) = 3, role (1), nonce (16), node (32), generation (4), CA hash (32), count
 /// and IPv4 addresses of ready servers, and a secret with a two-byte length prefix. The driver
@@ -108,19 +108,6 @@ extension ByteReader {
         var endpoints: [IPAddress] = []
         for _ in 0..<count { endpoints.append(.v4(try readUInt32())) }
         return endpoints
-    }
-}
-
-extension Admission {
-    /// Seals an encoded grant to the joiner's key, and zeroes the plaintext.
-    func admitted(as role: DatastoreRole, grant: consuming [UInt8]) throws(HostFailure)
-        -> HostReport
-    {
-        defer { zeroize(&grant) }
-        guard let sealed = SealedBox.seal(grant, to: joinerKey) else {
-            throw HostFailure("cannot encrypt the join grant for the joining node's key")
-        }
-        return .admitted(joiner: joiner.node, nonce: nonce, role: role, sealed: sealed)
     }
 }
 

@@ -20,8 +20,9 @@ extension Datastore {
 
 extension DatastoreRunner {
     package static func program(path: String, interface: String) -> DatastoreRunner {
-        .driven {
-            ProgramDriver(path: path, interface: interface, directory: $0 + "/data", interrupt: $1)
+        DatastoreRunner {
+            ProgramDriver(
+                path: path, interface: interface, directory: $0.directory + "/data", interrupt: $1)
         }
     }
 }
@@ -32,7 +33,7 @@ extension DatastoreRunner {
 /// arguments and only PATH in its environment. Every verb except `run` times out after a minute.
 /// The result is the exit code, stdout and, on failure, the last line of stderr.
 /// docs/reference/datastore-drivers.md lists the verbs.
-package final class ProgramDriver: DatastoreDriver {
+package final class ProgramDriver: TokenDriver {
     private let path: String
     private let interface: String
     /// The program's data directory, with mode 0700.

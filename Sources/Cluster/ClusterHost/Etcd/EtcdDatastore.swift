@@ -19,9 +19,7 @@ extension Datastore {
 }
 
 extension DatastoreRunner {
-    package static let etcd = DatastoreRunner {
-        EtcdHost(settings: $0, mailbox: $1, report: $2)
-    }
+    package static let etcd = DatastoreRunner { EtcdDriver(settings: $0, interrupt: $1) }
 }
 
 private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) {

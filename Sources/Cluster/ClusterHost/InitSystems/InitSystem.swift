@@ -6,9 +6,12 @@ import MeshBase
 /// A human-readable error from a step on this machine. It never contains a secret.
 package struct HostFailure: Error, CustomStringConvertible {
     package let description: String
+    /// Whether repeating the step cannot help.
+    let isPermanent: Bool
 
-    package init(_ description: String) {
+    package init(_ description: String, isPermanent: Bool = false) {
         self.description = description
+        self.isPermanent = isPermanent
     }
 }
 

@@ -31,7 +31,7 @@ extension Datastore {
 
 extension DatastoreRunner {
     package static func k0s(_ settings: K0sSettings) -> DatastoreRunner {
-        .driven { K0sDriver(settings: settings, directory: $0, interrupt: $1) }
+        DatastoreRunner { K0sDriver(settings: settings, directory: $0.directory, interrupt: $1) }
     }
 }
 
@@ -68,7 +68,7 @@ package struct K0sSettings: Sendable {
 
 /// Runs k0s: servers are controllers that also run pods, and agents are workers. Paths in the comments are
 /// those of k0s v1.36.3+k0s.2.
-final class K0sDriver: DatastoreDriver {
+final class K0sDriver: TokenDriver {
     private let settings: K0sSettings
     private let directory: String
     private let interrupt: Int32

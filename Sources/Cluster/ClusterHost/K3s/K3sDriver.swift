@@ -36,7 +36,7 @@ extension Datastore {
 
 extension DatastoreRunner {
     package static func k3s(_ settings: K3sSettings) -> DatastoreRunner {
-        .driven { K3sDriver(k3s: settings, directory: $0, interrupt: $1) }
+        DatastoreRunner { K3sDriver(k3s: settings, directory: $0.directory, interrupt: $1) }
     }
 }
 
@@ -44,7 +44,7 @@ extension DatastoreRunner {
 ///
 /// The driver writes a K3s configuration drop-in and, in the executor's directory, the token files
 /// that it refers to. K3s' own data may be renamed but is never deleted.
-final class K3sDriver: DatastoreDriver {
+final class K3sDriver: TokenDriver {
     let k3s: K3sSettings
     let directory: String
     let interrupt: Int32

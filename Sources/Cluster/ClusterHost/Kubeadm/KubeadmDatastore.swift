@@ -17,7 +17,7 @@ extension Datastore {
         kind.privatePorts = kind.serverPorts
         kind.serviceRange = IPPrefix(KubeadmConfiguration.defaultServiceSubnet)
         var datastore = Datastore(kind: kind, check: checkKubeadm) { setup in
-            .driven { KubeadmDriver(setup: setup, directory: $0, interrupt: $1) }
+            DatastoreRunner { KubeadmDriver(setup: setup, directory: $0.directory, interrupt: $1) }
         }
         datastore.needsSnapshots = true
         datastore.etcd = { _, _ in KubeadmEtcd.member(interrupt: -1) }

@@ -4,8 +4,8 @@ import NetAddress
 
 /// Upstream Kubernetes: servers are control-plane nodes with stacked etcd, and agents are workers.
 ///
-/// The process that ``DriverHost`` starts is the kubelet. kubeadm runs once, right after that.
-final class KubeadmDriver: DatastoreDriver {
+/// The process that ``DatastoreHost`` starts is the kubelet. kubeadm runs once, right after that.
+final class KubeadmDriver: TokenDriver {
     let name: String = "Kubernetes"
     let kind: String = "kubeadm/1"
     let logName: String = "kubelet.log"

@@ -1,7 +1,7 @@
 import MeshBase
 import NetAddress
 
-/// A Node as Kubernetes lists it.
+/// A server or an agent as the datastore lists it, such as a Kubernetes Node.
 package struct DatastoreNode: Hashable, Sendable {
     /// A prefix of the object's UID, which is never reused.
     package var id: UInt64
@@ -24,6 +24,10 @@ package struct DatastoreNode: Hashable, Sendable {
     package var memberID: UInt64?
     /// `false` for an etcd member that has no Node.
     package var isRegistered: Bool = true
+    /// `false` for a member of a plain etcd that has never run.
+    package var isStarted: Bool = true
+    /// Set for an agent of a plain etcd, which registers under its node ID.
+    package var nodeID: NodeID?
 
     package init(
         id: UInt64, name: String, ipv4: IPAddress?, isServer: Bool, isVoter: Bool, isReady: Bool,
@@ -43,7 +47,7 @@ package struct DatastoreNode: Hashable, Sendable {
     package var isLearner: Bool { isServer && !isVoter && !hasLostMember }
 
     package var member: DatastoreMember {
-        DatastoreMember(id: id, name: name, ipv4: ipv4, isStarted: true, isLearner: !isVoter)
+        DatastoreMember(id: id, name: name, ipv4: ipv4, isStarted: isStarted, isLearner: !isVoter)
     }
 }
 

@@ -3,7 +3,8 @@ import Cryptography
 import MeshBase
 
 /// The servers' rotated secret. It is sealed together with the cluster's CA hash.
-extension DriverHost {
+extension DatastoreHost {
+    /// Adopts a rotated secret, and seals it to each recipient.
     func shareSecret(with recipients: [SecretRecipient]) {
         guard let record = try? loadRecord(), record.phase == .server else { return }
         followSecretRotation()
@@ -16,6 +17,7 @@ extension DriverHost {
         }
     }
 
+    /// Considers a secret that another server sealed to this machine.
     func acceptSecret(_ sealed: [UInt8]) {
         guard let record = try? loadRecord(), record.phase == .server,
             var bytes = SealedBox.open(sealed, with: settings.privateKey)
@@ -30,7 +32,7 @@ extension DriverHost {
         do throws(HostFailure) {
             guard try driver.followSecretRotation(received: received, isStarting: isStarting)
             else { return }
-            log("adopted the rotated server token; restart \(serviceName) on each server in turn")
+            log("adopted the rotated server token; restart \(driver.name) on each server in turn")
         } catch {
             log("cannot adopt the rotated server token: \(error.description)")
         }

@@ -5,55 +5,9 @@ import Glibc
 import MeshBase
 import NetAddress
 
-/// Runs a datastore through a ``DatastoreDriver``, as a service of the machine's init system or as
-/// a supervised child.
-final class DriverHost: DatastoreHost {
-    let settings: ClusterExecutor.Settings
-    let mailbox: CommandMailbox
-    let report: @Sendable (HostReport) -> Void
-    let paths: HostPaths
-    let service: any InitSystem
-    let driver: any DatastoreDriver
-    var isExpectedToRun = false
-    /// When this node last started the service.
-    private(set) var startedAt: BootInstant?
-    /// Set from the receipt of a grant until the first start succeeds.
-    var isAfterHookDue = false
-    /// Keeps a repeated failure out of the log.
-    var hasZoneLabelFailed: Bool = false
-    var hasCoreDNSFailed: Bool = false
-    var lastPostponement: String = ""
-    /// The Nodes at the last successful probe.
-    var lastNodes: [DatastoreNode] = []
-    var etcd: LocalEtcd? { driver.etcd }
-    var serviceName: String { driver.name }
-    var unitName: String { driver.unit((try? loadRecord())?.role ?? .server) }
-    private var permit: StartPermit { StartPermit(directory: paths.directory) }
-
-    init(
-        settings: ClusterExecutor.Settings, driver: any DatastoreDriver, mailbox: CommandMailbox,
-        report: @escaping @Sendable (HostReport) -> Void
-    ) {
-        self.settings = settings
-        self.mailbox = mailbox
-        self.report = report
-        self.driver = driver
-        paths = HostPaths(directory: settings.directory, logName: driver.logName)
-        service = driver.service(
-            child: SupervisedService(
-                supervisor: settings.supervisor, processFile: paths.process,
-                onExit: { mailbox.post(.processEnded($0)) }))
-    }
-
-    func isBound(_ record: HostRecord) -> Bool {
-        record.phase == .founding || record.phase == .joining
-    }
-
+/// Inspects the disk, bootstraps a cluster, and starts the datastore's process.
+extension DatastoreHost {
     var isForeign: Bool { !fileExists(paths.record) && driver.isForeign }
-
-    func recentOutput() -> String {
-        (try? loadRecord()).flatMap(driver.etcdOutput) ?? readLogLines(paths.log)
-    }
 
     func inspect() throws(HostFailure) -> LocalDatastore {
         let units = [driver.unit(.server), driver.unit(.agent)]
@@ -85,22 +39,9 @@ final class DriverHost: DatastoreHost {
         return driver.hash(of: authority, record)
     }
 
-    func setDataAside(generation: UInt32) throws(HostFailure) {
-        guard !isForeign else { return }
-        let record = try? loadRecord()
-        for problem in driver.stopWorkloads(record) {
-            log("cleaning up after pods: \(problem)")
-        }
-        try driver.setDataAside(record, generation: generation)
-    }
-
-    func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8] {
-        try driver.prepareRequest()
-        return Array(driver.kind.utf8)
-    }
-
     // MARK: - Bootstrap
 
+    /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
     func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant)
         throws(HostFailure)
     {
@@ -123,8 +64,7 @@ final class DriverHost: DatastoreHost {
             try start(record, deadline: deadline, isBound: true, until: deadline)
         }
         try driver.completeStart(record, until: deadline)
-        try waitUntilReady(record, until: deadline)
-        service.extend(to: deadline)
+        service.extend(to: try waitUntilReady(record, until: deadline))
         let cluster = ClusterIdentity(
             generation: generation, caHash: try computeCAHash(record))
         if record.cluster != cluster {
@@ -144,24 +84,19 @@ final class DriverHost: DatastoreHost {
         if fileExists(paths.record) {
             let record = try loadRecord()
             guard record.phase == .founding, record.cluster.generation == generation,
-                record.address == identity.ipv4, record.name == identity.name
+                record.address == identity.ipv4, record.node == identity.node
             else { throw HostFailure("this machine has data from another datastore") }
             return record
         }
         guard try !driver.holdsData(), !isForeign else {
             throw HostFailure("found \(driver.name) data, but its cluster record is missing")
         }
-        let record = HostRecord(
+        var record = HostRecord(
             phase: .founding, cluster: ClusterIdentity(generation: generation, caHash: .zero),
             identity: identity, endpoints: [identity.ipv4])
+        record.cluster.caHash = try driver.createCA(record) ?? .zero
         try store(record)
         return record
-    }
-
-    func settleFounder(_ record: HostRecord) throws(HostFailure) {
-        try driver.settle(record)
-        try store(record)
-        permit.withdraw()
     }
 
     // MARK: - Process
@@ -187,24 +122,47 @@ final class DriverHost: DatastoreHost {
                 environment: driver.environment(record)))
     }
 
-    /// Lets the service outlive the daemon, once the certified cluster lists this machine.
-    func releaseService() throws(HostFailure) {
-        permit.withdraw()
-        try service.release()
+    /// Waits until the datastore is ready and lists this machine, and applies queued deadline
+    /// renewals meanwhile.
+    ///
+    /// - Returns: the renewed deadline.
+    /// - Throws: if the datastore exits, `deadline` passes or an urgent command arrives.
+    @discardableResult
+    func waitUntilReady(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure)
+        -> BootInstant
+    {
+        var deadline = deadline
+        var problem = "no response"
+        var progress = StartProgress(self)
+        while true {
+            for renewed in mailbox.takeDeadlines() {
+                service.extend(to: renewed)
+                deadline = renewed
+            }
+            guard service.isRunning else { throw HostFailure(exitMessage) }
+            guard bootTime < deadline else {
+                throw HostFailure("\(driver.name) is not ready: \(explain(problem))")
+            }
+            do throws(HostFailure) {
+                try checkReadiness(record)
+                return deadline
+            } catch {
+                guard !error.isPermanent else { throw error }
+                problem = error.description
+            }
+            progress.note(problem)
+            if mailbox.isInterrupted(within: 500) { throw HostFailure("interrupted") }
+        }
     }
 
-    func waitUntilReady(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
-        try waitForStart(until: deadline, everyMilliseconds: 500) { problem in
-            "\(driver.name) is not ready: \(explain(problem))"
-        } check: { () throws(HostFailure) in
-            try driver.checkReadiness(record)
-            let own = try driver.nodes(record).first {
-                driver.isOwn($0, record) && $0.isRegistered && !$0.isLeaving
-            }
-            guard let own else { throw HostFailure("the datastore does not list this machine") }
-            guard record.role == .agent || own.isVoter else {
-                throw HostFailure("this machine is not a voting member")
-            }
+    private func checkReadiness(_ record: HostRecord) throws(HostFailure) {
+        try driver.checkReadiness(record)
+        let own = try driver.nodes(record).first {
+            driver.isOwn($0, record) && $0.isRegistered && !$0.isLeaving
+        }
+        guard let own else { throw HostFailure("the datastore does not list this machine") }
+        guard record.role == .agent || own.isVoter else {
+            throw HostFailure("this machine is not a voting member")
         }
     }
 }

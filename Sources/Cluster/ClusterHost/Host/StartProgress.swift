@@ -3,10 +3,10 @@ import MeshBase
 
 /// Reports what a slow start is waiting for, in the log and in `cluster status`.
 struct StartProgress {
-    private let host: any DatastoreHost
+    private let host: DatastoreHost
     private var nextReport: BootInstant
 
-    init(_ host: any DatastoreHost) {
+    init(_ host: DatastoreHost) {
         self.host = host
         nextReport = host.bootTime + host.settings.progressInterval
     }
@@ -16,7 +16,7 @@ struct StartProgress {
         guard host.bootTime >= nextReport else { return }
         nextReport = host.bootTime + host.settings.progressInterval
         let reason = host.explain(problem)
-        host.settings.inform("\(host.serviceName) is still starting: \(reason)")
+        host.settings.inform("\(host.driver.name) is still starting: \(reason)")
         host.report(.stillStarting(reason: reason))
     }
 }

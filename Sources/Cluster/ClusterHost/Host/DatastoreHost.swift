@@ -4,70 +4,47 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// Manages one kind of datastore on this machine. Runs on the executor's thread.
+/// Runs a datastore through its ``DatastoreDriver``, as a service of the machine's init system or as
+/// a supervised child. Runs on the executor's thread.
 ///
 /// The record on disk is written ahead of each process change: `founding` before the first start,
 /// and `server` before the release. A daemon that is killed at any point can therefore recover its
 /// state.
-protocol DatastoreHost: AnyObject {
-    var settings: ClusterExecutor.Settings { get }
-    var mailbox: CommandMailbox { get }
-    var report: @Sendable (HostReport) -> Void { get }
-    var paths: HostPaths { get }
-    var service: any InitSystem { get }
-    /// The service name in the init system.
-    var unitName: String { get }
+final class DatastoreHost {
+    let settings: ClusterExecutor.Settings
+    let mailbox: CommandMailbox
+    let report: @Sendable (HostReport) -> Void
+    let driver: any DatastoreDriver
+    let paths: HostPaths
+    let service: any InitSystem
     /// Set while the datastore should be running, so that an exit is reported.
-    var isExpectedToRun: Bool { get set }
-    /// The datastore's name in messages.
-    var serviceName: String { get }
-    /// `nil` if the datastore is not known to run etcd.
-    var etcd: LocalEtcd? { get }
+    var isExpectedToRun = false
+    /// When this node last started the service.
+    var startedAt: BootInstant?
+    /// Set from the receipt of a grant until the first start succeeds.
+    var isAfterHookDue = false
+    /// Keeps a repeated failure out of the log.
+    var hasZoneLabelFailed: Bool = false
+    var hasCoreDNSFailed: Bool = false
     /// The last cause that ``postpone(_:_:because:)`` logged.
-    var lastPostponement: String { get set }
+    private var lastPostponement: String = ""
+    /// The servers and agents at the last successful probe.
+    var lastNodes: [DatastoreNode] = []
 
-    func inspect() throws(HostFailure) -> LocalDatastore
-    /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
-    func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant)
-        throws(HostFailure)
-    /// Stores the founder's record once READY is certified. From then on, an empty data directory
-    /// must never bootstrap a new cluster.
-    func settleFounder(_ record: HostRecord) throws(HostFailure)
-    /// Moves the data outside the executor's directory to a backup location. The service is stopped.
-    func setDataAside(generation: UInt32) throws(HostFailure)
-    func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8]
-    /// - Throws: why the join is postponed.
-    func admit(_ admission: Admission) throws(HostFailure) -> HostReport
-    /// Verifies a grant, and stores its credentials and this machine's record.
-    func accept(_ delivery: GrantDelivery, role: DatastoreRole) throws(HostFailure)
-    /// Starts the datastore for the first time after a grant.
-    func startJoined(_ role: DatastoreRole)
-    /// Starts or adopts the datastore of a machine that has joined or is joining.
-    ///
-    /// - Parameter servers: the machines that advertise themselves as ready servers.
-    func resume(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure)
-    func probe(servers: [IPAddress], site: String?)
-    /// Removes a member that never became a voter. Does nothing if it has become one since.
-    func evict(_ memberID: UInt64)
-    /// Removes a server or an agent by name or address. Succeeds if it is already gone.
-    func expel(_ identity: HostIdentity, reason: String) throws(HostFailure)
-    /// Tries to transfer the leadership to this server.
-    func moveLeader(_ move: LeaderMove)
-    /// Follows a rotation of the servers' secret, and seals a rotated secret to each recipient.
-    func shareSecret(with recipients: [SecretRecipient])
-    /// Considers a secret that another server sealed to this machine.
-    func acceptSecret(_ sealed: [UInt8])
-    /// The last lines that the datastore's etcd wrote, with their timestamps.
-    func recentOutput() -> String
-    /// Whether a service in this record's phase must stop when the daemon exits.
-    func isBound(_ record: HostRecord) -> Bool
-}
-
-extension DatastoreHost {
-    func setDataAside(generation: UInt32) throws(HostFailure) {}
-    func moveLeader(_ move: LeaderMove) {}
-    func shareSecret(with recipients: [SecretRecipient]) {}
-    func acceptSecret(_ sealed: [UInt8]) {}
+    init(
+        settings: ClusterExecutor.Settings, mailbox: CommandMailbox,
+        report: @escaping @Sendable (HostReport) -> Void
+    ) {
+        self.settings = settings
+        self.mailbox = mailbox
+        self.report = report
+        driver = settings.runner.makeDriver(settings, mailbox.interrupt)
+        paths = HostPaths(directory: settings.directory, logName: driver.logName)
+        service = driver.service(
+            child: SupervisedService(
+                supervisor: settings.supervisor, processFile: paths.process,
+                onExit: { mailbox.post(.processEnded($0)) }))
+    }
 
     /// Processes commands until the daemon exits.
     func run(_ rollback: RollbackDetector) {
@@ -76,8 +53,8 @@ extension DatastoreHost {
             case .command(let command): execute(command, rollback)
             case .processEnded(let id): handleExit(of: id)
             case .shutDown:
-                let record = try? loadRecord()
-                if record.map({ isBound($0) }) ?? true { service.stop() }
+                let phase = (try? loadRecord())?.phase
+                if phase != .server, phase != .agent { service.stop() }
                 mailbox.finish()
                 // Keep the thread alive, because its exit would kill a supervisor that is not
                 // released yet.
@@ -110,7 +87,7 @@ extension DatastoreHost {
                 try moveDataAside(generation: generation, reason: reason)
                 removeFile(leftMarker)
                 report(.asideSet)
-            case .makeRequest(let identity): report(.requestMade(try makeRequest(identity)))
+            case .makeRequest(let identity): report(.requestMade(try driver.makeRequest(identity)))
             case .admit(let admission):
                 do throws(HostFailure) {
                     let outcome = try admit(admission)
@@ -166,38 +143,13 @@ extension DatastoreHost {
                 throw HostFailure("the cluster on this machine is not the certified cluster")
             }
             record.phase = .server
-            try settleFounder(record)
+            try driver.settle(record)
+            try store(record)
+            permit.withdraw()
             if service.isRunning { try service.release() }
             runAfterHook(.server, isFounder: true)
         } catch {
             end(because: error.description)
-        }
-    }
-
-    private func join(_ delivery: GrantDelivery, _ role: DatastoreRole) {
-        do throws(HostFailure) {
-            try hooks.before(role)
-        } catch {
-            return report(.startFailed(.transient, reason: error.description))
-        }
-        do throws(HostFailure) {
-            try accept(delivery, role: role)
-        } catch {
-            return report(.startFailed(.badGrant, reason: error.description))
-        }
-        startJoined(role)
-    }
-
-    /// Resumes from the phase in the record.
-    func restartExisting(servers: [IPAddress]) {
-        do throws(HostFailure) {
-            let record = try loadRecord()
-            guard record.phase != .founding else {
-                throw HostFailure("the bootstrap of this datastore is not certified")
-            }
-            try resume(record, servers: servers)
-        } catch {
-            report(.startFailed(.transient, reason: error.description))
         }
     }
 
@@ -222,7 +174,13 @@ extension DatastoreHost {
         stopDatastore()
         let parent = paths.directory.parentPath
         let before = Set(directoryEntries(parent))
-        try setDataAside(generation: generation)
+        if !isForeign {
+            let record = try? loadRecord()
+            for problem in driver.stopWorkloads(record) {
+                log("cleaning up after pods: \(problem)")
+            }
+            try driver.setDataAside(record, generation: generation)
+        }
         try moveAside(paths.directory, suffix: ".fenced-g\(generation)")
         guard
             let name = directoryEntries(parent).first(where: {
@@ -230,7 +188,7 @@ extension DatastoreHost {
             })
         else { return }
         settings.inform(
-            "moved this machine's \(serviceName) data to a backup location (\(parent)/\(name), "
+            "moved this machine's \(driver.name) data to a backup location (\(parent)/\(name), "
                 + "and anything else named *fenced-g\(generation)*): \(reason)")
     }
 
@@ -250,22 +208,6 @@ extension DatastoreHost {
         return admission.postponed(reason)
     }
 
-    /// Looks for voters that no successful probe has listed. A server that fails right after its
-    /// promotion can take the quorum with it, and `doctor` and a restore must still count it.
-    ///
-    /// - Returns: all members if there is such a voter, and otherwise `nil`.
-    func recordNewVoters() -> [DatastoreMember]? {
-        guard var record = try? loadRecord(), record.phase == .server,
-            let members = try? etcd?.members(at: record.address)
-        else { return nil }
-        let added = Set(members.filter(\.isVoter).compactMap(\.ipv4))
-            .subtracting(record.endpoints + [record.address])
-        guard !added.isEmpty else { return nil }
-        record.endpoints = (record.endpoints + added).sorted()
-        try? store(record)
-        return members
-    }
-
     /// A file that exists from `cluster leave` until `cluster rejoin`.
     private var leftMarker: String { settings.directory + ".left" }
 
@@ -280,9 +222,17 @@ extension DatastoreHost {
     var bootTime: BootInstant { SystemClock.boot() }
 
     /// The message for a service that has exited.
-    var exitMessage: String { "\(serviceName) exited: \(service.exitCause(logFile: paths.log))" }
+    var exitMessage: String { "\(driver.name) exited: \(service.exitCause(logFile: paths.log))" }
 
-    func recentOutput() -> String { readLogLines(paths.log) }
+    /// The last lines that the datastore's etcd wrote, with their timestamps.
+    private func recentOutput() -> String {
+        (try? loadRecord()).flatMap(driver.etcdOutput) ?? readLogLines(paths.log)
+    }
+
+    /// The service name in the init system.
+    var unitName: String { driver.unit((try? loadRecord())?.role ?? .server) }
+
+    var permit: StartPermit { StartPermit(directory: paths.directory) }
 
     var hooks: BootstrapHooks {
         BootstrapHooks(directory: settings.hookDirectory, interrupt: mailbox.interrupt)
@@ -305,41 +255,6 @@ extension DatastoreHost {
         isExpectedToRun = false
         if fileExists(paths.record) { _ = service.adopt(unit: unitName) }
         service.stop()
-    }
-
-    /// Handles a failed start. A member of the certified cluster keeps running, because it may
-    /// become ready without this daemon. Any other datastore is stopped, unless an urgent command
-    /// is queued and will decide.
-    func abortStart(ofMember isMember: Bool) {
-        if !isMember, !mailbox.isInterrupted(within: 0) { service.stop() }
-    }
-
-    /// Repeats `check` until it passes, and applies queued deadline renewals meanwhile.
-    ///
-    /// - Parameter timeout: returns the error message, given why the last check failed.
-    /// - Throws: if the datastore exits, `deadline` passes or an urgent command arrives.
-    func waitForStart(
-        until deadline: BootInstant, everyMilliseconds interval: Int32,
-        timeout: (String) -> String, check: () throws(HostFailure) -> Void
-    ) throws(HostFailure) {
-        var deadline = deadline
-        var problem = "no response"
-        var progress = StartProgress(self)
-        while true {
-            for renewed in mailbox.takeDeadlines() {
-                service.extend(to: renewed)
-                deadline = renewed
-            }
-            guard service.isRunning else { throw HostFailure(exitMessage) }
-            guard bootTime < deadline else { throw HostFailure(timeout(problem)) }
-            do throws(HostFailure) {
-                return try check()
-            } catch {
-                problem = error.description
-            }
-            progress.note(problem)
-            if mailbox.isInterrupted(within: interval) { throw HostFailure("interrupted") }
-        }
     }
 
     /// A failed check is often only a symptom, such as a refused connection.

@@ -1,6 +1,6 @@
 import ClusterPlan
 
-extension DriverHost {
+extension DatastoreHost {
     /// Sets the zone label of this machine's Node. After a failure, the next probe tries again.
     func labelZone(_ site: String?, among nodes: [DatastoreNode], _ record: HostRecord) {
         guard let site, let node = nodes.first(where: { driver.isOwn($0, record) }),
