@@ -2,6 +2,7 @@ import AccessFixtures
 import AccessPolicy
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Decides by reading the policy and the directory from top to bottom.
@@ -191,7 +192,7 @@ private struct RandomSite {
     }
 }
 
-@Suite("Random policies and packets")
+@Suite("Random policies and packets", .needsReleaseBuild)
 struct NaiveModelTests {
     @Test("The filter and `explain` agree with a naive model", arguments: 0..<4 as Range<UInt64>)
     func agreement(seed: UInt64) throws {

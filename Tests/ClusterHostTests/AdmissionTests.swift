@@ -4,12 +4,13 @@ import Cryptography
 import Glibc
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Two servers of one cluster receive concurrent join requests from different machines.
 ///
 /// The cluster is a fake API that keeps the Nodes and the join lock in files.
-@Suite("Server admission")
+@Suite("Server admission", .needsDatastorePrograms)
 struct AdmissionTests {
     private final class Cluster {
         private let scratch = ScratchDirectory()

@@ -2,9 +2,10 @@ import ClusterHost
 import ClusterPlan
 import Foundation
 import NetAddress
+import Prerequisites
 import Testing
 
-@Suite("Datastore certificates") struct CertificateTests {
+@Suite("Datastore certificates", .needs("openssl")) struct CertificateTests {
     private let scratch = ScratchDirectory()
 
     /// The machine that ``ReleasedCredentials`` are for.

@@ -2,9 +2,10 @@ import ClusterHost
 import ClusterPlan
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
-@Suite("Kubernetes client") struct KubernetesClientTests {
+@Suite("Kubernetes client", .needs("python3")) struct KubernetesClientTests {
     private let scratch = ScratchDirectory()
     private var kubeconfig: String { scratch.path + "/kubeconfig" }
 

@@ -2,9 +2,10 @@ import ClusterHost
 import ClusterPlan
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
-@Suite("Renaming an etcd founder")
+@Suite("Renaming an etcd founder", .needsDatastorePrograms)
 struct EtcdRenameTests {
     @Test("A founder that is renamed between two attempts continues with the same CA")
     func renamedFounder() throws {

@@ -3,10 +3,11 @@ import ClusterPlan
 import Cryptography
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// Restores a plain etcd on one machine, with the installed etcd.
-@Suite("etcd restore", .serialized) struct EtcdRestoreTests {
+@Suite("etcd restore", .serialized, .needsDatastorePrograms) struct EtcdRestoreTests {
     private func bootstrap(firstHost: Int) throws -> LiveMesh {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: firstHost)
         mesh.setFounding(

@@ -4,10 +4,11 @@ import Cryptography
 import Glibc
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// What the admitting server signs and what the joiner accepts, tested with a real etcd.
-@Suite("Join grants", .serialized) struct GrantTests {
+@Suite("Join grants", .serialized, .needsDatastorePrograms) struct GrantTests {
     /// One executor and its reports.
     final class Host {
         let scratch = ScratchDirectory()

@@ -4,10 +4,11 @@ import Cryptography
 import Foundation
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// The operator's bootstrap hooks, tested with a real etcd.
-@Suite("Bootstrap hooks", .serialized) struct HookTests {
+@Suite("Bootstrap hooks", .serialized, .needsDatastorePrograms) struct HookTests {
     private let scratch = ScratchDirectory()
     private let identity = HostIdentity(
         name: "hooked-000000", node: testNode(71), ipv4: testAddress(71),

@@ -2,10 +2,11 @@ import ClusterHost
 import ClusterPlan
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// The k0s driver with a script in place of k0s.
-@Suite("k0s driver", .serialized) struct K0sDriverTests {
+@Suite("k0s driver", .serialized, .needsDatastorePrograms) struct K0sDriverTests {
     private final class Machine {
         let scratch = ScratchDirectory()
         private let api: FakeAPI

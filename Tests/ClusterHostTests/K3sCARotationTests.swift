@@ -1,11 +1,12 @@
 import ClusterHost
 import ClusterPlan
+import Prerequisites
 import Testing
 
 /// A server starts with the certified CA, or with one rotated from it. Rotation follows the script
 /// in K3s' documentation of `certificate rotate-ca`: the new root is both self-signed and
 /// cross-signed by the old one.
-@Suite("K3s CA rotation")
+@Suite("K3s CA rotation", .needs("openssl"))
 struct K3sCARotationTests {
     private final class Machine {
         let scratch = ScratchDirectory()

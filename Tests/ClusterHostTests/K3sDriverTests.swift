@@ -3,10 +3,11 @@ import ClusterPlan
 import Glibc
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// The K3s driver, with a shell script that simulates K3s' files and output, and a fake API.
-@Suite("K3s driver", .serialized) struct K3sDriverTests {
+@Suite("K3s driver", .serialized, .needsDatastorePrograms) struct K3sDriverTests {
     final class Machine {
         let scratch = ScratchDirectory()
         let box = ReportBox()

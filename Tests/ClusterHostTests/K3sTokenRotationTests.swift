@@ -3,10 +3,11 @@ import ClusterPlan
 import Cryptography
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// `k3s token rotate`, simulated by its two effects: K3s' token file and a key in etcd's database.
-@Suite("K3s token rotation", .serialized) struct K3sTokenRotationTests {
+@Suite("K3s token rotation", .serialized, .needsDatastorePrograms) struct K3sTokenRotationTests {
     private final class Server {
         let machine = K3sDriverTests.Machine()
         let cluster: ClusterIdentity

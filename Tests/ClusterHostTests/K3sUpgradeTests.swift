@@ -2,9 +2,10 @@ import ClusterHost
 import Cryptography
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
-@Suite("K3s upgrade")
+@Suite("K3s upgrade", .needsDatastorePrograms)
 struct K3sUpgradeTests {
     private let scratch = ScratchDirectory()
     private let upgrade: K3sUpgrade

@@ -2,10 +2,12 @@ import ClusterHost
 import ClusterPlan
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// Since Kubernetes 1.32, a kubelet may read only its own Node.
-@Suite("Restricted kubelet access", .serialized) struct KubeletAccessTests {
+@Suite("Restricted kubelet access", .serialized, .needsDatastorePrograms) struct KubeletAccessTests
+{
     enum Kind: String, CaseIterable {
         case k0s
     }

@@ -4,13 +4,14 @@ import Cryptography
 import Glibc
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Coordinators bootstrap and join a cluster of real etcd processes:
 ///
 ///     node1 founder   127.x.y.N      node3 server   127.x.y.N+2
 ///     node2 server    127.x.y.N+1    node4 agent    127.x.y.N+3
-@Suite("Live etcd cluster", .serialized) struct LiveClusterTests {
+@Suite("Live etcd cluster", .serialized, .needsDatastorePrograms) struct LiveClusterTests {
     /// Bootstraps on node 1 and certifies READY.
     private func found(_ mesh: LiveMesh) -> Bool {
         mesh.setFounding(

@@ -1,9 +1,10 @@
 import ClusterHost
 import ClusterPlan
 import NetAddress
+import Prerequisites
 import Testing
 
-@Suite("Program driver")
+@Suite("Program driver", .needsDatastorePrograms)
 struct ProgramDriverTests {
     @Test("A node with an IPv6 address is listed without an IPv4 address")
     func ipv6NodeIsListedWithoutIPv4() throws {

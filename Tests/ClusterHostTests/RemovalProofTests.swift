@@ -4,11 +4,12 @@ import Cryptography
 import Glibc
 import MeshBase
 import NetAddress
+import Prerequisites
 import Synchronization
 import Testing
 
 /// What a K3s server deletes or renames, and what it logs. A shell script stands in for K3s.
-@Suite("Removal of members and data")
+@Suite("Removal of members and data", .needsDatastorePrograms)
 struct RemovalProofTests {
     private final class Log: Sendable {
         let lines = Mutex<[String]>([])

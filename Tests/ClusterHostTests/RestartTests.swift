@@ -2,13 +2,15 @@ import ClusterHost
 import ClusterPlan
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// The daemon exits while a restarted datastore is not ready yet, as when the other servers are
 /// down.
 ///
 /// The datastore is a script that runs and never responds.
-@Suite("Daemon exit during a datastore start", .serialized) struct RestartTests {
+@Suite("Daemon exit during a datastore start", .serialized, .needsDatastorePrograms)
+struct RestartTests {
     enum Kind: CaseIterable {
         case etcd, k3s, program
     }

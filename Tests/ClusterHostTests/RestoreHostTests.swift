@@ -3,10 +3,11 @@ import ClusterPlan
 import Cryptography
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// The local steps of `cluster restore`, with a shell script in place of K3s.
-@Suite("K3s restore")
+@Suite("K3s restore", .needsDatastorePrograms)
 struct RestoreHostTests {
     private final class Machine {
         let scratch = ScratchDirectory()

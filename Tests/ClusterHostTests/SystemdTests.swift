@@ -1,11 +1,12 @@
 import ClusterHost
 import Glibc
 import MeshBase
+import Prerequisites
 import Testing
 
 /// Runs K3s as a unit against a fake systemctl that records its calls. `systemd-analyze verify`
 /// checks the drop-ins.
-@Suite("systemd service")
+@Suite("systemd service", .needs("systemd-analyze"))
 struct SystemdTests {
     /// systemd's directories, a unit like the K3s installer's, and the fake systemctl.
     private final class Machine {

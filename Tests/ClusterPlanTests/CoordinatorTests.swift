@@ -1,12 +1,15 @@
 import ClusterPlan
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// End-to-end scenarios in a simulated mesh with virtual time.
 @Suite("Cluster coordinator")
 struct CoordinatorTests {
-    @Test("Five nodes form three servers and two agents over a lossy network", arguments: 1...40)
+    @Test(
+        "Five nodes form three servers and two agents over a lossy network", .needsReleaseBuild,
+        arguments: 1...40)
     func clusterFormsOverLossyNetwork(seed: Int) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5), seed: UInt64(seed))
         mesh.lossPercent = 30
@@ -22,7 +25,9 @@ struct CoordinatorTests {
         #expect(mesh.grants.values.allSatisfy { $0 == 1 }, "a repeated request was granted again")
     }
 
-    @Test("The cluster forms although nodes crash and restart at random times", arguments: 1...60)
+    @Test(
+        "The cluster forms although nodes crash and restart at random times", .needsReleaseBuild,
+        arguments: 1...60)
     func clusterFormsDespiteRandomCrashes(seed: Int) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5), seed: UInt64(seed))
         mesh.lossPercent = 10
@@ -283,7 +288,9 @@ struct CoordinatorTests {
         #expect(mesh.violations == [])
     }
 
-    @Test("Machines whose datastore never starts do not block other joiners", arguments: 1...10)
+    @Test(
+        "Machines whose datastore never starts do not block other joiners", .needsReleaseBuild,
+        arguments: 1...10)
     func failingDatastoreDoesNotBlockJoins(seed: Int) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5), seed: UInt64(seed))
         mesh.hosts[1].isBroken = true

@@ -2,6 +2,7 @@ import ClusterPlan
 import Cryptography
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 @Suite("etcd configuration and admission")
@@ -242,7 +243,7 @@ struct CodingTests {
         #expect(try MemberListFact(decoding: list.encoded) == list)
     }
 
-    @Test("Decoding random bytes never traps")
+    @Test("Decoding random bytes never traps", .needsReleaseBuild)
     func randomBytesNeverTrap() {
         var random = SeededGenerator(seed: 5)
         for _ in 0..<20_000 {

@@ -1,5 +1,6 @@
 import ClusterPlan
 import MeshBase
+import Prerequisites
 import Testing
 
 /// Agents that replace servers that left or were removed.
@@ -19,7 +20,9 @@ struct SuccessionTests {
         return mesh
     }
 
-    @Test("An agent replaces a server that left, over a lossy network", arguments: 1...20)
+    @Test(
+        "An agent replaces a server that left, over a lossy network", .needsReleaseBuild,
+        arguments: 1...20)
     func agentBecomesAServer(seed: Int) throws {
         var mesh = try formed([.auto, .auto, .auto, .auto, .auto, .agent], seed: seed)
         mesh.lossPercent = 20

@@ -1,6 +1,7 @@
 import Consensus
 import Cryptography
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
@@ -83,7 +84,7 @@ struct FoundingTests {
         }
     }
 
-    @Test("A large mesh sends certificates in parts")
+    @Test("A large mesh sends certificates in parts", .needsReleaseBuild)
     func largeMeshesSendCertificatesInParts() throws {
         let policy = GenesisPolicy(voterLimit: 64)
         var mesh = Mesh(policy: policy) { $0.timing.probeInterval = .seconds(5) }

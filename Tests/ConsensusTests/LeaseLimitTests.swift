@@ -1,5 +1,6 @@
 import Consensus
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
@@ -167,7 +168,7 @@ struct LeaseLimitTests {
 
     @Test(
         "Ten minutes of requests cost the voter's disk less than 40 MB",
-        arguments: [(1, 1), (1, 200), (1_000, 1), (1_000, 200)])
+        .needsReleaseBuild, arguments: [(1, 1), (1, 200), (1_000, 1), (1_000, 200)])
     func floods(members: Int, names: Int) {
         var site = Site()
         for round in 1...12_000 {

@@ -2,6 +2,7 @@ import CAllocationCounter
 import DNS
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Counts heap allocations per query, which dominate the cost on the DNS server's thread.
@@ -11,6 +12,7 @@ struct AllocationTests {
     /// answer takes six, because its records are assembled. Debug builds take many more.
     @Test(
         "A cache hit or zone answer stays within its allocation budget",
+        .needsReleaseBuild,
         arguments: [
             ("www.example.com", optimised: 3, plain: 32),
             ("node-1.mesh.internal", optimised: 6, plain: 52),

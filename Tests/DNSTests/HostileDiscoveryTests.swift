@@ -1,6 +1,7 @@
 import DNS
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 @Suite("Multicast DNS with hostile input")
@@ -59,7 +60,7 @@ struct HostileDiscoveryTests {
     }
 
     /// Floods the table with bare PTR records whose TTL is decades.
-    @Test("Unresolved services are evicted to make room for members")
+    @Test("Unresolved services are evicted to make room for members", .needsReleaseBuild)
     func evictsUnresolvedServices() throws {
         var link = DiscoveryLink()
         link.start()

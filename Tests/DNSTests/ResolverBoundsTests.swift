@@ -1,6 +1,7 @@
 import DNS
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 @Suite("Resolver limits")
@@ -60,7 +61,7 @@ struct ResolverBoundsTests {
         #expect(refused.allSatisfy { $0.code == .serverFailure })
     }
 
-    @Test("Mutated upstream replies never trap")
+    @Test("Mutated upstream replies never trap", .needsReleaseBuild)
     func hostileRepliesNeverTrap() throws {
         var random = SeededGenerator(seed: 3)
         var answered = 0

@@ -1,6 +1,7 @@
 import Foundation
 import HTTPAPI
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Runs `body` with a temporary directory for a socket.
@@ -221,9 +222,10 @@ struct ServerTests {
     }
 
     /// An operator may open the socket to other users.
-    @Test("Other users of the unix socket have read-only access")
+    @Test(
+        "Other users of the unix socket have read-only access", .needsRoot,
+        .needs("curl", "setpriv"))
     func otherSocketUsersAreReadOnly() async throws {
-        try #require(geteuid() == 0, "another user is needed")
         try await withDirectory { directory in
             let path = "\(directory)/api.sock"
             try await serving(.unix(path: path)) { client in

@@ -1,10 +1,11 @@
 import Foundation
 import HTTPAPI
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Requests from third-party clients, such as monitoring systems and curl.
-@Suite("The TCP API with third-party clients")
+@Suite("The TCP API with third-party clients", .needs("curl"))
 struct ToolsTests {
     /// Returns the status code and curl's output.
     private func curl(_ words: [String]) async throws -> (status: String, text: String) {

@@ -2,9 +2,10 @@ import HostNetwork
 import LinuxIO
 import MeshNode
 import NetAddress
+import Prerequisites
 import Testing
 
-@Suite("Tables in the kernel (needs root)") struct KernelTableTests {
+@Suite("Tables in the kernel (needs root)", .needsRoot, .needs("nft")) struct KernelTableTests {
     @Test("nft lists our tables exactly as if it had loaded them")
     func matchesNFT() async throws {
         var host = try HostState.home(routes: "10.42.3.0/24 via 10.1.0.3 dev evpn")

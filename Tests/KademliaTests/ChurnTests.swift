@@ -3,12 +3,13 @@ import Glibc
 import Kademlia
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Nodes leave without notice and new ones join, for hours. For a longer run:
 ///
 ///     CHURN_NODES=1000 CHURN_HOURS=24 .scripts/test --filter ChurnTests
-@Suite("DHT churn")
+@Suite("DHT churn", .needsReleaseBuild)
 struct ChurnTests {
     private static func setting(_ name: String, _ usual: Int) -> Int {
         getenv(name).flatMap { Int(String(cString: $0)) } ?? usual

@@ -2,6 +2,7 @@ import Cryptography
 import Kademlia
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 @Suite("The public DHT with malicious and limited nodes")
@@ -56,7 +57,7 @@ struct CrowdTests {
     /// widens its reads and writes.
     @Test(
         "A Sybil cluster around a target cannot hide its value",
-        arguments: 1...3 as ClosedRange<UInt64>)
+        .needsReleaseBuild, arguments: 1...3 as ClosedRange<UInt64>)
     func sybilClusterCannotHideValue(_ seed: UInt64) throws {
         var dht = world(100, seed: seed)
         let target = MutableItem.target(key: signer.publicKey, salt: [])
@@ -84,7 +85,9 @@ struct CrowdTests {
     }
 
     /// Any ID is valid for a private address.
-    @Test("Fake contacts with private addresses do not displace honest nodes in a lookup")
+    @Test(
+        "Fake contacts with private addresses do not displace honest nodes in a lookup",
+        .needsReleaseBuild)
     func fakeContactsDoNotDisplaceHonestNodes() throws {
         var dht = world(50, seed: 2)
         let target = try #require(KademliaID([UInt8](repeating: 0x55, count: 20)))
@@ -104,7 +107,7 @@ struct CrowdTests {
         #expect(found.walk.storageNodes >= 8)
     }
 
-    @Test("A lookup terminates even if every node returns a closer one")
+    @Test("A lookup terminates even if every node returns a closer one", .needsReleaseBuild)
     func lookupAlwaysTerminates() throws {
         var dht = VirtualDHT(seed: 5)
         let chain = try (UInt16(1)...2_000).map { port in

@@ -2,6 +2,7 @@ import Cryptography
 import Kademlia
 import MeshBase
 import NetAddress
+import Prerequisites
 import StateComparison
 import Testing
 
@@ -154,7 +155,7 @@ struct HostileInputTests {
         #expect(known.sequence == 6 && known.value == nil && known.signature == nil)
     }
 
-    @Test("A query flood is rate-limited and adds nothing to the routing table")
+    @Test("A query flood is rate-limited and adds nothing to the routing table", .needsReleaseBuild)
     func floodsAreBounded() {
         var random = SeededGenerator(seed: 4)
         var node = node(.world, random: &random)

@@ -2,6 +2,7 @@ import Cryptography
 import Kademlia
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Returns the address of machine `index`. Each machine has its own /24.
@@ -46,7 +47,7 @@ struct NetworkTests {
 
     @Test(
         "Nodes converge and store values and peers, with and without packet loss",
-        arguments: [0, 0.2], [1, 2] as [UInt64])
+        .needsReleaseBuild, arguments: [0, 0.2], [1, 2] as [UInt64])
     func nodesConvergeAndStoreValues(_ loss: Double, _ seed: UInt64) throws {
         var dht = network(50, loss: loss, seed: seed)
         let hasConverged = dht.run(until: dht.now + .seconds(60)) { dht in
@@ -133,7 +134,7 @@ struct NetworkTests {
     }
 
     /// Measures 50 nodes for 30 minutes, after they have settled.
-    @Test("An idle node sends less than 100 bytes per second")
+    @Test("An idle node sends less than 100 bytes per second", .needsReleaseBuild)
     func idleNodesAreQuiet() {
         var dht = network(50, rules: .members, loss: 0, seed: 8)
         dht.run(for: .seconds(300))

@@ -2,6 +2,7 @@ import Cryptography
 import Kademlia
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 @Suite("Rendezvous of members that share only the token")
@@ -111,7 +112,9 @@ struct RendezvousTests {
     }
 
     /// Connected members must keep reading, or two working halves would never merge.
-    @Test("The halves of a partitioned mesh find each other after the partition heals")
+    @Test(
+        "The halves of a partitioned mesh find each other after the partition heals",
+        .needsReleaseBuild)
     func rendezvousAfterPartition() {
         var dht = strangers(10, seed: 6)
         let far = Set(
@@ -141,7 +144,7 @@ struct RendezvousTests {
         #expect(haveMet)
     }
 
-    @Test("A new member finds a mesh after hours of slot rotation")
+    @Test("A new member finds a mesh after hours of slot rotation", .needsReleaseBuild)
     func rendezvousAfterSlotRotation() {
         var dht = strangers(10, seed: 7)
         for number in [101, 102] {

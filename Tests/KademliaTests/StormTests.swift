@@ -3,13 +3,14 @@ import Glibc
 import Kademlia
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 
 /// The DHT consists only of edgevpn-swift nodes that have just started, each searching for a
 /// different mesh. Two members behind NATs must find each other under this load. For more seeds:
 ///
 ///     STORM_SEEDS=1000 .scripts/test --filter StormTests
-@Suite("Rendezvous during a startup storm")
+@Suite("Rendezvous during a startup storm", .needsReleaseBuild)
 struct StormTests {
     private func secret(_ number: Int) -> SecretBytes {
         SecretBytes(copying: [UInt8](repeating: UInt8(number), count: 32))

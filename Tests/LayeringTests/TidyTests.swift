@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 @Suite("Files are short, formatted and finished")
@@ -90,6 +91,7 @@ struct TidyTests {
 
     @Test(
         "The linters find no problem in the scripts",
+        .needs("pyflakes3", "shellcheck"),
         arguments: [("pyflakes3", "python3", ".py"), ("shellcheck", "sh", ".sh")])
     func scriptsAreLinted(linter: String, interpreter: String, suffix: String) throws {
         let scripts = [".ci", ".packaging", ".scripts", "Benchmarks", "Tests", "docs"]
@@ -106,6 +108,7 @@ struct TidyTests {
 
     @Test(
         "ESLint and the type checker find no problem in the web page",
+        .needs("eslint", "tsc"),
         arguments: [
             [
                 "eslint", "-f", "unix", "Sources/Services/WebPage/Assets",

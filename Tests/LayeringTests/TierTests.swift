@@ -29,10 +29,10 @@ struct TierTests {
     @Test("Every long test lists a test that covers its feature in the default tier")
     func coverage() {
         let long = Set(rows.filter { $0.first == "long" }.compactMap { $0.dropFirst().first })
-        for row in rows where row.first != "default" || row.count != 2 {
+        for row in rows {
             #expect(
                 row.first == "long" && row.count > 2 && long.isDisjoint(with: row.dropFirst(2)),
-                "Tests/tiers.txt: \(row) is neither `default | TEST` nor `long | TEST | OTHER TEST`"
+                "Tests/tiers.txt: \(row) is not `long | TEST | OTHER TEST`"
             )
         }
     }

@@ -1,6 +1,7 @@
 import Cryptography
 import Ledger
 import MeshBase
+import Prerequisites
 import Testing
 
 @Suite("Convergence")
@@ -53,7 +54,8 @@ struct ConvergenceTests {
     }
 
     @Test(
-        "Nodes converge despite loss, duplication, reordering and link changes", arguments: 1...12)
+        "Nodes converge despite loss, duplication, reordering and link changes", .needsReleaseBuild,
+        arguments: 1...12)
     func storm(seed: UInt64) {
         var network = LedgerNetwork(count: 6, seed: seed)
         network.loss = 0.3

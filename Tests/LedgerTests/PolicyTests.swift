@@ -1,6 +1,7 @@
 import Cryptography
 import Ledger
 import MeshBase
+import Prerequisites
 import Testing
 
 /// Tests write permissions and size limits.
@@ -147,7 +148,9 @@ struct PolicyTests {
         try victim.put("notes", "mine", value)
     }
 
-    @Test("Owners that were never seen alive are evicted to make room for live ones")
+    @Test(
+        "Owners that were never seen alive are evicted to make room for live ones",
+        .needsReleaseBuild)
     func evictsOwnersNeverSeenAlive() throws {
         let peer = ledgerKey(9).publicKey
         var victim = TestLedger(1)

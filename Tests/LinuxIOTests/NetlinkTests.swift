@@ -1,6 +1,7 @@
 import Glibc
 import LinuxIO
 import NetAddress
+import Prerequisites
 import Testing
 
 /// Runs `body` on a new thread in a temporary network namespace. Fails without root.
@@ -41,7 +42,7 @@ private func address(_ text: String, _ length: Int) throws -> InterfaceAddress {
     return try #require(InterfaceAddress(ip, prefixLength: length))
 }
 
-@Suite("Netlink links, addresses and routes (needs root)")
+@Suite("Netlink links, addresses and routes", .needsRoot, .needs("ip"))
 struct NetlinkTests {
     @Test("An interface's MTU, addresses and state can be set and read back")
     func interfaceSettingsRoundTrip() throws {

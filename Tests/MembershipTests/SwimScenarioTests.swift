@@ -1,10 +1,12 @@
-import MeshBase
 import Membership
+import MeshBase
+import Prerequisites
 import Testing
 
 @Suite("SWIM scenarios")
 struct SwimScenarioTests {
-    @Test("A mesh of 20 nodes detects a dead node within 15 s", arguments: 1...10)
+    @Test(
+        "A mesh of 20 nodes detects a dead node within 15 s", .needsReleaseBuild, arguments: 1...10)
     func deadWithinBound(seed: UInt64) {
         var network = SwimNetwork(count: 20, seed: seed)
         network.run(for: .seconds(20))
@@ -19,7 +21,7 @@ struct SwimScenarioTests {
         #expect(network.longest <= 512)
     }
 
-    @Test("At 20% loss, only the dead node is declared dead", arguments: 1...4)
+    @Test("At 20% loss, only the dead node is declared dead", .needsReleaseBuild, arguments: 1...4)
     func deadUnderLoss(seed: UInt64) {
         var network = SwimNetwork(count: 20, seed: seed)
         network.loss = 0.2
@@ -31,7 +33,9 @@ struct SwimScenarioTests {
         #expect(network.changes.allSatisfy { $0.state != .dead || $0.subject == 3 })
     }
 
-    @Test("At 20% loss, no live node is declared dead in ten minutes", arguments: [2, 5, 20])
+    @Test(
+        "At 20% loss, no live node is declared dead in ten minutes", .needsReleaseBuild,
+        arguments: [2, 5, 20])
     func noFalsePositive(count: Int) {
         var network = SwimNetwork(count: count, seed: 77)
         network.loss = 0.2
@@ -185,7 +189,7 @@ struct SwimScenarioTests {
         #expect(network.sent - before < 10, "only what was under way at the start")
     }
 
-    @Test("A settled mesh sends less than 15 B/s of messages per node")
+    @Test("A settled mesh sends less than 15 B/s of messages per node", .needsReleaseBuild)
     func idleTraffic() {
         var network = SwimNetwork(count: 50, seed: 9)
         network.run(for: .seconds(30))

@@ -2,10 +2,11 @@ import ClusterPlan
 import Consensus
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Logging changes of the cluster")
+@Suite("Logging changes of the cluster", .needsReleaseBuild)
 struct ClusterChangesTests {
     /// Runs the simulation and collects each machine's messages, as its runtime does.
     private func messages(

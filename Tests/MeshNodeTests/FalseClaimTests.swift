@@ -6,6 +6,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import PathDiscovery
+import Prerequisites
 import Simulator
 import Testing
 import WireGuard
@@ -219,7 +220,9 @@ struct FalseClaimTests {
         #expect((2...65).contains(tables))
     }
 
-    @Test("Fake machines that fill the zone do not displace real machines' records")
+    @Test(
+        "Fake machines that fill the zone do not displace real machines' records",
+        .needsReleaseBuild)
     func fakeMachinesDoNotDisplaceRecords() throws {
         let (world, token) = try connectedPair(seed: 17)
         let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)
@@ -315,7 +318,9 @@ struct FalseClaimTests {
     }
 
     /// Runs with and without a bootstrapped datastore.
-    @Test("A machine keeps its address against a later false claim", arguments: [true, false])
+    @Test(
+        "A machine keeps its address against a later false claim", .needsReleaseBuild,
+        arguments: [true, false])
     func addressSurvivesFalseClaim(isServer: Bool)
         throws
     {
@@ -341,7 +346,9 @@ struct FalseClaimTests {
     }
 
     /// A new machine is configured with another machine's address.
-    @Test("A new machine with a duplicate static address is not assigned that address")
+    @Test(
+        "A new machine with a duplicate static address is not assigned that address",
+        .needsReleaseBuild)
     func duplicateStaticAddressIsNotAssigned() throws {
         var options = SimulationOptions(seed: 11, machines: 4)
         options.startDelays = [3: .seconds(200)]
@@ -448,7 +455,7 @@ struct FalseClaimTests {
     }
 
     /// A token holder fills the member table with fake identities.
-    @Test("A running machine evicts a fake identity from a full member table")
+    @Test("A running machine evicts a fake identity from a full member table", .needsReleaseBuild)
     func liveMachineEvictsFakeIdentity() throws {
         let world = Simulation(options: SimulationOptions(seed: 10, machines: 2))
         try #require(world.run(until: world.now + .seconds(30)) { $0.isFullyConnected })

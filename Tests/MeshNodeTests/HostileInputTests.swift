@@ -4,6 +4,7 @@ import Cryptography
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import StateComparison
 import Testing
@@ -78,7 +79,7 @@ func randomDatagramsOfEveryFirstByteChangeNothing() throws {
     }
 }
 
-@Test("Random datagrams of any length do not change a node")
+@Test("Random datagrams of any length do not change a node", .needsReleaseBuild)
 func randomDatagramsOfEveryLengthChangeNothing() throws {
     let stage = try Stage()
     var random = SeededGenerator(seed: 2)
@@ -97,7 +98,7 @@ func randomDatagramsOfEveryLengthChangeNothing() throws {
     }
 }
 
-@Test("Random control frames from a member do not change a node")
+@Test("Random control frames from a member do not change a node", .needsReleaseBuild)
 func randomFramesOfAMemberChangeNothing() throws {
     let stage = try Stage()
     var random = SeededGenerator(seed: 3)

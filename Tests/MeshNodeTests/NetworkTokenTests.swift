@@ -4,6 +4,7 @@ import Membership
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Testing
 
 private func makeToken(
@@ -70,7 +71,7 @@ func noTwoMeshesShareASecret() throws {
     #expect(first.root != second.root)
 }
 
-@Test("A token with any byte changed is rejected")
+@Test("A token with any byte changed is rejected", .needsReleaseBuild)
 func rejectsModifiedToken() throws {
     let bytes = Array(try makeToken().token.text.utf8)
     for position in bytes.indices {

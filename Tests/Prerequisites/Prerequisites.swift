@@ -16,6 +16,11 @@ extension Trait where Self == ConditionTrait {
         skipped(because: missingRoot ?? missingReleaseBuild ?? missingTestPackages)
     }
 
+    /// For a test that starts etcd, or a stand-in for K3s or k0s.
+    package static var needsDatastorePrograms: Self {
+        needs("etcd", "etcdctl", "python3", "openssl", "curl")
+    }
+
     /// - Parameter programs: names to look up in `PATH`.
     package static func needs(_ programs: String...) -> Self {
         let missing = programs.filter { system("command -v '\($0)' >/dev/null") != 0 }

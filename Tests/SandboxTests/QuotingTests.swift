@@ -1,6 +1,7 @@
 import ClusterPlan
 import Foundation
 import MeshBase
+import Prerequisites
 import Testing
 import YAML
 
@@ -53,7 +54,9 @@ struct QuotingTests {
             Array(try output(of: ["sh", "-c", script])) == texts.flatMap { Array($0.utf8) + [0] })
     }
 
-    @Test("systemd reads a quoted word as it reads the same bytes in hexadecimal")
+    @Test(
+        "systemd reads a quoted word as it reads the same bytes in hexadecimal",
+        .needs("systemd-analyze"))
     func systemd() throws {
         let path = NSTemporaryDirectory() + "quoting-\(UUID().uuidString).service"
         defer { unlink(path) }

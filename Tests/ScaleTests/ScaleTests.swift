@@ -2,10 +2,11 @@ import Foundation
 import Ledger
 import Membership
 import MeshBase
+import Prerequisites
 import Testing
 
 /// Measures update latency and idle traffic in a large mesh, using only the state machines.
-@Suite("Large meshes", .serialized) struct ScaleTests {
+@Suite("Large meshes", .serialized, .needsReleaseBuild) struct ScaleTests {
     static let nodes = 1_000
     /// Each test uses a copy, because connecting a thousand nodes takes longer than most of the
     /// tests.

@@ -2,11 +2,12 @@ import Consensus
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
 /// Meshes in which a machine's local network overlaps the mesh's address range.
-@Suite("Address range conflicts")
+@Suite("Address range conflicts", .needsReleaseBuild)
 struct AddressPlanSimulationTests {
     /// A local network that equals the default address range.
     private static let plan = OutsideNetwork(

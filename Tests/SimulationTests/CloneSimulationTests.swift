@@ -2,11 +2,12 @@ import Consensus
 import Cryptography
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
 /// Complete nodes whose disks are copied or restored.
-@Suite("Cloned and restored machines")
+@Suite("Cloned and restored machines", .needsReleaseBuild)
 struct CloneSimulationTests {
     private static let never = Duration.seconds(1_000_000)
 

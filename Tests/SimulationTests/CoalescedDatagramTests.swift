@@ -1,5 +1,6 @@
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
@@ -20,7 +21,9 @@ private func sendBulk(_ world: Simulation, for duration: Duration) {
 
 /// A node detects faulty GSO from its peer's responses within seconds of bulk traffic. A later
 /// retry detects that the kernel has been fixed.
-@Test("A node disables GSO that loses datagrams, and enables it again once it works")
+@Test(
+    "A node disables GSO that loses datagrams, and enables it again once it works",
+    .needsReleaseBuild)
 func disablesAndReenablesLossyGSO() {
     let world = Simulation(options: SimulationOptions(seed: 31, machines: 2))
     let hasConverged = world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty }

@@ -1,9 +1,11 @@
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
 /// There is no local discovery and no configured peer, only one DHT address.
-@Test("Machines discover each other through the DHT alone", arguments: [0, 0.2])
+@Test(
+    "Machines discover each other through the DHT alone", .needsReleaseBuild, arguments: [0, 0.2])
 func discoveryThroughDHTOnly(loss: Double) {
     var options = SimulationOptions(seed: 11, machines: 8)
     options.usesLocalDiscovery = false

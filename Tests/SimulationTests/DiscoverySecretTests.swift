@@ -2,11 +2,12 @@ import AdminLog
 import Cryptography
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
 /// Each test runs with multicast DNS only, and with the private DHT only.
-@Suite("Discovery under a rotated secret")
+@Suite("Discovery under a rotated secret", .needsReleaseBuild)
 struct DiscoverySecretTests {
     /// Three members. A fourth machine has the token and has not started yet.
     private func mesh(usesDHT: Bool) throws -> Simulation {

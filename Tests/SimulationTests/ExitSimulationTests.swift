@@ -1,10 +1,11 @@
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Exit nodes")
+@Suite("Exit nodes", .needsReleaseBuild)
 struct ExitSimulationTests {
     /// Machine 1 is an exit node. Machine 0 selects it, machine 2 selects none, and machine 3
     /// selects a machine that is not an exit node.

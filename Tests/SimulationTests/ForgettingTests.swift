@@ -3,10 +3,11 @@ import Ledger
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Forgetting retired and ephemeral machines")
+@Suite("Forgetting retired and ephemeral machines", .needsReleaseBuild)
 struct ForgettingTests {
     /// Starts a mesh on one LAN, and runs until all machines are connected.
     private func mesh(

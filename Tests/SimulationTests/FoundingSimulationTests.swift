@@ -1,6 +1,7 @@
 import Consensus
 import Foundation
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
@@ -10,7 +11,7 @@ import Testing
 /// commands, resets, and more machines than the policy allows.
 ///
 /// Set `FOUNDING_SEEDS=1000000` and `CROWD_SEEDS=1000000` for the full runs.
-@Suite("Bootstrap simulation")
+@Suite("Bootstrap simulation", .needsReleaseBuild)
 struct FoundingSimulationTests {
     @Test("Bootstrap is safe and live under random faults")
     func bootstrapIsSafeAndLive() async {

@@ -1,10 +1,11 @@
 import Consensus
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
 /// Complete nodes, with real certificates and signatures, in excess of the policy's count.
-@Suite("Cluster growth")
+@Suite("Cluster growth", .needsReleaseBuild)
 struct GrowthSimulationTests {
     /// Without a quorum of voters no cluster is bootstrapped. With a quorum, these machines only
     /// join.

@@ -4,6 +4,7 @@ import Membership
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 import WireGuard
@@ -60,7 +61,7 @@ private struct Phone {
     }
 }
 
-@Suite("Guests")
+@Suite("Guests", .needsReleaseBuild)
 struct GuestSimulationTests {
     private func world(seed: UInt64 = 1, machines: Int = 3) -> Simulation {
         let world = Simulation(options: SimulationOptions(seed: seed, machines: machines))

@@ -2,6 +2,7 @@ import Consensus
 import Ledger
 import MeshBase
 import MeshNode
+import Prerequisites
 import Sabotage
 import Simulator
 import Testing
@@ -10,7 +11,7 @@ import Testing
 /// bootstrap messages of every kind with maximal ballots, a flood of signed entries, entries forged
 /// for other owners, and a certificate that it altered to claim the voter role. In mode `voters`,
 /// this is all that a token holder can do.
-@Suite("Malicious member")
+@Suite("Malicious member", .needsReleaseBuild)
 struct HostileMemberTests {
     @Test(
         "A malicious member can neither block the bootstrap nor exceed its ledger quota",

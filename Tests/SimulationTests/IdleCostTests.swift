@@ -1,6 +1,7 @@
 import Consensus
 import Foundation
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
@@ -12,7 +13,9 @@ private let idleMeshes: [Int] = {
 
 /// Measured after the paths from initial discovery have expired. The limits are 200 bytes per
 /// second and node on average, and 300 for any node, including headers.
-@Test("An idle mesh sends less than 200 bytes per second and node", arguments: idleMeshes)
+@Test(
+    "An idle mesh sends less than 200 bytes per second and node", .needsReleaseBuild,
+    arguments: idleMeshes)
 func idleMeshIsQuiet(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(250))
@@ -24,7 +27,8 @@ func idleMeshIsQuiet(machines: Int) {
 
 /// The timers of different peers should share wakeups, because each wakeup costs a few hundred
 /// microseconds to check all deadlines.
-@Test("An idle node wakes fewer than three times per second", arguments: [3, 11])
+@Test(
+    "An idle node wakes fewer than three times per second", .needsReleaseBuild, arguments: [3, 11])
 func idleNodeWakeupsAreBounded(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(120))
@@ -35,7 +39,9 @@ func idleNodeWakeupsAreBounded(machines: Int) {
     print("measured: \(machines) idle members, wake-ups per second: \(rates)")
 }
 
-@Test("A mesh whose token could bootstrap a cluster is quiet while no node runs a datastore")
+@Test(
+    "A mesh whose token could bootstrap a cluster is quiet while no node runs a datastore",
+    .needsReleaseBuild)
 func unusedBootstrapIsQuiet() {
     let options = SimulationOptions(seed: 1, machines: 4, policy: GenesisPolicy(voterLimit: 3))
     let world = Simulation(options: options)
@@ -54,7 +60,9 @@ func unusedBootstrapIsQuiet() {
     #expect(isKnown, "\(world.traceTail())")
 }
 
-@Test("Neighbors stay connected while their idle sessions expire, and still replicate at once")
+@Test(
+    "Neighbors stay connected while their idle sessions expire, and still replicate at once",
+    .needsReleaseBuild)
 func idleNeighborsStayConnected() throws {
     let world = Simulation(options: SimulationOptions(seed: 3, machines: 5))
     world.run(until: world.now + .seconds(1_500))
@@ -65,7 +73,9 @@ func idleNeighborsStayConnected() throws {
     #expect(world.run(until: world.now + .seconds(1)) { $0.ledgersAgree })
 }
 
-@Test("A configured peer that responds gets no hello when the list is resolved again")
+@Test(
+    "A configured peer that responds gets no hello when the list is resolved again",
+    .needsReleaseBuild)
 func configuredPeer() throws {
     var options = SimulationOptions(seed: 1, machines: 2)
     options.usesLocalDiscovery = false
@@ -79,7 +89,9 @@ func configuredPeer() throws {
 
 /// Responses take 0.3 to 2 s. Late responses must not trigger more requests, which would keep the
 /// machines slow.
-@Test("High latency does not inflate the traffic of an idle mesh", arguments: [1, 2] as [UInt64])
+@Test(
+    "High latency does not inflate the traffic of an idle mesh", .needsReleaseBuild,
+    arguments: [1, 2] as [UInt64])
 func latencyDoesNotInflateIdleTraffic(seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 12)
     options.faults.delay = .milliseconds(150)...(.seconds(1))
@@ -96,7 +108,7 @@ func latencyDoesNotInflateIdleTraffic(seed: UInt64) {
 
 /// The machines start together and process datagrams so slowly that discovery overloads them.
 /// Retries must not sustain the overload.
-@Test("A mesh that is overloaded at startup recovers by itself")
+@Test("A mesh that is overloaded at startup recovers by itself", .needsReleaseBuild)
 func overloadedMeshRecovers() {
     var options = SimulationOptions(seed: 1, machines: 25)
     options.serviceTime = .milliseconds(20)

@@ -1,13 +1,14 @@
 import MeshBase
 import MeshNode
 import PathDiscovery
+import Prerequisites
 import Simulator
 import Testing
 
 /// Indirect probes keep both members alive, so no suspicion starts a search.
 @Test(
     "Idle members that a switch isolates from each other select a relay within 25 s",
-    arguments: UInt64(1)...3, [10, 100])
+    .needsReleaseBuild, arguments: UInt64(1)...3, [10, 100])
 func idleMembersFailOverToRelay(seed: UInt64, uptime: Int) throws {
     let world = Simulation(options: SimulationOptions(seed: seed, machines: 3))
     world.run(until: world.now + .seconds(uptime))

@@ -4,10 +4,11 @@ import Cryptography
 import Membership
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Joining with an invitation")
+@Suite("Joining with an invitation", .needsReleaseBuild)
 struct InvitationTests {
     @Test("An invited node joins through a member that is not its sponsor", arguments: 1...3)
     func joinsThroughNonSponsor(seed: Int) throws {

@@ -1,10 +1,13 @@
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
 /// A mesh of 22 is not a full mesh. A new node connects to a few members, which must gossip it at
 /// once instead of waiting for the next ledger sync.
-@Test("Every member learns of a new node within two seconds", arguments: UInt64(1)...4)
+@Test(
+    "Every member learns of a new node within two seconds", .needsReleaseBuild,
+    arguments: UInt64(1)...4)
 func joinPropagatesWithinTwoSeconds(seed: UInt64) {
     let world = Simulation(options: SimulationOptions(seed: seed, machines: 22))
     let newcomer = 21

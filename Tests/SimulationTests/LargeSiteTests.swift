@@ -2,10 +2,11 @@ import DNS
 import Foundation
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("A large site")
+@Suite("A large site", .needsReleaseBuild)
 struct LargeSiteTests {
     /// Set `SITE_MACHINES=1000` to measure a larger site.
     private static let machines: Int =

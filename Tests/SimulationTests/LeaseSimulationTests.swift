@@ -1,13 +1,14 @@
 import Consensus
 import Foundation
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
 /// Leases under loss, partitions, crashes, clock drift and voter replacement.
 ///
 /// For a longer run: `LEASE_SEEDS=20000 .scripts/test --filter LeaseSimulationTests`.
-@Suite("Lease simulation")
+@Suite("Lease simulation", .needsReleaseBuild)
 struct LeaseSimulationTests {
     static let seeds: UInt64 =
         ProcessInfo.processInfo.environment["LEASE_SEEDS"].flatMap(UInt64.init) ?? 60

@@ -2,10 +2,11 @@ import DNS
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Live settings")
+@Suite("Live settings", .needsReleaseBuild)
 struct LiveSettingsTests {
     private static let machines: Int = 4
     /// Machines 0 and 1 keep their names, because a running node follows its exit node's identity.

@@ -1,10 +1,13 @@
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
 /// WireGuard retries an initiation after five seconds. That is too slow for a member that has just
 /// responded.
-@Test("A lost first handshake delays a connection by only about a second", arguments: UInt64(1)...5)
+@Test(
+    "A lost first handshake delays a connection by only about a second", .needsReleaseBuild,
+    arguments: UInt64(1)...5)
 func lostFirstHandshakeCostsASecond(seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 3)
     options.usesLocalDiscovery = false

@@ -2,10 +2,11 @@ import ClusterPlan
 import Consensus
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Restores and upgrades with whole nodes")
+@Suite("Restores and upgrades with whole nodes", .needsReleaseBuild)
 struct MaintenanceSimulationTests {
     /// Machines 0 to 2 are servers, and 3 is an agent.
     private func cluster() throws -> Simulation {

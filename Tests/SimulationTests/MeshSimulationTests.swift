@@ -1,6 +1,7 @@
 import Consensus
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
@@ -10,7 +11,7 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
     return world
 }
 
-@Test("Three machines connect, agree on the ledger and get unique addresses")
+@Test("Three machines connect, agree on the ledger and get unique addresses", .needsReleaseBuild)
 func threeMachinesConverge() {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: 3))
     let met = world.run(until: world.now + .seconds(20)) { $0.isFullyConnected && $0.ledgersAgree }
@@ -22,7 +23,7 @@ func threeMachinesConverge() {
     }
 }
 
-@Test("The same seed produces the same trace")
+@Test("The same seed produces the same trace", .needsReleaseBuild)
 func seedReplaysToTheSameTrace() {
     var options = SimulationOptions(seed: 7, machines: 4, policy: GenesisPolicy(voterLimit: 4))
     options.faults.loss = 0.1
@@ -39,7 +40,9 @@ func seedReplaysToTheSameTrace() {
 
 @Test(
     "The same seed produces the same trace through faults and recovery",
-    arguments: [UInt64(5), 14, 477]) func hostileSeedReplaysToTheSameTrace(seed: UInt64)
+    .needsReleaseBuild, arguments: [UInt64(5), 14, 477]) func hostileSeedReplaysToTheSameTrace(
+        seed: UInt64
+    )
 {
     let first = DeploymentRun(.underBootFaults(seed: seed)) { $0.hashesDatagrams = true }
     let second = DeploymentRun(.underBootFaults(seed: seed)) { $0.hashesDatagrams = true }
@@ -48,7 +51,7 @@ func seedReplaysToTheSameTrace() {
     #expect(first.simulation.story == second.simulation.story)
 }
 
-@Test("Five machines bootstrap one cluster of three servers and two agents")
+@Test("Five machines bootstrap one cluster of three servers and two agents", .needsReleaseBuild)
 func fiveMachinesBootstrapOneCluster() {
     let options = SimulationOptions(
         seed: 3, machines: 5, policy: GenesisPolicy(voterLimit: 5, servers: 3))
@@ -58,7 +61,7 @@ func fiveMachinesBootstrapOneCluster() {
     #expect(world.safetyViolations.isEmpty)
 }
 
-@Test("A mesh without a bootstrap policy creates no cluster")
+@Test("A mesh without a bootstrap policy creates no cluster", .needsReleaseBuild)
 func meshWithoutPolicyCreatesNoCluster() {
     let world = run(SimulationOptions(seed: 4, machines: 3), seconds: 30)
     for index in 0..<3 {
@@ -67,7 +70,7 @@ func meshWithoutPolicyCreatesNoCluster() {
     #expect(world.clusterMembers == (0, 0))
 }
 
-@Test("Machines without a quorum do not bootstrap until the partition heals")
+@Test("Machines without a quorum do not bootstrap until the partition heals", .needsReleaseBuild)
 func minorityDoesNotBootstrap() {
     let options = SimulationOptions(
         seed: 5, machines: 4, policy: GenesisPolicy(voterLimit: 4, servers: 3))

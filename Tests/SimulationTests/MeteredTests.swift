@@ -1,9 +1,10 @@
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Metered links")
+@Suite("Metered links", .needsReleaseBuild)
 struct MeteredTests {
     /// Machines 0 and 1 are public. The last one is metered and behind a symmetric NAT.
     private func mesh(of count: Int) -> Simulation {

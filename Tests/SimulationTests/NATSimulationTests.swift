@@ -2,6 +2,7 @@ import Foundation
 import MeshBase
 import NetAddress
 import PathDiscovery
+import Prerequisites
 import Simulator
 import Testing
 
@@ -14,7 +15,8 @@ private let natSeeds: Range<UInt64> = {
 /// Every member knows one public member. A direct path is impossible only between a symmetric NAT
 /// and a NAT that filters by port, unless sequential ports are predicted.
 @Test(
-    "Members behind every NAT type connect, directly where possible", arguments: [0.0, 0.05],
+    "Members behind every NAT type connect, directly where possible", .needsReleaseBuild,
+    arguments: [0.0, 0.05],
     natSeeds)
 func membersConnectBehindEveryNATType(loss: Double, seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 9)
@@ -68,7 +70,7 @@ private func canBeDirect(_ first: SimulatedNAT?, _ second: SimulatedNAT?) -> Boo
 /// concurrent flow takes the port.
 @Test(
     "Port prediction gives a direct path through a sequential symmetric NAT",
-    arguments: [SimulatedNAT.portRestricted, .firewall, .doubleNAT])
+    .needsReleaseBuild, arguments: [SimulatedNAT.portRestricted, .firewall, .doubleNAT])
 func portPredictionCrossesSequentialNAT(filter: SimulatedNAT) {
     var missed: [UInt64] = []
     for seed in 1...40 as ClosedRange<UInt64> {
@@ -95,7 +97,9 @@ private func isDirect(_ world: Simulation, from near: Int, to far: Int) -> Bool 
 
 /// The routers create a conntrack entry for packets that arrive before the local node has sent. The
 /// first attempt still succeeds, because both nodes open their mappings before either probes.
-@Test("Hole punching succeeds at once through routers that accept inbound packets")
+@Test(
+    "Hole punching succeeds at once through routers that accept inbound packets", .needsReleaseBuild
+)
 func holePunchingCrossesPermissiveRouters() {
     var times: [Duration] = []
     for seed in 1...60 as ClosedRange<UInt64> {
@@ -121,7 +125,7 @@ func holePunchingCrossesPermissiveRouters() {
 /// The NAT mappings may have expired, so a relay carries the first packets.
 @Test(
     "Members behind NATs reach each other within seconds after 30 idle minutes",
-    arguments: [1, 2, 3] as [UInt64]) func membersBehindNATsReconnectAfterIdle(
+    .needsReleaseBuild, arguments: [1, 2, 3] as [UInt64]) func membersBehindNATsReconnectAfterIdle(
         seed: UInt64
     )
 {
@@ -148,7 +152,7 @@ func holePunchingCrossesPermissiveRouters() {
 
 /// With the option on, the nodes make at most two attempts within the budget. With it off, they
 /// stay relayed and send no probes.
-@Test("Birthday punching crosses a symmetric NAT only if it is enabled")
+@Test("Birthday punching crosses a symmetric NAT only if it is enabled", .needsReleaseBuild)
 func birthdayPunchingCrossesSymmetricNAT() {
     var direct = 0
     var missed: [UInt64] = []

@@ -1,10 +1,11 @@
 import Consensus
 import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
 /// Replaying a node's bootstrap log must reproduce its actions and state.
-@Suite("Bootstrap log replay")
+@Suite("Bootstrap log replay", .needsReleaseBuild)
 struct NodeLogTests {
     /// The logs of five nodes that bootstrap a cluster of three servers and two agents.
     private static let site: [String] = {

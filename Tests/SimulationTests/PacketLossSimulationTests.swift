@@ -1,5 +1,6 @@
 import MeshBase
 import PathDiscovery
+import Prerequisites
 import Simulator
 import Testing
 
@@ -19,7 +20,9 @@ private func worldOfThree(
 
 /// Measures the time to a direct path over many seeds. A lost probe must cost tenths of a second,
 /// not a backoff interval.
-@Test("A direct path is found within 10 s at 20% packet loss", arguments: [false, true])
+@Test(
+    "A direct path is found within 10 s at 20% packet loss", .needsReleaseBuild,
+    arguments: [false, true])
 func findsDirectPathUnderLoss(routersAcceptInput: Bool) {
     var times: [Duration] = []
     for seed in 1...200 as ClosedRange<UInt64> {
@@ -43,7 +46,7 @@ func findsDirectPathUnderLoss(routersAcceptInput: Bool) {
 }
 
 /// The relayed path loses more packets than the direct one.
-@Test("A direct path with 20% loss is preferred to a relay")
+@Test("A direct path with 20% loss is preferred to a relay", .needsReleaseBuild)
 func prefersLossyDirectPathToRelay() {
     var direct = 0
     var samples = 0
@@ -67,7 +70,7 @@ func prefersLossyDirectPathToRelay() {
 /// Traffic uses the relay during the outage, however long it lasts.
 @Test(
     "A direct path is restored within 15 s after an outage ends",
-    arguments: [2, 8, 12, 25, 60, 200, 900]) func directPathRecoversAfterOutage(
+    .needsReleaseBuild, arguments: [2, 8, 12, 25, 60, 200, 900]) func directPathRecoversAfterOutage(
         seconds: Int
     )
 {
@@ -90,7 +93,8 @@ func prefersLossyDirectPathToRelay() {
 
 /// The router restarts, with its old address or a new one, and traffic resumes after a pause.
 @Test(
-    "A direct path is restored within 15 s after a NAT router restarts", arguments: [false, true],
+    "A direct path is restored within 15 s after a NAT router restarts", .needsReleaseBuild,
+    arguments: [false, true],
     [false, true]) func directPathRecoversAfterRouterRestart(
         renumbering: Bool, routersAcceptInput: Bool
     )
@@ -147,7 +151,7 @@ func prefersLossyDirectPathToRelay() {
 /// Both ends ping ten times a second when the router restarts.
 @Test(
     "Traffic resumes within 2 s of a router restart, or 8 s without a relay",
-    arguments: [false, true], [2, 3]) func trafficResumesAfterRouterRestart(
+    .needsReleaseBuild, arguments: [false, true], [2, 3]) func trafficResumesAfterRouterRestart(
         renumbering: Bool, machines: Int
     )
 {

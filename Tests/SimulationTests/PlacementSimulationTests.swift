@@ -2,10 +2,11 @@ import ClusterPlan
 import Consensus
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Server placement with whole nodes") struct PlacementSimulationTests {
+@Suite("Server placement with whole nodes", .needsReleaseBuild) struct PlacementSimulationTests {
     /// Forms a cluster whose first three machines start a minute early, unless `isGrown` is off.
     private func cluster(
         sites: [String?], isGrown: Bool = true, seed: UInt64 = 1,

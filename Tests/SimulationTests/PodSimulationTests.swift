@@ -1,11 +1,12 @@
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
 /// Kubernetes machines whose pod traffic is routed natively through the tunnel.
-@Suite("Pod routing")
+@Suite("Pod routing", .needsReleaseBuild)
 struct PodSimulationTests {
     private static func prefix(_ text: String) throws -> IPPrefix {
         try #require(IPPrefix(text))

@@ -1,10 +1,11 @@
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Subnet routes")
+@Suite("Subnet routes", .needsReleaseBuild)
 struct RouteSimulationTests {
     private static let network = "192.168.7.0/24"
 

@@ -2,6 +2,7 @@ import Consensus
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
@@ -31,7 +32,7 @@ private func expectConvergedQuickly(
 
 /// Sessions survive a short partition even though the peer was declared dead. Once it responds
 /// again, the ledger and the bootstrap must use the old session instead of waiting for a new one.
-@Test("A partition shorter than the session lifetime heals quickly")
+@Test("A partition shorter than the session lifetime heals quickly", .needsReleaseBuild)
 func shortPartitionHealsQuickly() {
     let world = Simulation(options: SimulationOptions(seed: 9, machines: 3))
     expectConvergedQuickly(world)
@@ -43,7 +44,9 @@ func shortPartitionHealsQuickly() {
     expectConvergedQuickly(world)
 }
 
-@Test("A restart with a wrong clock does not end the probation of a new node's address")
+@Test(
+    "A restart with a wrong clock does not end the probation of a new node's address",
+    .needsReleaseBuild)
 func addressProbationSurvivesRestart() {
     var options = SimulationOptions(seed: 1, machines: 2)
     options.faults.wallClockError = 10_000_000
@@ -60,7 +63,9 @@ func addressProbationSurvivesRestart() {
 
 /// In a full address range, a new node with a lower hash must not take a running server's address,
 /// either while the server restarts or while the new node is partitioned.
-@Test("A server keeps its address when a new node claims it", arguments: [UInt64(57), 251, 412])
+@Test(
+    "A server keeps its address when a new node claims it", .needsReleaseBuild,
+    arguments: [UInt64(57), 251, 412])
 func serverKeepsItsAddress(seed: UInt64) {
     var deployment = Deployment.underBootFaults(seed: seed, machines: 8)
     deployment.options.insert(.smallAddressRange)
@@ -71,7 +76,7 @@ func serverKeepsItsAddress(seed: UInt64) {
 
 /// The machine is wiped repeatedly, after clean shutdowns and after crashes. It is a new member
 /// each time, and the records of its previous identities must not block its hostname.
-@Test("A wiped machine keeps its hostname")
+@Test("A wiped machine keeps its hostname", .needsReleaseBuild)
 func wipedMachineKeepsItsHostname() {
     let world = Simulation(options: SimulationOptions(seed: 25, machines: 3))
     expectConvergedQuickly(world)
@@ -91,14 +96,15 @@ func wipedMachineKeepsItsHostname() {
     }
 }
 
-@Test("The cluster converges when all machines start at the same instant")
+@Test("The cluster converges when all machines start at the same instant", .needsReleaseBuild)
 func convergesAfterSimultaneousStart() {
     var options = SimulationOptions(seed: 21, machines: 6, policy: voters(6))
     options.startSpread = .zero
     expectConvergedQuickly(Simulation(options: options))
 }
 
-@Test("The mesh converges when a node restarts while peers hold its old sessions")
+@Test(
+    "The mesh converges when a node restarts while peers hold its old sessions", .needsReleaseBuild)
 func convergesAfterRestartWithStaleSessions() {
     let world = Simulation(options: SimulationOptions(seed: 22, machines: 4, policy: voters(4)))
     expectConvergedQuickly(world)
@@ -107,7 +113,7 @@ func convergesAfterRestartWithStaleSessions() {
     expectConvergedQuickly(world)
 }
 
-@Test("A node rejoins after a graceful shutdown")
+@Test("A node rejoins after a graceful shutdown", .needsReleaseBuild)
 func nodeRejoinsAfterGracefulShutdown() {
     let world = Simulation(options: SimulationOptions(seed: 23, machines: 4, policy: voters(4)))
     expectConvergedQuickly(world)
@@ -118,7 +124,7 @@ func nodeRejoinsAfterGracefulShutdown() {
     }
 }
 
-@Test("The cluster recovers after all machines lose power")
+@Test("The cluster recovers after all machines lose power", .needsReleaseBuild)
 func allMachinesLosePowerAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 24, machines: 5, policy: voters(5)))
     expectConvergedQuickly(world)
@@ -128,7 +134,7 @@ func allMachinesLosePowerAtOnce() {
 }
 
 /// Each argument crashes the future founder before a different action.
-@Test("The bootstrap completes wherever the founder crashes", arguments: 0..<60)
+@Test("The bootstrap completes wherever the founder crashes", .needsReleaseBuild, arguments: 0..<60)
 func bootstrapSurvivesAnyFounderCrash(actions: Int) {
     let options = SimulationOptions(
         seed: UInt64(100 + actions), machines: 3, policy: voters(3))
@@ -145,7 +151,7 @@ func bootstrapSurvivesAnyFounderCrash(actions: Int) {
 
 // MARK: - Addresses
 
-@Test("A member stays reachable after its underlay address changes")
+@Test("A member stays reachable after its underlay address changes", .needsReleaseBuild)
 func memberMovesToAnotherAddress() {
     let world = Simulation(options: SimulationOptions(seed: 31, machines: 3))
     expectConvergedQuickly(world)
@@ -162,7 +168,7 @@ func memberMovesToAnotherAddress() {
     }
 }
 
-@Test("The mesh converges after all underlay addresses change at once")
+@Test("The mesh converges after all underlay addresses change at once", .needsReleaseBuild)
 func allMachinesMoveAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 32, machines: 4))
     expectConvergedQuickly(world)
@@ -171,14 +177,16 @@ func allMachinesMoveAtOnce() {
     expectConverged(world)
 }
 
-@Test("Machines get unique addresses in a small address range", arguments: UInt64(1)...8)
+@Test(
+    "Machines get unique addresses in a small address range", .needsReleaseBuild,
+    arguments: UInt64(1)...8)
 func smallRangeYieldsUniqueAddresses(seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 8, policy: voters(8))
     options.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28)
     expectConvergedQuickly(Simulation(options: options))
 }
 
-@Test("Address conflicts from a partition are resolved after it heals")
+@Test("Address conflicts from a partition are resolved after it heals", .needsReleaseBuild)
 func addressConflictsResolveAfterPartition() {
     var options = SimulationOptions(seed: 33, machines: 8)
     options.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28)
@@ -191,7 +199,9 @@ func addressConflictsResolveAfterPartition() {
 
 // MARK: - Ledger
 
-@Test("Ledgers converge after writes on both sides of a partition", arguments: UInt64(1)...5)
+@Test(
+    "Ledgers converge after writes on both sides of a partition", .needsReleaseBuild,
+    arguments: UInt64(1)...5)
 func bothSidesOfAPartitionWrite(seed: UInt64) {
     let world = Simulation(options: SimulationOptions(seed: seed, machines: 5))
     expectConvergedQuickly(world)
@@ -208,7 +218,8 @@ func bothSidesOfAPartitionWrite(seed: UInt64) {
 
 // MARK: - Roles and sizes
 
-@Test("A machine configured as an agent joins as an agent and does not bootstrap")
+@Test(
+    "A machine configured as an agent joins as an agent and does not bootstrap", .needsReleaseBuild)
 func configuredAgentDoesNotBootstrap() {
     var options = SimulationOptions(seed: 41, machines: 5, policy: voters(5, servers: 3))
     options.agents = 1
@@ -219,7 +230,7 @@ func configuredAgentDoesNotBootstrap() {
 }
 
 /// Without local discovery, each machine knows only one address.
-@Test("One configured peer address is enough to form the cluster")
+@Test("One configured peer address is enough to form the cluster", .needsReleaseBuild)
 func oneKnownAddressIsEnough() {
     var options = SimulationOptions(seed: 42, machines: 6, policy: voters(6))
     options.usesLocalDiscovery = false
@@ -228,7 +239,7 @@ func oneKnownAddressIsEnough() {
 
 /// There are more voters than the eight neighbors that a node normally keeps sessions with. All
 /// nodes know each other from disk, so discovery opens no sessions.
-@Test("Twenty voters reach a quorum after a power cut")
+@Test("Twenty voters reach a quorum after a power cut", .needsReleaseBuild)
 func manyVotersFindAQuorumAfterAPowerCut() {
     let count = 20
     var options = SimulationOptions(seed: 43, machines: count, policy: voters(count))
@@ -251,7 +262,7 @@ func manyVotersFindAQuorumAfterAPowerCut() {
 /// The disk is lost before, during or after the bootstrap, which f = 1 tolerates.
 @Test(
     "The cluster converges when one voter loses its disk",
-    arguments: [Duration.milliseconds(300), .milliseconds(1_500), .seconds(20)])
+    .needsReleaseBuild, arguments: [Duration.milliseconds(300), .milliseconds(1_500), .seconds(20)])
 func voterLosesItsDisk(after time: Duration) {
     for seed in UInt64(50)..<56 {
         var options = SimulationOptions(seed: seed, machines: 5, policy: voters(5))
@@ -269,7 +280,7 @@ func voterLosesItsDisk(after time: Duration) {
 
 /// The claim's owner is partitioned before READY and stops itself at its deadline. Only then do the
 /// others abandon it and bootstrap without it.
-@Test("A partitioned founder is replaced, and later joins the new cluster")
+@Test("A partitioned founder is replaced, and later joins the new cluster", .needsReleaseBuild)
 func partitionedFounderIsReplacedAndRejoins() {
     var policy = voters(5)
     policy.takeover = .minutes(1)
@@ -295,7 +306,7 @@ func partitionedFounderIsReplacedAndRejoins() {
 
 /// The halves never saw each other, and their discovery queries have backed off when the partition
 /// ends.
-@Test("Two halves bootstrap within a minute after a long initial partition")
+@Test("Two halves bootstrap within a minute after a long initial partition", .needsReleaseBuild)
 func bootstrapsAfterLongInitialPartition() {
     var options = SimulationOptions(
         seed: 3, machines: 4, policy: GenesisPolicy(voterLimit: 4, servers: 3))

@@ -1,11 +1,12 @@
 import Consensus
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
 /// The output of `up` while simulated machines start.
-@Suite("Startup progress")
+@Suite("Startup progress", .needsReleaseBuild)
 struct StartupProgressTests {
     private struct Told {
         var at: BootInstant

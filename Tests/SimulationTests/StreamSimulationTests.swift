@@ -1,6 +1,7 @@
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
@@ -39,7 +40,9 @@ private func timeToAnswer(
 
 /// Peers that TCP cannot reach directly are reached through a relay, which fails over. The streams
 /// close once UDP works again.
-@Test("Machines without UDP connect over TCP streams", arguments: 1...8 as ClosedRange<UInt64>)
+@Test(
+    "Machines without UDP connect over TCP streams", .needsReleaseBuild,
+    arguments: 1...8 as ClosedRange<UInt64>)
 func machinesWithoutUDPConnectOverTCP(seed: UInt64) {
     let world = world(seed)
     let begin = world.now

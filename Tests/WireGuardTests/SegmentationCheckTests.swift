@@ -1,4 +1,5 @@
 import MeshBase
+import Prerequisites
 import StateComparison
 import Testing
 import WireGuard
@@ -144,7 +145,9 @@ struct SegmentationCheckTests {
         ]
     }
 
-    @Test("Loss that affects both kinds of probe does not disable GSO", arguments: harmless.indices)
+    @Test(
+        "Loss that affects both kinds of probe does not disable GSO", .needsReleaseBuild,
+        arguments: harmless.indices)
     func harmlessLoss(index: Int) {
         let (story, fate) = SegmentationCheckTests.harmless[index]
         for seed in 1...30 {

@@ -1,10 +1,11 @@
 import Cryptography
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 import WireGuard
 
-@Suite("Tunnels under stress")
+@Suite("Tunnels under stress", .needsReleaseBuild)
 struct StormTests {
     /// Runs twenty minutes of two-way traffic with a third of the datagrams lost, a fifth
     /// duplicated, delays of up to 300 ms and occasional restarts of both ends. Once the network

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Repeats the first boot of a five-machine site in random order, with clocks that are off by
@@ -10,7 +11,7 @@ import Testing
 ///       +-----+-switch-+----+        split: some ports move to a second bridge
 ///
 /// SITE_BOOTS sets the number of boots (default 2) and SITE_BOOT_SEED the first seed (default 1).
-@Suite("First boot with fault injection", .serialized) struct BootCampaignTests {
+@Suite("First boot with fault injection", .serialized, .needsLab) struct BootCampaignTests {
     @Test("Every first boot with random faults bootstraps exactly one cluster")
     func everyBootCreatesOneCluster() async throws {
         let first = setting("SITE_BOOT_SEED", default: 1)

@@ -1,9 +1,10 @@
 // Machines on one switch, some of which start from a copy of another one's state directory.
 
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("Cloned machines", .serialized) struct ClonedMachineTests {
+@Suite("Cloned machines", .serialized, .needsLab) struct ClonedMachineTests {
     @Test("Three machines from an image taken after `token new` become one cluster")
     func imageOfTheFounder() async throws {
         try await withClusterLab(count: 3, policy: ["--no-found"]) { cluster in

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Injects a series of faults into a three-node cluster.
@@ -6,7 +7,7 @@ import Testing
 ///     n1   n2   n3      172.31.78.1 ... .3 on eth0
 ///      \    |   /
 ///       +-switch
-@Suite("Cluster fault recovery", .serialized) struct ClusterRecoveryTests {
+@Suite("Cluster fault recovery", .serialized, .needsLab) struct ClusterRecoveryTests {
     @Test("A three-node cluster recovers from crashes, a link failure and quorum loss")
     func threeNodeClusterRecoversFromFaults() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// The bootstrap and cluster lifecycle, with real nodes and real etcd.
@@ -8,7 +9,7 @@ import Testing
 ///       +-----+-switch-+----+         nothing else: they find each other by multicast DNS
 ///
 /// Timeouts are generous, because these tests check behavior. Durations are only printed.
-@Suite("etcd cluster lifecycle", .serialized) struct ClusterTests {
+@Suite("etcd cluster lifecycle", .serialized, .needsLab) struct ClusterTests {
     @Test("Five nodes bootstrap one cluster that survives crashes and a lost disk")
     func fiveNodeClusterSurvivesFaults() async throws {
         try await withClusterLab(

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Returns the path of a fake in Tests/DatastoreStandIns.
@@ -11,7 +12,7 @@ func datastoreStandIn(_ name: String) -> String {
 ///     n1    n2    n3    n4      172.31.78.1 ... .4 on eth0
 ///      \     \    |    /
 ///       +-----+-switch
-@Suite("Datastore drivers", .serialized) struct DrivenDatastoreTests {
+@Suite("Datastore drivers", .serialized, .needsLab) struct DrivenDatastoreTests {
     @Test(
         "A driver's cluster bootstraps and survives a power cut and the founder's data loss",
         arguments: [

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// `elect` with real nodes, real jobs, kill -9 and network partitions.
@@ -11,7 +12,7 @@ import Testing
 /// decrease and none has two hostnames, then no two jobs overlapped.
 ///
 /// `ELECTION_KILLS` sets the number of holders to kill and `ELECTION_SEED` the random seed.
-@Suite("Leader election and locks", .serialized) struct ElectionTests {
+@Suite("Leader election and locks", .serialized, .needsLab) struct ElectionTests {
     @Test("Fencing numbers never decrease when holders are killed or partitioned")
     func fencingNumbersNeverDecrease() async throws {
         try await withClusterLab(count: 5, policy: ["--nodes", "5", "--servers", "3"]) { cluster in

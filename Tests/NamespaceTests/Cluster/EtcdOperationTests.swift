@@ -1,8 +1,9 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Operating a plain etcd cluster of three servers and an agent.
-@Suite("etcd operations", .serialized) struct EtcdOperationTests {
+@Suite("etcd operations", .serialized, .needsLab) struct EtcdOperationTests {
     @Test("etcdctl works, and the cluster is restored from a snapshot and after quorum loss")
     func clientsAndRestores() async throws {
         let policy = ["--nodes", "3", "--servers", "3"]

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Operator-controlled bootstrap, with real nodes and real etcd.
@@ -6,7 +7,7 @@ import Testing
 ///     n1    n2    n3      172.31.78.1 ... .3 on eth0
 ///      \     |    /
 ///       +-switch-+        they find each other by multicast DNS
-@Suite("Bootstrap modes", .serialized) struct FoundingModeTests {
+@Suite("Bootstrap modes", .serialized, .needsLab) struct FoundingModeTests {
     @Test("Designated voters bootstrap, and an admin key reset stops the cluster on all nodes")
     func designatedVotersBootstrapAndReset() async throws {
         try await withClusterLab(

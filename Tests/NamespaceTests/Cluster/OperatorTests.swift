@@ -1,8 +1,9 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Everyday commands on one node without an interface.
-@Suite("Everyday CLI use")
+@Suite("Everyday CLI use", .needsLab)
 struct OperatorTests {
     @Test("Common commands succeed or explain how to fix the error")
     func commonCommandsSucceedOrSuggestFix() async throws {

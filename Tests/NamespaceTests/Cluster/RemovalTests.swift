@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// A server dies permanently, and its machine returns under another hostname.
@@ -6,7 +7,7 @@ import Testing
 ///     n1    n2    n3    n4      172.31.78.1 ... .4 on eth0
 ///      \     \    |    /
 ///       +-----+-switch
-@Suite("Server removal", .serialized) struct RemovalTests {
+@Suite("Server removal", .serialized, .needsLab) struct RemovalTests {
     @Test(
         "cluster remove removes only a dead server, and a new machine takes its slot",
         arguments: [ClusterLab.Kind.etcd, .k3s])

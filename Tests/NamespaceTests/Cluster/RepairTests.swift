@@ -1,8 +1,9 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// One of three servers with real etcd gets an old disk, and then a corrupt one.
-@Suite("Server repair")
+@Suite("Server repair", .needsLab)
 struct RepairTests {
     @Test("A server rejoins automatically after a rollback, and by command after corruption")
     func damagedServerRejoins() async throws {

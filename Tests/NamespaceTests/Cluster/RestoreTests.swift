@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Restoring a snapshot and upgrading K3s, each with one command.
@@ -6,7 +7,7 @@ import Testing
 ///     n1    n2    n3      172.31.78.1 ... .3 on eth0
 ///      \     |    /
 ///       +-switch-+
-@Suite("K3s restore and upgrade", .serialized) struct RestoreTests {
+@Suite("K3s restore and upgrade", .serialized, .needsLab) struct RestoreTests {
     @Test("cluster restore restores a snapshot, resumes after a crash and recovers quorum")
     func clusterRestoreRestoresSnapshot() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in

@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("Least privilege") struct SandboxedNodeTests {
+@Suite("Least privilege", .needsLab) struct SandboxedNodeTests {
     private static let fields = [
         "Uid", "Gid", "Groups", "CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb", "NoNewPrivs",
         "Seccomp",

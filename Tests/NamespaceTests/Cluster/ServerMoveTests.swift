@@ -1,6 +1,7 @@
+import Prerequisites
 import Testing
 
-@Suite("Moving a server", .serialized) struct ServerMoveTests {
+@Suite("Moving a server", .serialized, .needsLab) struct ServerMoveTests {
     @Test(
         "The only server swaps roles with an agent, and the Nodes get their zones",
         arguments: [ClusterLab.Kind.etcd, .k3s])

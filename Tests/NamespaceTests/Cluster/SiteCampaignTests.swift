@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Repeated faults in a site of five machines with three etcd servers. `.scripts/campaign` raises
@@ -7,7 +8,7 @@ import Testing
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     /
 ///       +-----+-switch-+----+
-@Suite("Repeated site faults", .serialized) struct SiteCampaignTests {
+@Suite("Repeated site faults", .serialized, .needsLab) struct SiteCampaignTests {
     private static let policy = ["--nodes", "5", "--servers", "3"]
 
     @Test("A founder that lost its disk rejoins without bootstrapping again")

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Four machines whose network is partitioned at first boot.
@@ -11,7 +12,7 @@ import Testing
 /// partitions:
 ///
 ///     SPLIT_BOOTS=20 SPLIT_SECONDS=180 .scripts/test --filter SplitBootTests
-@Suite("Partitioned first boot", .serialized) struct SplitBootTests {
+@Suite("Partitioned first boot", .serialized, .needsLab) struct SplitBootTests {
     @Test("Neither half of a partition bootstraps, and the healed network bootstraps once")
     func bootstrapsOnceAfterPartitionHeals() async throws {
         for number in 1...setting("SPLIT_BOOTS", default: 1) {

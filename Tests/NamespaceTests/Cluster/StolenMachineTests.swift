@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("Revoking a stolen machine") struct StolenMachineTests {
+@Suite("Revoking a stolen machine", .needsLab) struct StolenMachineTests {
     @Test("A revoked server's disk gets no access, while etcd keeps serving writes")
     func stolenServer() async throws {
         try await withClusterLab(count: 5, policy: []) { cluster in

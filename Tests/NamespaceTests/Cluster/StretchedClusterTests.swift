@@ -5,9 +5,10 @@
 //     c1 c2 ------ symmetric NAT ---------+        +--- q1, public
 
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("A cluster across sites") struct StretchedClusterTests {
+@Suite("A cluster across sites", .needsLab) struct StretchedClusterTests {
     @Test("After the move that doctor suggests, the cluster survives faults and loses no write")
     func stretchedClusterSurvivesFaults() async throws {
         try Lab.requireTool("etcdctl", package: "etcd-client")

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Recovering from a lost founder, end to end, with real nodes and real etcd.
@@ -9,7 +10,7 @@ import Testing
 ///
 /// Voters honor a founder's claim for 20 minutes after its last hold and after their own start.
 /// Boot time includes suspend, so the tests skip the wait with a simulated 25-minute suspend.
-@Suite("Founder takeover and reset", .serialized) struct TakeoverTests {
+@Suite("Founder takeover and reset", .serialized, .needsLab) struct TakeoverTests {
     @Test("A takeover replaces a lost founder, which later joins the new cluster")
     func takeoverReplacesLostFounder() async throws {
         // The quorum is 3 of 4, so three nodes can replace the fourth.

@@ -3,9 +3,10 @@
 
 import Foundation
 import Glibc
+import Prerequisites
 import Testing
 
-@Suite("Troubleshooting advice")
+@Suite("Troubleshooting advice", .needsLab)
 struct TroubleshootingAdviceTests {
     /// Runs `body` with machines on a LAN, of which only the first has a running node.
     private func withMachines(

@@ -10,10 +10,11 @@ import Glibc
 import LinuxIO
 import MeshBase
 import NetAddress
+import Prerequisites
 import Runtime
 import Testing
 
-@Suite("DNS conformance")
+@Suite("DNS conformance", .needsLab)
 struct ConformanceTests {
     /// Sends CONFORMANCE_QUERIES queries (default 2,000). The ID, TTL, order and additional section
     /// are not compared. Any difference that no RFC-backed rule explains fails the test.

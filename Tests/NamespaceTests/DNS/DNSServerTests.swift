@@ -3,6 +3,7 @@ import DNSService
 import LinuxIO
 import MeshBase
 import NetAddress
+import Prerequisites
 import Runtime
 import Testing
 
@@ -11,7 +12,7 @@ import Testing
 ///     dig -> 127.0.0.1:5300  the mesh's DNS server  -> 127.0.0.2:5300  upstream
 ///
 /// The upstream is a second DNS server, authoritative for `example`.
-@Suite("DNS server")
+@Suite("DNS server", .needsLab)
 struct DNSServerTests {
     @Test("dig resolves mesh names over UDP and TCP")
     func digResolvesOverUDPAndTCP() throws {

@@ -3,6 +3,7 @@ import DNSService
 import LinuxIO
 import MeshBase
 import NetAddress
+import Prerequisites
 import Runtime
 import Testing
 
@@ -10,7 +11,7 @@ import Testing
 ///
 ///     peer:  node, 192.168.77.1 on v0 =====veth===== v1, 192.168.77.2, avahi-daemon
 ///     same:  node and avahi-daemon share v0, 192.168.77.1, and port 5353
-@Suite("mDNS interoperability", .serialized) struct MulticastServiceTests {
+@Suite("mDNS interoperability", .serialized, .needsLab) struct MulticastServiceTests {
     @Test("The node and Avahi discover each other across a link")
     func mutualDiscoveryWithAvahi() throws {
         let story = try inNewNamespace {

@@ -8,10 +8,11 @@ import Glibc
 import LinuxIO
 import MeshBase
 import NetAddress
+import Prerequisites
 import Runtime
 import Testing
 
-@Suite("DNS over TLS", .serialized) struct SecureUpstreamTests {
+@Suite("DNS over TLS", .serialized, .needsLab) struct SecureUpstreamTests {
     @Test("Queries share one TLS connection")
     func queriesShareTLSConnection() throws {
         let (answers, connections) = try withSecureUpstream { server, ask in

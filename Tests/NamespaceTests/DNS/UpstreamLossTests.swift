@@ -8,10 +8,11 @@ import Glibc
 import LinuxIO
 import MeshBase
 import NetAddress
+import Prerequisites
 import Runtime
 import Testing
 
-@Suite("DNS server resilience")
+@Suite("DNS server resilience", .needsLab)
 struct UpstreamLossTests {
     @Test("Queries survive two of three upstreams dying, and stale answers cover the third")
     func queriesSurviveUpstreamLoss() throws {

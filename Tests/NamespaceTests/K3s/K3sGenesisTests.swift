@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// The shared server settings are the founder's, certified with READY. Neither a server that issues
@@ -7,7 +8,7 @@ import Testing
 ///     n1    n2    n3      172.31.78.1 ... .3 on eth0
 ///      \     |     /
 ///       +-switch-+
-@Suite("Certified K3s settings", .serialized) struct K3sGenesisTests {
+@Suite("Certified K3s settings", .serialized, .needsLab) struct K3sGenesisTests {
     private static let founders = "cluster-cidr: 10.77.0.0/16\ndisable: [servicelb, traefik]\n"
 
     @Test("Servers run only with the settings certified at bootstrap")

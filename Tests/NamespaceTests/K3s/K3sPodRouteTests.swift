@@ -1,11 +1,12 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// A K3s cluster that is bootstrapped with flannel's VXLAN backend and then switched to `host-gw`.
 ///
 ///     n1    n2      172.31.78.1 and .2 on eth0
 ///      +-switch-+
-@Suite("K3s pod routes", .serialized) struct K3sPodRouteTests {
+@Suite("K3s pod routes", .serialized, .needsLab) struct K3sPodRouteTests {
     @Test("Pod networks are routed over the mesh after a switch from VXLAN to host-gw")
     func podNetworksAreRoutedOverMesh() async throws {
         try await withClusterLab(

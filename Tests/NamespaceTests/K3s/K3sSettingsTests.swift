@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// A dual-stack cluster on a LAN without a default route. The servers' files disagree about
@@ -6,7 +7,7 @@ import Testing
 ///
 ///     n1    n2    n3      172.31.78.1 to .3 on eth0
 ///      +--switch--+
-@Suite("K3s settings", .serialized) struct K3sSettingsTests {
+@Suite("K3s settings", .serialized, .needsLab) struct K3sSettingsTests {
     @Test("A joining server and agent adopt the founder's settings")
     func joinersAdoptFounderSettings() async throws {
         try await withClusterLab(

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Three servers and two agents of the fake K3s, on real etcd.
@@ -6,7 +7,7 @@ import Testing
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     /
 ///       +-----+-switch-+----+
-@Suite("K3s cluster lifecycle", .serialized) struct K3sTests {
+@Suite("K3s cluster lifecycle", .serialized, .needsLab) struct K3sTests {
     @Test("Five nodes bootstrap one K3s cluster that survives crashes and data loss")
     func fiveNodeK3sClusterSurvivesFaults() async throws {
         try await withClusterLab(

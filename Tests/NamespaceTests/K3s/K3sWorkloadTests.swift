@@ -1,9 +1,10 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Removes pods from a machine with its own network, mount and PID namespaces. Shells act as the
 /// shims.
-@Suite("K3s workload cleanup")
+@Suite("K3s workload cleanup", .needsLab)
 struct K3sWorkloadTests {
     @Test("Cleanup removes K3s pods and leaves everything else intact")
     func cleanupRemovesOnlyK3sPods() async throws {

@@ -1,8 +1,9 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// A K3s server, and an operator's laptop that is in the mesh without `--cluster`.
-@Suite("Kubeconfig", .serialized) struct KubeconfigTests {
+@Suite("Kubeconfig", .serialized, .needsLab) struct KubeconfigTests {
     @Test(
         "A lone server keeps its interface across restarts, and its kubeconfig works outside the cluster"
     )

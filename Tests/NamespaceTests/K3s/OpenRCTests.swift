@@ -1,10 +1,11 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// K3s as a service of a real OpenRC, which runs in its own mount namespace and is not PID 1:
 ///
 ///     n1   172.31.78.1 on eth0, OpenRC overlaid on /usr/lib and /usr/sbin, private /etc and /run
-@Suite("OpenRC", .serialized) struct OpenRCTests {
+@Suite("OpenRC", .serialized, .needsLab) struct OpenRCTests {
     @Test("K3s bootstraps as an OpenRC service and starts only when the gate allows it")
     func k3sRunsAsGatedOpenRCService() async throws {
         try await withClusterLab(

@@ -1,11 +1,12 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Checks that the fake K3s matches the observed behavior of the real one, so that tests against it
 /// are meaningful. Set EDGEVPN_TEST_K3S to run the same tests against a real `k3s`.
 ///
 ///     a ---- b      172.31.79.1 and .2 on eth0, switched
-@Suite("Fake K3s fidelity", .serialized) struct StandInTests {
+@Suite("Fake K3s fidelity", .serialized, .needsLab) struct StandInTests {
     @Test("A second server joins as a learner, is promoted and reports its health")
     func secondServerJoinsAsLearner() async throws {
         try await withStandIn { first, second in

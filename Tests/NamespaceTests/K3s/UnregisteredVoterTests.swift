@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("An etcd voter without a Node", .serialized) struct UnregisteredVoterTests {
+@Suite("An etcd voter without a Node", .serialized, .needsLab) struct UnregisteredVoterTests {
     @Test("doctor counts a K3s server that never registered, and a restore can exclude it")
     func voterIsCountedAndExcluded() async throws {
         let policy = ["--nodes", "3", "--disk-losses", "0"]

@@ -1,8 +1,9 @@
 import Foundation
 import Glibc
+import Prerequisites
 import Testing
 
-@Test("The labs of a killed test process are removed")
+@Test("The labs of a killed test process are removed", .needsLab)
 func labsOfKilledProcessAreRemoved() async throws {
     try await withLab { lab in
         let owner = try await lab.host("owner").start(["sleep", "600"])

@@ -1,7 +1,8 @@
+import Prerequisites
 import Synchronization
 import Testing
 
-@Suite("Lab logs")
+@Suite("Lab logs", .needsLab)
 struct LabLogsTests {
     enum Outcome: CaseIterable {
         case success, expectation, requirement, childTask, timeout

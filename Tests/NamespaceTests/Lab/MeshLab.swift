@@ -1,8 +1,9 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// All tests with full nodes. ``LabScheduler`` limits how many run at a time.
-@Suite("Mesh")
+@Suite("Mesh", .needsLab)
 enum MeshTests {}
 
 /// A mesh under test: one token, and machines with a node each.

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Pins the released fields of API responses and `--json` output, so that none is removed.
@@ -6,7 +7,7 @@ import Testing
 ///     n1    n2      172.31.78.1 and .2 on eth0; one is the server of an etcd cluster, one an agent
 ///       \  /
 ///      switch
-@Suite("API and JSON output compatibility", .serialized) struct APICompatibilityTests {
+@Suite("API and JSON output compatibility", .serialized, .needsLab) struct APICompatibilityTests {
     /// A request, its expected status and its required response fields. `peers.id` means the field
     /// `id` of the object `peers`, or of its first element if it is a list.
     private struct Route {

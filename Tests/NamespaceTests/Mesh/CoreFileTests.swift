@@ -1,9 +1,10 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Runs a daemon as an unprivileged user. If that user cannot inspect the process, the kernel will
 /// not dump its core either.
-@Suite("Core dumps")
+@Suite("Core dumps", .needsLab)
 struct CoreFileTests {
     @Test("An unprivileged daemon is not dumpable")
     func unprivilegedDaemonIsNotDumpable() async throws {

@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("Daemon fuzz corpus")
+@Suite("Daemon fuzz corpus", .needsLab)
 struct DaemonCorpusTests {
     @Test(
         "No saved fuzzer input crashes a node, blocks its API or makes it spin")

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Four nodes bootstrap in `voters` mode while a fifth token holder attacks them from the start
@@ -8,7 +9,7 @@ import Testing
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     / attacker
 ///       +-----+-switch-+----+
-@Suite("Malicious member", .serialized) struct HostileMemberTests {
+@Suite("Malicious member", .serialized, .needsLab) struct HostileMemberTests {
     @Test("A malicious member cannot block the bootstrap, the ledger, leases or a restart")
     func maliciousMemberCannotBlockCluster() async throws {
         let count = HostileMember.victims

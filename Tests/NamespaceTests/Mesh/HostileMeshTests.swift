@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import Prerequisites
 import Testing
 
 /// Honest machines on one LAN with an attacker. HOSTILE_MACHINES, HOSTILE_SECONDS and
@@ -9,7 +10,7 @@ import Testing
 ///     n1    n2    ...    nN     harm      192.168.60.1 ... .N, .N+1
 ///      \     \     |     /      /
 ///       +-----+--switch-+------+
-@Suite("Mesh under attack")
+@Suite("Mesh under attack", .needsLab)
 struct HostileMeshTests {
     @Test(
         "Nodes keep their addresses, names and connectivity under each attack",

@@ -4,10 +4,11 @@ import LinuxIO
 import Logging
 import NetAddress
 import PathDiscovery
+import Prerequisites
 import Runtime
 import Testing
 
-@Suite("Socket bridge")
+@Suite("Socket bridge", .needsLab)
 struct SocketBridgeTests {
     /// Whether a new connection was closed, and the bridge's events.
     private struct Answer {

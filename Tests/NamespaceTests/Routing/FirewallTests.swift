@@ -4,9 +4,10 @@
 //     edgevpn0   --> replies only
 
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("Host firewall")
+@Suite("Host firewall", .needsLab)
 struct FirewallTests {
     static func denyByDefault(_ host: LabHost) async throws {
         let rules = """

@@ -3,9 +3,10 @@
 //     printer 192.168.7.9 --- plant --- hub --- eth0 --- sensor, phone (a guest)
 
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("A sensor under an access policy") struct RestrictedSensorTests {
+@Suite("A sensor under an access policy", .needsLab) struct RestrictedSensorTests {
     private static let echoServer = """
         import socket, sys, threading
         def echo(connection):

@@ -1,10 +1,11 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Machines with K3s installed and the same cloud-config for Kairos' p2p provider:
 ///
 ///     n1, n2   172.31.78.1, .2 on eth0
-@Suite("Kairos cloud-config", .serialized) struct CloudConfigTests {
+@Suite("Kairos cloud-config", .serialized, .needsLab) struct CloudConfigTests {
     @Test("Machines with the same Kairos cloud-config bootstrap K3s from an edgevpn token")
     func cloudConfigBootstrapsK3s() async throws {
         try await withClusterLab(count: 2, policy: [], kind: .k3s) { cluster in
@@ -140,7 +141,7 @@ import Testing
 
 /// Runs the binary as a Kairos provider, with a read-only root and a fake systemctl that records
 /// its arguments.
-@Suite("Kairos provider", .serialized) struct KairosProviderTests {
+@Suite("Kairos provider", .serialized, .needsLab) struct KairosProviderTests {
     private struct Answer: Decodable {
         var state: String
         var data: String

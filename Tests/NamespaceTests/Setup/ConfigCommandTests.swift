@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("set, reload and config")
+@Suite("set, reload and config", .needsLab)
 struct ConfigCommandTests {
     @Test("An operator changes a running node, and a group reads but cannot change it")
     func operatorAndReader() async throws {

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Runs the README and the getting-started pages, each on three fresh machines without Internet:
@@ -16,7 +17,7 @@ import Testing
 ///     curl            `bin/curl` returns an installer for the K3s stand-in
 ///
 /// Tests/FreshMachines/readme runs the README with the real apt and systemd.
-@Suite("Getting-started pages")
+@Suite("Getting-started pages", .needsLab)
 struct GettingStartedTests {
     /// These commands fetch or build the project. ``demo()`` runs what `.scripts/demo` runs after its
     /// build, and `.scripts/test` runs this test.

@@ -1,9 +1,10 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Runs the Dockerfile from docs/guides/kairos.md in an overlay of this machine that resembles a
 /// Kairos image.
-@Suite("Kairos image")
+@Suite("Kairos image", .needsLab)
 struct KairosImageTests {
     private static let page = checkout.appending(path: "docs/guides/kairos.md")
 

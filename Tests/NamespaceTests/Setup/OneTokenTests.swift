@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// The same token on every machine, with no other setup.
@@ -8,7 +9,7 @@ import Testing
 ///        +------ switch ----+          they find each other by multicast DNS
 ///
 /// Set ONE_TOKEN_MACHINES=1,2,3,5,12 to test other sizes.
-@Suite("Bootstrap from one token", .serialized) struct OneTokenTests {
+@Suite("Bootstrap from one token", .serialized, .needsLab) struct OneTokenTests {
     private static let sizes =
         ProcessInfo.processInfo.environment["ONE_TOKEN_MACHINES"]
         .map { $0.split(separator: ",").compactMap { Int($0) } } ?? [2, 5]

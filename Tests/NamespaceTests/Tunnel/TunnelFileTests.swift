@@ -1,10 +1,11 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// wg-quick(8) configuration files and their effects on a machine.
 ///
 ///     left  10.77.0.2 ======== 10.77.0.1  right, which also is 192.0.2.1 and, in the tunnel, 198.51.100.7
-@Suite("wg-quick configuration files")
+@Suite("wg-quick configuration files", .needsLab)
 struct TunnelFileTests {
     private struct Pair {
         let left: LabHost

@@ -5,6 +5,7 @@
 //     inside the tunnel: left 10.9.0.1, fd00:9::1      right 10.9.0.2, fd00:9::2
 
 import Glibc
+import Prerequisites
 import Testing
 
 /// The WireGuard implementation at one end.
@@ -27,7 +28,7 @@ struct TunnelPair: Sendable, CustomTestStringConvertible {
     var testDescription: String { "\(left.testDescription) -> \(right.testDescription)" }
 }
 
-@Suite("WireGuard tunnel")
+@Suite("WireGuard tunnel", .needsLab)
 struct TunnelTests {
     /// Traffic begins on the left, so the left end makes the first handshake.
     @Test("IPv4, IPv6 and full-size packets pass through the tunnel", arguments: TunnelPair.all)

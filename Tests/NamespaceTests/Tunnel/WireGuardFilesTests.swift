@@ -1,9 +1,10 @@
 import Foundation
+import Prerequisites
 import Testing
 
 /// Compares real-world files against wg-quick(8) with wireguard-go. Tests/WireGuardFiles/compare
 /// checks all of them; this test samples one in WIREGUARD_FILES_EVERY.
-@Test("Configuration files have the same effect as with wg-quick")
+@Test("Configuration files have the same effect as with wg-quick", .needsLab)
 func configurationEffectsMatchWgQuick() async throws {
     let every = setting("WIREGUARD_FILES_EVERY", default: 5)
     try await withLab { lab in

@@ -1,9 +1,10 @@
-import MeshBase
 import ClusterPlan
+import MeshBase
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Faults that generated deployments have found")
+@Suite("Faults that generated deployments have found", .needsReleaseBuild)
 struct DeploymentRegressionTests {
     private typealias Machine = Deployment.Machine
     private typealias Site = Deployment.Site

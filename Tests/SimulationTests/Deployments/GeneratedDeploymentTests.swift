@@ -1,8 +1,9 @@
 import Foundation
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Generated deployments")
+@Suite("Generated deployments", .needsReleaseBuild)
 struct GeneratedDeploymentTests {
     @Test(
         "A generated deployment keeps all invariants",

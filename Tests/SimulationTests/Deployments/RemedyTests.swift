@@ -1,10 +1,11 @@
 import ClusterPlan
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("An operator who follows the remedies")
+@Suite("An operator who follows the remedies", .needsReleaseBuild)
 struct RemedyTests {
     private typealias Machine = Deployment.Machine
 

@@ -5,17 +5,18 @@ import DNS
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("The access policy in a simulated mesh") struct AccessSimulationTests {
+@Suite("The access policy in a simulated mesh", .needsReleaseBuild) struct AccessSimulationTests {
     private func policy(port: UInt16) -> ResolvedPolicy {
         ResolvedPolicy(rules: [
             AccessRule(from: [.everyone], to: [.everyone], allow: [.tcp(port...port)])
         ])
     }
 
-    @Test("A policy reaches 50 members within 5 s")
+    @Test("A policy reaches 50 members within 5 s", .needsReleaseBuild)
     func policyReachesFiftyMembers() throws {
         let mesh = try AdministeredMesh(seed: 10, machines: 50) {
             $0.usesLocalDiscovery = false

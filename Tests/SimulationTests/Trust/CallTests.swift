@@ -2,10 +2,11 @@ import AccessPolicy
 import AdminLog
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Calls between nodes")
+@Suite("Calls between nodes", .needsReleaseBuild)
 struct CallTests {
     @Test("A call is served once and arrives whole despite packet loss, until its grant is removed")
     func lossyCalls() throws {

@@ -2,10 +2,11 @@ import ClusterPlan
 import Consensus
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
-@Suite("Revocations reach the datastore") struct DatastoreRemovalTests {
+@Suite("Revocations reach the datastore", .needsReleaseBuild) struct DatastoreRemovalTests {
     @Test("The servers remove a server that the admin log revokes, but not a withdrawn agent")
     func revokedServerIsRemoved() throws {
         let mesh = try AdministeredMesh(seed: 3, machines: 5) {

@@ -5,11 +5,12 @@ import Membership
 import MeshBase
 import MeshNode
 import NetAddress
+import Prerequisites
 import Simulator
 import Testing
 
 /// Complete nodes that revoke a machine with the admin log.
-@Suite("Locking a machine out")
+@Suite("Locking a machine out", .needsReleaseBuild)
 struct LockoutTests {
     private func sessions(_ mesh: AdministeredMesh, among machines: [Int]) throws -> [UInt32?] {
         try machines.flatMap { index in
@@ -244,7 +245,9 @@ struct LockoutTests {
         #expect(mesh.world.traffic[2].bytes - sent < 60 * 2_000)
     }
 
-    @Test("Fifty members, some behind relays, enforce a revocation within ten seconds")
+    @Test(
+        "Fifty members, some behind relays, enforce a revocation within ten seconds",
+        .needsReleaseBuild)
     func fiftyMembers() throws {
         let mesh = try AdministeredMesh(seed: 10, machines: 50) {
             $0.usesLocalDiscovery = false

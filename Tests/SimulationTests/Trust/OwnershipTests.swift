@@ -4,11 +4,12 @@ import Cryptography
 import Ledger
 import MeshBase
 import MeshNode
+import Prerequisites
 import Simulator
 import Testing
 
 /// Complete nodes whose admin or owner keys are stolen or replaced.
-@Suite("Stolen and replaced keys")
+@Suite("Stolen and replaced keys", .needsReleaseBuild)
 struct OwnershipTests {
     @Test("Dismissing a stolen admin key restores the members that it revoked, and raises an alarm")
     func stolenAdminKey() throws {
