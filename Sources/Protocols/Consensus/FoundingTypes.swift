@@ -32,12 +32,13 @@ package struct FoundingConfiguration: Sendable {
     /// The store has a record but cannot read it.
     package var hasLostVotes: Bool
     package var timing: FoundingTiming
-    package var rules: FoundingRules
+    /// Only the simulator imports this SPI, so no other module can disable a rule.
+    @_spi(Simulation) public var rules: FoundingRules = FoundingRules()
 
     package init(
         meshID: [UInt8], policy: GenesisPolicy?, node: NodeID, isVoter: Bool, isDurable: Bool,
         mayFound: Bool, hasLocalData: Bool, hasLostVotes: Bool = false, root: NodeID? = nil,
-        timing: FoundingTiming = FoundingTiming(), rules: FoundingRules = FoundingRules()
+        timing: FoundingTiming = FoundingTiming()
     ) {
         self.meshID = meshID
         self.policy = policy
@@ -49,7 +50,6 @@ package struct FoundingConfiguration: Sendable {
         self.hasLocalData = hasLocalData
         self.hasLostVotes = hasLostVotes
         self.timing = timing
-        self.rules = rules
     }
 }
 
@@ -86,7 +86,7 @@ package struct FoundingTiming: Hashable, Sendable {
 }
 
 /// Switches that disable individual safety rules, to check that the simulator detects each
-/// omission. Production code always uses the defaults.
+/// omission. A node always uses the defaults; see ``FoundingConfiguration/rules``.
 package struct FoundingRules: Hashable, Sendable {
     /// Added to the quorum.
     package var quorumOffset = 0

@@ -8,17 +8,16 @@ package struct LeaseConfiguration: Sendable {
     /// False if the store has an unreadable record or does not survive a power cut.
     package var mayVote: Bool
     package var timing: LeaseTiming
-    package var rules: LeaseRules
+    /// Only the simulator imports this SPI, so no other module can disable a rule.
+    @_spi(Simulation) public var rules: LeaseRules = LeaseRules()
 
     package init(
-        meshID: [UInt8], node: NodeID, mayVote: Bool, timing: LeaseTiming = LeaseTiming(),
-        rules: LeaseRules = LeaseRules()
+        meshID: [UInt8], node: NodeID, mayVote: Bool, timing: LeaseTiming = LeaseTiming()
     ) {
         self.meshID = meshID
         self.node = node
         self.mayVote = mayVote
         self.timing = timing
-        self.rules = rules
     }
 }
 
@@ -43,7 +42,7 @@ package struct LeaseTiming: Hashable, Sendable {
 }
 
 /// Switches that disable individual safety rules, to check that the simulator detects each
-/// omission. Production code uses the defaults.
+/// omission. A node always uses the defaults; see ``LeaseConfiguration/rules``.
 package struct LeaseRules: Hashable, Sendable {
     /// A voter rejects later holders while its hold lasts.
     package var honorsHolds = true

@@ -1,5 +1,5 @@
 import ClusterPlan
-import Consensus
+@_spi(Simulation) import Consensus
 import MeshBase
 
 /// Fault injection and recovery.
@@ -112,7 +112,8 @@ extension FoundingSimulation {
             meshID: FoundingSimulation.meshID, policy: scenario.policy, node: machine.identity,
             isVoter: checker.voters.contains(machine.number), isDurable: true, mayFound: true,
             hasLocalData: machine.disk.data != .none, root: FoundingSimulation.root,
-            timing: scenario.timing, rules: scenario.rules)
+            timing: scenario.timing)
+        configuration.rules = scenario.rules
         configuration.mayBecomeVoter = machine.part == .voter
         if runsPreviousRelease(machine) {
             configuration.rules.countsKnownVoters = false

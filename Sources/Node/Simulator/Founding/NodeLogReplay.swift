@@ -1,5 +1,5 @@
 import ClusterPlan
-import Consensus
+@_spi(Simulation) import Consensus
 import Cryptography
 import MeshBase
 import MeshNode

@@ -1,4 +1,4 @@
-import Consensus
+@_spi(Simulation) import Consensus
 import MeshBase
 
 /// A deterministic simulation of lease boards with a virtual network, clocks and disks, and of jobs
@@ -324,10 +324,12 @@ package struct LeaseSimulation {
         }
         machines[machine].life += 1
         tell("n\(machine) starts")
+        var configuration = LeaseConfiguration(
+            meshID: FoundingSimulation.meshID, node: machines[machine].identity, mayVote: true,
+            timing: Self.timing)
+        configuration.rules = rules
         machines[machine].board = LeaseManager(
-            configuration: LeaseConfiguration(
-                meshID: FoundingSimulation.meshID, node: machines[machine].identity, mayVote: true,
-                timing: Self.timing, rules: rules),
+            configuration: configuration,
             record: machines[machine].record, voters: machines[machine].voters,
             at: bootTime(machine), signer: KeyedHashSigner(node: machines[machine].identity))
         step(machine) { board, at, random, actions in
