@@ -12,7 +12,7 @@ struct LocalLagTests {
         var swim = SwimInstance(local: NodeID(random.bytes32()), at: now)
         var actions: [SwimAction] = []
         swim.admit(peer)
-        swim.follow(ProbePlan(targets: [peer], critical: [peer]), at: now)
+        swim.setProbePlan(ProbePlan(targets: [peer], critical: [peer]), at: now)
         let silence = now + .seconds(30)
         while let due = swim.deadline, now < silence + .seconds(600) {
             now = max(now, due) + lateness

@@ -80,7 +80,7 @@ struct SwimNetwork {
         }
         let targets = SessionGraph.ringNeighbors(of: ids[node], in: others).union(
             others.filter { SessionGraph.areLinkedByHash(ids[node], $0, members: ids.count) })
-        nodes[node].follow(
+        nodes[node].setProbePlan(
             ProbePlan(targets: targets, critical: targets.intersection(critical.map { ids[$0] })),
             at: now)
         deadlines[node] = nodes[node].deadline
@@ -92,7 +92,7 @@ struct SwimNetwork {
             input(node) { swim, now, actions in
                 var plan = swim.plan
                 plan.targets.insert(peer)
-                swim.follow(plan, at: now)
+                swim.setProbePlan(plan, at: now)
                 swim.heard(from: peer, at: now, into: &actions)
             }
         }

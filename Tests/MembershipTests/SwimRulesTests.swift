@@ -392,7 +392,7 @@ struct SwimRulesTests {
         var swim = SwimInstance(local: node(1), at: start)
         for number in 0...members where number != 1 { swim.admit(node(number)) }
         swim.setReadsSummaries(true, for: node(0))
-        swim.follow(ProbePlan(targets: [node(0)]), at: start)
+        swim.setProbePlan(ProbePlan(targets: [node(0)]), at: start)
         var actions: [SwimAction] = []
         swim.heard(from: node(0), at: start, into: &actions)
         var random = SeededGenerator(seed: 1)
@@ -419,7 +419,7 @@ struct SwimRulesTests {
         var actions: [SwimAction] = []
         var now = start + .seconds(5)
         let gone: [MemberState?] = [.dead, .left]
-        swim.follow(ProbePlan(targets: [node(1), node(3)], metered: [node(3)]), at: now)
+        swim.setProbePlan(ProbePlan(targets: [node(1), node(3)], metered: [node(3)]), at: now)
         swim.timeout(at: now, random: &random, into: &actions)
         let report = gossip([(reported.rawValue, node(2), 5, reported == .suspect ? node(1) : nil)])
         swim.receive(report, from: node(1), at: now, into: &actions)

@@ -61,15 +61,15 @@ struct RouteTests {
             ("by a relay", [reached(anna, 60), reached(bert, 10, isDirect: false)], bert, anna),
         ] as [(String, [RouteCandidate], NodeID?, NodeID?)])
     func selectsBestRouter(
-        story: String, candidates: [RouteCandidate], now: NodeID?, later: NodeID?
+        label: String, candidates: [RouteCandidate], now: NodeID?, later: NodeID?
     ) {
         let start = BootInstant.zero + .seconds(100)
         let bert = RouteNextHop.choose(among: [.init(Self.bert)], current: nil, at: start)
         var carrier = RouteNextHop.choose(among: candidates, current: bert, at: start)
-        #expect(carrier?.machine == now, "\(story)")
+        #expect(carrier?.machine == now, "\(label)")
         carrier = RouteNextHop.choose(
             among: candidates, current: carrier, at: start + RouteNextHop.holdDown)
-        #expect(carrier?.machine == later, "\(story)")
+        #expect(carrier?.machine == later, "\(label)")
     }
 
     private static func reached(

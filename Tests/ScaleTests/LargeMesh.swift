@@ -98,7 +98,7 @@ struct LargeMesh: Sendable {
     mutating func startProbes() {
         probes = true
         for node in ids.indices {
-            swims[node].follow(ProbePlan(targets: Set(links[node].map { ids[$0] })), at: now)
+            swims[node].setProbePlan(ProbePlan(targets: Set(links[node].map { ids[$0] })), at: now)
             planSwim(node)
         }
     }

@@ -34,7 +34,7 @@ struct CloneSimulationTests {
     }
 
     private func count(_ text: String, in world: Simulation) -> Int {
-        world.story.count { $0.contains(text) }
+        world.trace.count { $0.contains(text) }
     }
 
     @Test(
@@ -83,12 +83,12 @@ struct CloneSimulationTests {
         let before = sessions()
         if !reachesOriginal { world.separate([2, 3]) }
         world.writeImage(world.takeImage(of: 2), to: 3)
-        let storyStart = world.story.count
+        let traceStart = world.trace.count
         world.crash(3, downTime: .zero)
         world.run(until: world.now + .seconds(2))
-        let story = world.story[storyStart...].prefix { !$0.contains("n3 stops") }
-        #expect(story.contains { $0.contains("this machine is a copy") }, "\(world.traceTail())")
-        #expect(!story.contains { $0.contains("n3 datastore runs") })
+        let trace = world.trace[traceStart...].prefix { !$0.contains("n3 stops") }
+        #expect(trace.contains { $0.contains("this machine is a copy") }, "\(world.traceTail())")
+        #expect(!trace.contains { $0.contains("n3 datastore runs") })
         #expect(sessions() == before)
         try expectCluster(world, servers: 3, agents: 1)
         #expect(world.nodeID(of: 2) == original.id)

@@ -118,9 +118,9 @@ struct FoundingSimulationTests {
     @Test("The same seed produces the same bootstrap trace")
     func bootstrapTraceIsDeterministic() {
         func trace() -> [String] {
-            let world = FoundingSimulation(seed: 12, keeping: .story)
+            let world = FoundingSimulation(seed: 12, keeping: .trace)
             world.run()
-            return world.story + world.standing + ["\(world.fingerprint)"]
+            return world.trace + world.standing + ["\(world.fingerprint)"]
         }
         #expect(trace() == trace())
     }
@@ -132,7 +132,7 @@ struct FoundingSimulationTests {
         let log = FoundingLog.lines(of: world).joined(separator: "\n")
         let (again, isSame) = try FoundingLog(log).replay()
         #expect(isSame)
-        #expect(again.story == world.story)
+        #expect(again.trace == world.trace)
         // Removing one machine's starts changes the run: others receive messages that it never
         // sent.
         let lines = log.split(separator: "\n").filter { !$0.contains(" start 0 ") }

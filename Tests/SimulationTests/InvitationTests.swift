@@ -118,7 +118,7 @@ struct InvitationTests {
         #expect(mesh.exchangePackets(2, 0) && !mesh.routes(0, to: 3))
         #expect(try mesh.remainingUses(of: invitation) == 1)
         #expect(mesh.warning(3).contains("has expired"))
-        #expect(mesh.world.story.count { $0.contains("n3: this machine's invitation has") } == 1)
+        #expect(mesh.world.trace.count { $0.contains("n3: this machine's invitation has") } == 1)
     }
 
     @Test("A node on the LAN keeps trying until its sponsor returns", arguments: [200, 203, 207])
@@ -194,7 +194,7 @@ struct InvitationTests {
         mesh.world.crash(1, downTime: .zero)
         mesh.start([3], with: invitation, peers: [1])
         mesh.run(30)
-        #expect(mesh.world.story.count { $0.contains("joined with invitation") } == 1)
+        #expect(mesh.world.trace.count { $0.contains("joined with invitation") } == 1)
         #expect(mesh.exchangePackets(2, 1) && mesh.warning(3).contains("no uses left"))
 
         let latecomer = try mesh.id(3)

@@ -45,7 +45,7 @@ func seedReplaysToTheSameTrace() {
     let second = DeploymentRun(.underBootFaults(seed: seed)) { $0.hashesDatagrams = true }
     #expect(first.simulation.steps == second.simulation.steps)
     #expect(first.simulation.traceHash == second.simulation.traceHash)
-    #expect(first.simulation.story == second.simulation.story)
+    #expect(first.simulation.trace == second.simulation.trace)
 }
 
 @Test("Five machines bootstrap one cluster of three servers and two agents")

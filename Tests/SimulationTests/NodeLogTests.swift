@@ -21,18 +21,18 @@ struct NodeLogTests {
     @Test("Every node's log replays without a difference")
     func nodeLogsReplayExactly() throws {
         #expect(NodeLogTests.site.count == 5)
-        var stories = ""
+        var traces = ""
         for log in NodeLogTests.site {
             let replay = try NodeLogReplay(log)
-            #expect(replay.difference == nil, "\(replay.story.suffix(20))")
+            #expect(replay.difference == nil, "\(replay.trace.suffix(20))")
             #expect(replay.steps > 50)
-            stories += replay.story.joined(separator: "\n") + "\n"
+            traces += replay.trace.joined(separator: "\n") + "\n"
         }
-        #expect(stories.contains("decided: n"))
-        #expect(stories.contains("is ready (4 votes)"))
-        #expect(stories.contains("the local datastore is ready"))
-        #expect(stories.contains("to the host: start-joined"))
-        #expect(stories.contains("to the host: start-agent"))
+        #expect(traces.contains("decided: n"))
+        #expect(traces.contains("is ready (4 votes)"))
+        #expect(traces.contains("the local datastore is ready"))
+        #expect(traces.contains("to the host: start-joined"))
+        #expect(traces.contains("to the host: start-agent"))
     }
 
     /// Neither the sender nor the receiver logs a grant's contents, and the logged state hashes do

@@ -41,12 +41,12 @@ struct StartupProgressTests {
                     seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
             var progress = StartupProgress(wantsCluster: true, at: world.clock(of: index).boot)
             let told = listen(to: index, &progress, in: world, for: .seconds(240))
-            let story = told.flatMap(\.report.lines).joined(separator: "\n")
-            #expect(steps(told) == StartupProgress.Step.allCases, "\(story)")
+            let trace = told.flatMap(\.report.lines).joined(separator: "\n")
+            #expect(steps(told) == StartupProgress.Step.allCases, "\(trace)")
             #expect(progress.isDone)
             #expect(told.flatMap(\.report.lines).allSatisfy { $0.count <= StartupProgress.width })
             let own = try #require(world.status(of: index)).hostname
-            #expect(told.first?.report.lines.first?.hasPrefix("\(own) has ") == true, "\(story)")
+            #expect(told.first?.report.lines.first?.hasPrefix("\(own) has ") == true, "\(trace)")
         }
     }
 

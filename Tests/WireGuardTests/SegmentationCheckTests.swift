@@ -78,7 +78,7 @@ struct SegmentationCheckTests {
             (5, 7, true), (4, 7, nil), (0, 3, nil), (0, 0, nil), (4, 4, nil),
         ] as [(joined: Int, single: Int, says: Bool?)])
     func comparesGSOWithSingleProbes(joined: Int, single: Int, says: Bool?) {
-        #expect(SegmentationCheck.judge(joined: joined, single: single) == says)
+        #expect(SegmentationCheck.isReliable(joined: joined, single: single) == says)
     }
 
     @Test("Probes are sent only during bulk traffic, every ten minutes")
@@ -146,11 +146,11 @@ struct SegmentationCheckTests {
 
     @Test("Loss that affects both kinds of probe does not disable GSO", arguments: harmless.indices)
     func harmlessLoss(index: Int) {
-        let (story, fate) = SegmentationCheckTests.harmless[index]
+        let (label, fate) = SegmentationCheckTests.harmless[index]
         for seed in 1...30 {
             var world = SimulatedBulkPath(seed: UInt64(seed), arrives: fate)
             world.run(for: .seconds(7200))
-            #expect(world.changes.isEmpty, "\(story), seed \(seed)")
+            #expect(world.changes.isEmpty, "\(label), seed \(seed)")
         }
     }
 

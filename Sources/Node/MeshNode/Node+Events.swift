@@ -60,9 +60,9 @@ extension Node {
             let isConfirmed = reachability.paths.isConfirmed(member, at: now)
             membership.beginHandshake(with: member, isPathConfirmed: isConfirmed, &context)
         case .tunnel(let change):
-            membership.follow(change, &context)
-            guests.follow(change, &context)
-            restricted.follow(change, &trust, &context)
+            membership.tunnelChanged(change, &context)
+            guests.tunnelChanged(change, &context)
+            restricted.tunnelChanged(change, &trust, &context)
         case .frame(let frame, let member):
             membership.send(frame, to: member, &context)
             restricted.send(frame, to: member, &context)

@@ -78,7 +78,7 @@ extension Node {
             configuration, records.ledger, &reachability.paths, at: context.now.boot)
         if identityCheck.phase == .checking { cluster.beginHold() }
         cluster.beginLog(configuration, record: restored.founding, &context)
-        cluster.followOwner(trust.rules, rereading: [], &context)
+        cluster.adoptOwner(trust.rules, rereading: [], &context)
         access.logPolicy(&context)
         configuration.logUnusedInvitation(&context)
         updateFounders()

@@ -243,7 +243,7 @@ extension Simulation {
 
     /// Returns the last lines of the trace, for a failing test.
     package func traceTail(_ count: Int = 60) -> String {
-        story.suffix(count).joined(separator: "\n")
+        trace.suffix(count).joined(separator: "\n")
     }
 
     /// One node's status, `nil` while it is down.

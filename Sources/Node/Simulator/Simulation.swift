@@ -15,7 +15,7 @@ import WireGuard
 package final class Simulation {
     package let options: SimulationOptions
     package private(set) var now = BootInstant(nanoseconds: 1_000_000_000)
-    package private(set) var story: [String] = []
+    package private(set) var trace: [String] = []
     package private(set) var steps = 0
     var random: SeededGenerator
     var machines: [SimulatedMachine] = []
@@ -62,7 +62,7 @@ package final class Simulation {
     package var maintenanceObserver: ((_ machine: Int, MaintenanceTask) -> Void)?
     private var queue = EventQueue<(Simulation) -> Void>()
 
-    private var trace = Fingerprint()
+    private var traceFingerprint = Fingerprint()
     private var nextCheck = BootInstant.zero
     private var pace = (second: UInt64(0), steps: 0)
 
@@ -118,7 +118,7 @@ package final class Simulation {
     }
 
     /// A hash of all events. It is equal for equal seeds.
-    package var traceHash: UInt64 { trace.value }
+    package var traceHash: UInt64 { traceFingerprint.value }
 
     // MARK: - Running
 
@@ -139,7 +139,7 @@ package final class Simulation {
         while let next = queue.nextTime, next <= time, let item = queue.popFirst() {
             now = max(now, item.time)
             steps += 1
-            trace.mix(now)
+            traceFingerprint.mix(now)
             item.event(self)
             countStep()
             if now >= nextCheck {
@@ -296,7 +296,11 @@ package final class Simulation {
     func deliver(_ bytes: [UInt8], to machine: SimulatedMachine, from source: SocketAddress) {
         guard machine.isUp else { return }
         if recordsDatagrams { recorded.append((machine.index, bytes, source)) }
-        if options.hashesDatagrams { trace.mix(bytes) } else { trace.mix(bytes.count) }
+        if options.hashesDatagrams {
+            traceFingerprint.mix(bytes)
+        } else {
+            traceFingerprint.mix(bytes.count)
+        }
         var (bytes, source) = (bytes, source)
         let relayed = machine.withNode { $0.relayed(bytes, from: source) }
         if case .arrived(let inner, let address) = relayed {
@@ -325,7 +329,7 @@ package final class Simulation {
     }
 
     func tell(_ text: String) {
-        guard story.count < SimulationOptions.traceLimit else { return }
-        story.append("\(now) \(text)")
+        guard trace.count < SimulationOptions.traceLimit else { return }
+        trace.append("\(now) \(text)")
     }
 }

@@ -67,7 +67,7 @@ struct AdminReplica: Sendable {
             }
         }
         let (formerPins, formerCount, formerAlarms) = (pins, stored.count, alarms)
-        let followed = follow(fresh)
+        let followed = movePin(along: fresh)
         guard awaitedOwner == nil else {
             for entry in fresh { result.rejected[entry.hash] = .awaitingOwner }
             return result
@@ -86,7 +86,7 @@ struct AdminReplica: Sendable {
     }
 
     /// Moves the pin along the transfers in `batch`, and returns the hashes of those it followed.
-    private mutating func follow(_ batch: [AdminEntry]) -> Set<Bytes32> {
+    private mutating func movePin(along batch: [AdminEntry]) -> Set<Bytes32> {
         var followed: Set<Bytes32> = []
         let transfers = batch.filter { $0.transfer != nil }
         while let next = transfers.first(where: movesPin) {

@@ -48,12 +48,12 @@ extension Founding {
                 status, generation: generation, isProbe: message.body == .probe(status), from: peer,
                 at: now, into: &actions)
         case .prepare(let register, let ballot):
-            guard isBallot(ballot, of: peer, in: generation, register, at: now, into: &actions)
+            guard admitBallot(ballot, of: peer, in: generation, register, at: now, into: &actions)
             else { return }
             handlePrepare(register, ballot, at: now, into: &actions)
         case .accept(let ballot, let value):
             guard
-                isBallot(
+                admitBallot(
                     ballot, of: peer, in: generation, value.register, at: now, into: &actions)
             else { return }
             handleAccept(ballot, value, at: now, into: &actions)
@@ -74,8 +74,8 @@ extension Founding {
         }
     }
 
-    /// Whether this voter may respond to a request about `register` in `generation`.
-    private mutating func isBallot(
+    /// Returns whether to vote on `ballot`. Otherwise drops the request, and may respond to it.
+    private mutating func admitBallot(
         _ ballot: Ballot, of peer: NodeID, in generation: UInt32, _ register: RegisterKind,
         at now: BootInstant, into actions: inout [FoundingAction]
     ) -> Bool {
@@ -92,12 +92,12 @@ extension Founding {
         if generation > record.generation, !rules.requiresAbandonment, canVote {
             enter(generation: generation, proof: nil, at: now)
         }
-        return canVote(about: register, in: generation, asked: peer, at: now, into: &actions)
+        return admitRequest(about: register, in: generation, asked: peer, at: now, into: &actions)
     }
 
-    /// Whether this node can vote on the request. If not, it sends the certificate that makes the
+    /// Returns whether to vote on the request. Otherwise sends the certificate that makes the
     /// request obsolete, or probes for the one that it lacks.
-    mutating func canVote(
+    mutating func admitRequest(
         about register: RegisterKind, in generation: UInt32, asked peer: NodeID,
         at now: BootInstant, into actions: inout [FoundingAction]
     ) -> Bool {
@@ -147,7 +147,7 @@ extension Founding {
         case .again: break
         }
         let accepted = record[register].acceptor.accepted
-        // The previous release treats q promises as enough, and cannot parse a promise with a voter
+        // Protocol release 1 treats q promises as enough, and cannot parse a promise with a voter
         // list.
         let namesVoters = sendsVoterList(ballot.node) || quorum > certificateQuorum
         let known = namesVoters ? record.voters.map(\.shortKey) : nil
@@ -240,7 +240,7 @@ extension Founding {
             actions.append(.dropped(.notAVoter))
             return
         }
-        guard canVote(about: .outcome, in: generation, asked: peer, at: now, into: &actions)
+        guard admitRequest(about: .outcome, in: generation, asked: peer, at: now, into: &actions)
         else { return }
         guard claimOwner == peer else {
             actions.append(.dropped(.forbidden))

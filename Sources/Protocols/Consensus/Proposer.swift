@@ -61,7 +61,7 @@ package struct Proposer: Hashable, Sendable {
     ) -> Bool {
         guard stage == .preparing else { return false }
         promises.insert(voter)
-        // The previous release sends no voter list, and may have joined after this attempt began.
+        // A voter of protocol release 1 sends no list, and may have joined during this attempt.
         known.insert(voter.shortKey)
         known.formUnion(voters)
         if let accepted {

@@ -79,7 +79,7 @@ struct Attempt {
         case drop(DNSDropReason)
     }
 
-    func judge(
+    func classify(
         _ bytes: [UInt8], _ key: QueryKey, isForbidden: (IPAddress) -> Bool
     ) -> Verdict {
         guard bytes.count >= DNSReader.headerSize else { return .drop(.tooShort) }

@@ -20,7 +20,7 @@ extension Resolver {
             let attempt = pending[key]?.live.first(where: { $0.exchange == exchange })
         else { return drop(.unknownExchange, into: &actions) }
         guard isCurrent(attempt, source) else { return drop(.wrongSource, into: &actions) }
-        let verdict = attempt.judge(bytes, key, isForbidden: forbidden(for: key.question.name))
+        let verdict = attempt.classify(bytes, key, isForbidden: forbidden(for: key.question.name))
         switch verdict {
         case .drop(let reason):
             drop(reason, into: &actions)
@@ -69,7 +69,7 @@ extension Resolver {
         into actions: inout [ResolverAction]
     ) {
         guard isCurrent(probe, source) else { return drop(.wrongSource, into: &actions) }
-        let verdict = probe.judge(bytes, Resolver.probeKey) { _ in false }
+        let verdict = probe.classify(bytes, Resolver.probeKey) { _ in false }
         if case .drop(let reason) = verdict { return drop(reason, into: &actions) }
         // Any response shows that the upstream is reachable.
         health[probe.upstream]?.noteReply(after: now - probe.sentAt)

@@ -180,7 +180,7 @@ extension SwimInstance {
     }
 
     /// Replaces the members that this node monitors.
-    package mutating func follow(_ plan: ProbePlan, at now: BootInstant) {
+    package mutating func setProbePlan(_ plan: ProbePlan, at now: BootInstant) {
         self.plan = plan
         if !plan.critical.isEmpty { resumeFullRate(at: now) }
     }

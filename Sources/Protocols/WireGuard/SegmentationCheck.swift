@@ -109,7 +109,7 @@ package struct SegmentationCheck: Sendable {
     /// - Parameters:
     ///   - joined: Acknowledged GSO probes, out of ``runLength``.
     ///   - single: Acknowledged single probes, out of the same number.
-    package static func judge(joined: Int, single: Int) -> Bool? {
+    package static func isReliable(joined: Int, single: Int) -> Bool? {
         if single - joined >= margin { return false }
         return 2 * joined >= runLength ? true : nil
     }
@@ -131,7 +131,7 @@ package struct SegmentationCheck: Sendable {
         _ ended: Round, at now: BootInstant, into actions: inout [SegmentationAction]
     ) {
         round = nil
-        if let arrives = SegmentationCheck.judge(joined: ended.joined, single: ended.single) {
+        if let arrives = SegmentationCheck.isReliable(joined: ended.joined, single: ended.single) {
             contraryRounds += arrives == isUsable ? -1 : 1
         }
         if contraryRounds >= SegmentationCheck.majority {

@@ -17,7 +17,7 @@ package struct SimulationReport: Encodable {
 extension SimulationReport {
     init(_ world: FoundingSimulation) {
         headline = world.headline
-        lines = world.story
+        lines = world.trace
         standing = world.standing
         events = world.eventCount
         violation = world.violation
@@ -25,7 +25,7 @@ extension SimulationReport {
 
     init(_ run: DeploymentRun) {
         headline = "seed \(run.deployment.seed): \(run.deployment.machines.count) complete nodes"
-        lines = run.simulation.story
+        lines = run.simulation.trace
         standing =
             run.deployment.summary + (run.knownFailure.map { ["known failure: \($0)"] } ?? [])
         events = run.simulation.steps
@@ -34,7 +34,7 @@ extension SimulationReport {
 
     init(_ replay: NodeLogReplay) {
         headline = "bootstrap log of a node" + (replay.isFull ? ", up to its size limit" : "")
-        lines = replay.story
+        lines = replay.trace
         standing = replay.standing
         events = replay.steps
         violation = replay.violation

@@ -17,19 +17,19 @@ package struct SimulationRun {
     package func simulate(_ seed: UInt64, log: String? = nil) throws -> SimulationReport {
         switch world {
         case .founding:
-            let world = FoundingSimulation(seed: seed, keeping: log == nil ? .story : .everything)
+            let world = FoundingSimulation(seed: seed, keeping: log == nil ? .trace : .everything)
             world.run(steps: steps ?? .max)
             if let log { try save(FoundingLog.lines(of: world), to: log) }
             return SimulationReport(world)
         case .crowds:
-            let world = FoundingSimulation(scenario: .crowded(seed), seed: seed, keeping: .story)
+            let world = FoundingSimulation(scenario: .crowded(seed), seed: seed, keeping: .trace)
             world.run(steps: steps ?? .max)
             return SimulationReport(world)
         case .leases:
             var world = LeaseSimulation(seed: seed, recordsTrace: true)
             world.run(steps: steps ?? .max)
             return SimulationReport(
-                headline: "seed \(seed): six machines and one lease", lines: world.story,
+                headline: "seed \(seed): six machines and one lease", lines: world.trace,
                 events: world.events, violation: world.violation)
         case .nodes:
             return SimulationReport(DeploymentRun(Deployment(seed: seed)).shrunk())

@@ -34,8 +34,10 @@ struct ClusterRecording {
         let world = Simulation(options: options)
         var recording = ClusterRecording()
         world.observer = { [unowned world] in recording.record($1, at: $0, of: world) }
-        let isWell = world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty }
-        precondition(isWell, "the world did not become well")
+        let hasConverged = world.run(until: world.now + .seconds(60)) {
+            $0.outstandingProblems.isEmpty
+        }
+        precondition(hasConverged, "the mesh did not converge")
         for second in 0..<70 {
             for machine in [0, 3] {
                 _ = world.perform(on: machine) {

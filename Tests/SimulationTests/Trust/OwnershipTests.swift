@@ -29,7 +29,7 @@ struct OwnershipTests {
             try mesh.areConnected(0...2) && mesh.agree(0...2)
         }
         #expect(try mesh.node(1).trustReport.alarms == [.revocationVoided(mesh.ids[2])])
-        #expect(mesh.world.story.contains { $0.contains("n1: alarm: a dismissal or transfer") })
+        #expect(mesh.world.trace.contains { $0.contains("n1: alarm: a dismissal or transfer") })
         #expect(mesh.importEntries(forged, on: 1)?.rejected.values.first == .dismissed)
     }
 

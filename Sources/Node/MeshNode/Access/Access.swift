@@ -31,7 +31,7 @@ struct Access: Sendable {
     }
 
     /// Adopts the log's policy.
-    mutating func follow(_ latest: SignedPolicy?, _ context: inout StepContext) {
+    mutating func adoptPolicy(_ latest: SignedPolicy?, _ context: inout StepContext) {
         guard latest?.hash != entry?.hash else { return }
         let former = self
         self = Access(latest)

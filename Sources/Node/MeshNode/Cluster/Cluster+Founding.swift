@@ -153,7 +153,7 @@ extension Cluster {
 
     /// Accepts resets and choices only from the current owner, and rereads the published ones. A
     /// node that awaits its configured owner no longer trusts the pinned one.
-    mutating func followOwner(
+    mutating func adoptOwner(
         _ rules: MembershipRules, rereading entries: [LedgerEntry], _ context: inout StepContext
     ) {
         guard rules.isAwaitingOwner || rules.keptObjects != nil else { return }

@@ -51,7 +51,7 @@ extension Guests {
             !paths.isRoutedThroughMesh(address)
         else { return }
         membership.tunnels.endpointMoved(key, to: address)
-        follow(.endpointChanged(key, address), &context)
+        tunnelChanged(.endpointChanged(key, address), &context)
     }
 
     /// The forwarding entries for the guests that this node serves.

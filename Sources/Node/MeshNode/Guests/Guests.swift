@@ -102,7 +102,7 @@ struct Guests: Sendable {
     // MARK: - Sessions
 
     /// Applies a change to a guest's tunnel. Ignores changes to member tunnels.
-    mutating func follow(_ change: TunnelAction, _ context: inout StepContext) {
+    mutating func tunnelChanged(_ change: TunnelAction, _ context: inout StepContext) {
         switch change {
         case .installSession(let key, let session):
             guard book.guests[key] != nil else { return }

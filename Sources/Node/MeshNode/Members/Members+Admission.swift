@@ -153,7 +153,9 @@ extension Members {
     /// Removes every node that is not a member under `rules`.
     ///
     /// - Returns: the key claimants among them.
-    mutating func follow(_ rules: MembershipRules, _ context: inout StepContext) -> [NodeID] {
+    mutating func removeNonMembers(under rules: MembershipRules, _ context: inout StepContext)
+        -> [NodeID]
+    {
         for (member, found) in known.all.sorted(by: { $0.key < $1.key }) {
             let status = rules.status(of: found.certificate)
             guard !rules.accepts(found.certificate) else { continue }

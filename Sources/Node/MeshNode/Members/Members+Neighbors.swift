@@ -118,7 +118,7 @@ extension Members {
                 plan.critical.insert(member)
             }
         }
-        swim.follow(plan, at: now)
+        swim.setProbePlan(plan, at: now)
     }
 }
 

@@ -109,7 +109,7 @@ extension Members {
 
     /// Applies a tunnel change. Each runs after all effects of the previous one, so that frames use
     /// the path on which the handshake arrived.
-    mutating func follow(_ change: TunnelAction, _ context: inout StepContext) {
+    mutating func tunnelChanged(_ change: TunnelAction, _ context: inout StepContext) {
         switch change {
         case .installSession(let key, let session):
             guard let member = nodesByKey[key] else { return }

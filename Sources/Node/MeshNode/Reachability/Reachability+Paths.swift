@@ -169,7 +169,7 @@ extension Reachability {
     }
 
     /// Responds only to the members under `rules` from now on.
-    mutating func follow(_ rules: MembershipRules, _ context: inout StepContext) {
+    mutating func applyRules(_ rules: MembershipRules, _ context: inout StepContext) {
         var results: [PathAction] = []
         paths.isJoining = rules.isJoining
         paths.setVerifier(rules.credentialVerifier, into: &results)

@@ -33,7 +33,7 @@ struct DiscoverySecrets: Sendable {
         self.token = token
     }
 
-    mutating func follow(_ needs: Needs, at now: BootInstant) {
+    mutating func select(for needs: Needs, at now: BootInstant) {
         let isNeeded = needs.secret == nil || needs.hasUnconfirmedMember || needs.isAlone
         tokenNeededSince = isNeeded ? tokenNeededSince ?? now : nil
         let isOverdue = tokenNeededSince.map { now - $0 >= Self.fallbackDelay } ?? false
@@ -49,8 +49,8 @@ extension Reachability {
     ///
     /// Forgotten machines are not members, and ephemeral nodes do not count, so neither keeps the
     /// token's secret in use. If one returns, it is alone and publishes where all nodes search.
-    mutating func follow(
-        _ membership: Members, _ log: AdminLogInstance, _ context: inout StepContext
+    mutating func adaptDiscovery(
+        to membership: Members, _ log: AdminLogInstance, _ context: inout StepContext
     ) {
         (isIsolated, isFullMesh) = (membership.connected.isEmpty, membership.isFullMesh)
         dht?.agent.setIsolated(isIsolated, at: context.now.boot)
@@ -74,7 +74,7 @@ extension Reachability {
         for needs: DiscoverySecrets.Needs, _ context: inout StepContext
     ) {
         let (former, now) = (secrets, context.now.boot)
-        secrets.follow(needs, at: now)
+        secrets.select(for: needs, at: now)
         let isRotated = secrets.rotated !== former.rotated
         guard isRotated || secrets.publishesUnderToken != former.publishesUnderToken else { return }
         if isRotated { dht?.setRotatedSecret(secrets.rotated, at: now) }

@@ -29,7 +29,7 @@ struct StaleState: Sendable {
 
 /// The only place that knows what depends on what.
 extension StaleState {
-    mutating func follow(_ change: MemberChange, isFullMesh: Bool) {
+    mutating func invalidate(after change: MemberChange, isFullMesh: Bool) {
         if (change.before?.isConnected == true) != (change.after?.isConnected == true) {
             insert(.probePlan, .discovery, .reachableVoters)
             insert(change.after?.isConnected == true ? .site : .homeRelay)
@@ -51,7 +51,7 @@ extension StaleState {
         if !old.isForwarded(like: new) { insert(.forwarding) }
     }
 
-    mutating func follow(from old: DerivationInputs, to new: DerivationInputs) {
+    mutating func invalidate(from old: DerivationInputs, to new: DerivationInputs) {
         if old.revisions.settings != new.revisions.settings {
             insert(.memberScan, .ownFacts, .homeRelay, .probePlan, .site, .forwarding)
         }

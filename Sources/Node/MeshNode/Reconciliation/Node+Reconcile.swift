@@ -10,22 +10,22 @@ extension Node {
     /// that no message is sent or accepted under outdated rules.
     mutating func membershipWork() -> [Handler] {
         if membership.known.hasChanges {
-            return membership.known.takeChanges().map { change in { $0.follow(change) } }
+            return membership.known.takeChanges().map { change in { $0.memberChanged(change) } }
         }
         let change = trust.updateRules(ledger: records.ledger, &context)
-        return (change.isNewOwner ? [{ $0.followOwner() }] : [])
-            + (change.isNewState ? Node.followRules : [])
+        return (change.isNewOwner ? [{ $0.ownerChanged() }] : [])
+            + (change.isNewState ? Node.ruleHandlers : [])
     }
 
-    private static let followRules: [Handler] = [
+    private static let ruleHandlers: [Handler] = [
         {
-            $0.access.follow($0.trust.rules.state.policy, &$0.context)
-            for claimant in $0.membership.follow($0.trust.rules, &$0.context) {
+            $0.access.adoptPolicy($0.trust.rules.state.policy, &$0.context)
+            for claimant in $0.membership.removeNonMembers(under: $0.trust.rules, &$0.context) {
                 $0.reachability.forget(claimant, &$0.context)
             }
         },
-        { $0.reachability.follow($0.trust.rules, &$0.context) },
-        { $0.records.follow($0.trust.rules, &$0.context) },
+        { $0.reachability.applyRules($0.trust.rules, &$0.context) },
+        { $0.records.applyRules($0.trust.rules, &$0.context) },
         { $0.restricted.admitPeers(under: $0.trust.rules, &$0.context) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.trust.recallMembers(&$0.context) },
@@ -33,9 +33,9 @@ extension Node {
     ]
 
     /// Updates the protocols that keep state for each member.
-    private mutating func follow(_ change: MemberChange) {
+    private mutating func memberChanged(_ change: MemberChange) {
         let (id, wasConnected) = (change.id, change.before?.isConnected == true)
-        stale.follow(change, isFullMesh: membership.isFullMesh)
+        stale.invalidate(after: change, isFullMesh: membership.isFullMesh)
         if wasConnected, change.after?.isConnected != true {
             trust.disconnect(id, &context)
             records.ledger.peerDisconnected(id)
@@ -44,14 +44,14 @@ extension Node {
             if change.before != nil { reachability.forget(id, &context) }
             return
         }
-        if member.certificate != change.before?.certificate { follow(member.certificate) }
+        if member.certificate != change.before?.certificate { memberAdmitted(member.certificate) }
         if change.hasReturned { records.ledger.markSeenAlive(id) }
         guard member.isConnected else { return }
         if !wasConnected || change.mayHaveAnotherLog { trust.connect(id, &context) }
         if !wasConnected { records.connected(id, pullsOwners: member.pullsOwners, &context) }
     }
 
-    private mutating func follow(_ certificate: MembershipCertificate) {
+    private mutating func memberAdmitted(_ certificate: MembershipCertificate) {
         let member = certificate.nodeID
         trust.memberAdmitted(certificate, &context)
         // A large mesh saves them with the next search for neighbors.
@@ -79,7 +79,7 @@ extension Node {
     /// Returns the first derived state whose inputs have changed.
     mutating func nextStaleState() -> DerivedState? {
         let current = DerivationInputs(&self)
-        if let inputs { stale.follow(from: inputs, to: current) }
+        if let inputs { stale.invalidate(from: inputs, to: current) }
         inputs = current
         return stale.popFirst()
     }
@@ -125,9 +125,9 @@ extension Node {
         case .probePlan: membership.updateProbePlan(runsDatastore: settings.runsDatastore, at: now)
         case .discovery:
             membership.isLinkCrowded = reachability.isLinkCrowded
-            reachability.follow(membership, trust.log, &context)
+            reachability.adaptDiscovery(to: membership, trust.log, &context)
         case .clusterPeers:
-            cluster.followRevocations(trust.rules.state.revoked, &context)
+            cluster.updateRevocations(trust.rules.state.revoked, &context)
             updateFounders()
             cluster.stepCoordinator(.peers(machines.clusterPeers(records)), &context)
         case .reachableVoters:
@@ -165,9 +165,9 @@ extension Node {
         cluster.stepFounding(.founders(founders), &context)
     }
 
-    private mutating func followOwner() {
+    private mutating func ownerChanged() {
         let entries = records.ledger.entries(bucket: LedgerBucket.cluster)
-        cluster.followOwner(trust.rules, rereading: entries, &context)
+        cluster.adoptOwner(trust.rules, rereading: entries, &context)
     }
 
     mutating func saveFirstContacts(isForced: Bool = false) {

@@ -127,7 +127,7 @@ extension Records {
     }
 
     /// Adopts new rules, and removes the entries of all nodes that are no longer members.
-    mutating func follow(_ rules: MembershipRules, _ context: inout StepContext) {
+    mutating func applyRules(_ rules: MembershipRules, _ context: inout StepContext) {
         var results: [LedgerAction] = []
         ledger.keepPolicies(keptPolicies(rules), into: &results)
         let removals = GuestTable.removals(in: ledger.entries(bucket: GuestEntry.bucket))

@@ -35,7 +35,7 @@ struct MembershipRules: Sendable {
         isInvited = isInvitation(own.delegation)
     }
 
-    mutating func follow(_ log: AdminLogInstance) {
+    mutating func update(from log: AdminLogInstance) {
         (owners, state) = (log.pinnedOwners, log.state)
         isAwaitingOwner = log.awaitedOwner != nil
     }

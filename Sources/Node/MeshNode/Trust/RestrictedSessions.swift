@@ -101,8 +101,9 @@ extension RestrictedSessions {
     }
 
     /// Applies a change to a restricted tunnel. Ignores changes to other tunnels.
-    mutating func follow(_ change: TunnelAction, _ trust: inout Trust, _ context: inout StepContext)
-    {
+    mutating func tunnelChanged(
+        _ change: TunnelAction, _ trust: inout Trust, _ context: inout StepContext
+    ) {
         switch change {
         case .installSession(let key, let session) where tunnels[key] != nil:
             tunnels[key]?.sessions.append(session)

@@ -120,7 +120,7 @@ package struct Trust: Sendable {
         isNewOwner: Bool, isNewState: Bool
     ) {
         let former = rules
-        rules.follow(log)
+        rules.update(from: log)
         rules.withdrawals.formUnion(newWithdrawals)
         (hasChanges, newWithdrawals) = (false, RevocationList())
         context.revisions.rules &+= 1

@@ -52,7 +52,7 @@ extension DeploymentRun {
                 guard taken.count < 4 + 2 * deployment.machines.count else {
                     throw deadEnd("the advice does not end", remaining)
                 }
-                try follow(next)
+                try act(on: next)
                 taken.insert(next)
                 // The machines that have just started have findings of their own.
                 if case .start = next.action { seen = [] }

@@ -8,7 +8,7 @@ import NetAddress
 
 /// Carries out the steps of remedies, as the commands and the configuration files would.
 extension DeploymentRun {
-    func follow(_ advice: Advice) throws(DeploymentFailure) {
+    func act(on advice: Advice) throws(DeploymentFailure) {
         simulation.tell("the operator acts on \(advice)")
         remedies.append(advice.action)
         let restores = simulation.datastores.restores

@@ -53,7 +53,7 @@ package struct FoundingLog {
     ///
     /// - Returns: The simulation, and whether it reached the final state recorded in the log.
     package func replay(
-        steps: Int = .max, keeping: FoundingSimulation.Recording = .story
+        steps: Int = .max, keeping: FoundingSimulation.Recording = .trace
     ) -> (world: FoundingSimulation, isSame: Bool) {
         let world = FoundingSimulation(
             scenario: .varied(seed), seed: seed, keeping: keeping, replays: true)

@@ -13,9 +13,9 @@ package struct FoundingScenario: Sendable {
     /// Whether machines start as candidates and the protocol selects the voters. Otherwise all are
     /// voters from the start.
     package var electsVoters = false
-    /// The number of machines that run the previous release. They vote from the start and count the
-    /// voters.
-    package var previousReleaseMachines = 0
+    /// The number of machines that run protocol release 1, whose promises list no voters. They vote
+    /// from the start and count the voters.
+    package var release1Machines = 0
     /// Machines start within this many milliseconds.
     package var startSpread = 6_000
 
@@ -161,8 +161,8 @@ package struct FoundingScenario: Sendable {
         scenario.crashMidway = rng.number(0...0.005)
         scenario.faultDuration = rng.pause(10_000...40_000)
         scenario.startSpread = rng.chance(0.5) ? 3_000 : 35_000
-        // Keep the number of voters within what the previous release tolerates.
-        if rng.chance(0.3) { scenario.previousReleaseMachines = rng.pick(0..<voters + losses + 1) }
+        // Keep the number of voters within what protocol release 1 tolerates.
+        if rng.chance(0.3) { scenario.release1Machines = rng.pick(0..<voters + losses + 1) }
         return scenario
     }
 

@@ -115,7 +115,7 @@ extension FoundingSimulation {
             timing: scenario.timing)
         configuration.rules = scenario.rules
         configuration.mayBecomeVoter = machine.part == .voter
-        if runsPreviousRelease(machine) {
+        if runsRelease1(machine) {
             configuration.rules.countsKnownVoters = false
             configuration.rules.rejectsExcessVoters = true
         }
@@ -146,7 +146,7 @@ extension FoundingSimulation {
             checker.isDamaged(machine)
             machine.number = nextNumber
             nextNumber += 1
-            if !scenario.electsVoters || runsPreviousRelease(machine) {
+            if !scenario.electsVoters || runsRelease1(machine) {
                 checker.voters.insert(machine.number)
             }
             tell("\(machine.name) loses its disk and gets a new identity")
@@ -268,10 +268,10 @@ extension FoundingSimulation {
         }
         let isThere = able.contains { $0.identity == owner && $0.summary.phase != .refused }
         if !isThere {
-            // With too many voters, the previous release gets no promises.
+            // With too many voters, protocol release 1 gets no promises.
             let isCrowded = checker.voters.count > scenario.policy.identityLimit
             let voters = able.filter { $0.founding?.isCandidate == false }
-            let voter = voters.first { !isCrowded || !runsPreviousRelease($0) } ?? leader
+            let voter = voters.first { !isCrowded || !runsRelease1($0) } ?? leader
             say(voter.founding?.view.takeoverProblem == nil ? .takeover : .reset, on: voter)
         }
     }
@@ -286,23 +286,23 @@ extension FoundingSimulation {
         return founding.view.votingProblem == nil || founding.isCandidate
     }
 
-    func runsPreviousRelease(_ machine: FoundingMachine) -> Bool {
-        machine.index < scenario.previousReleaseMachines
+    func runsRelease1(_ machine: FoundingMachine) -> Bool {
+        machine.index < scenario.release1Machines
     }
 
     // MARK: - Completion
 
-    /// Whether the founder runs the previous release and another machine recommends updating it.
+    /// Whether the founder runs protocol release 1 and another machine recommends updating it.
     var advisesUpdate: Bool {
-        machines.contains { runsPreviousRelease($0) && $0.summary.isOwner }
+        machines.contains { runsRelease1($0) && $0.summary.isOwner }
             && machines.contains { $0.summary.reason.hasSuffix("update edgevpn-swift there") }
     }
 
     /// Whether a quorum of voters is left, including any that the policy requires.
     var canDecide: Bool {
-        // The previous release stops voting once it sees too many voters, but still counts as a
+        // Protocol release 1 stops voting once it sees too many voters, but still counts as a
         // voter.
-        if machines.contains(where: { runsPreviousRelease($0) && $0.founding?.view.alarm != nil }) {
+        if machines.contains(where: { runsRelease1($0) && $0.founding?.view.alarm != nil }) {
             return false
         }
         let able = machines.filter { $0.isUp && canVote($0) }

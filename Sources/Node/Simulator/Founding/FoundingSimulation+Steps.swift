@@ -195,8 +195,8 @@ extension FoundingSimulation {
     ) {
         let sender = FoundingSimulation.node(number)
         switch wire {
-        // The previous release ignores message type 13, a promise that lists voters.
-        case .founding where runsPreviousRelease(machine) && bytes.dropFirst().first == 13: break
+        // Protocol release 1 ignores message type 13, a promise that lists voters.
+        case .founding where runsRelease1(machine) && bytes.dropFirst().first == 13: break
         case .founding: step(machine, founding: .message(bytes, from: sender), midStepCrash)
         case .cluster: step(machine, cluster: .message(bytes, from: sender), midStepCrash)
         }
@@ -219,9 +219,9 @@ extension FoundingSimulation {
     func meet(_ reachable: [Int], at machine: FoundingMachine) {
         machine.reachable = reachable
         introduce(reachable, to: machine)
-        if scenario.electsVoters, !runsPreviousRelease(machine) {
+        if scenario.electsVoters, !runsRelease1(machine) {
             let peers = machines.filter {
-                reachable.contains($0.number) && !runsPreviousRelease($0)
+                reachable.contains($0.number) && !runsRelease1($0)
             }
             for peer in peers { machine.withFounding { $0.noteVoterListSupport(peer.identity) } }
         }

@@ -21,7 +21,7 @@ package final class FoundingSimulation {
     package private(set) var now = BootInstant(nanoseconds: 1_000_000_000)
     package private(set) var eventCount = 0
     /// The human-readable trace, if enabled.
-    package private(set) var story: [String] = []
+    package private(set) var trace: [String] = []
     /// Every event in the format of ``FoundingLog``, if enabled.
     package private(set) var log: [String] = []
     let keeps: Recording
@@ -41,7 +41,7 @@ package final class FoundingSimulation {
     private let replays: Bool
 
     /// The diagnostics that a run records.
-    package enum Recording: Sendable { case nothing, story, log, everything }
+    package enum Recording: Sendable { case nothing, trace, log, everything }
 
     package convenience init(seed: UInt64, keeping: Recording = .nothing) {
         self.init(scenario: .varied(seed), seed: seed, keeping: keeping)
@@ -68,7 +68,7 @@ package final class FoundingSimulation {
         checker = FoundingChecker(scenario: scenario)
         for index in 0..<count {
             let part: FoundingMachine.Part = index < voters ? .voter : .growth
-            if part == .voter, !scenario.electsVoters || index < scenario.previousReleaseMachines {
+            if part == .voter, !scenario.electsVoters || index < scenario.release1Machines {
                 checker.voters.insert(index)
             }
             machines.append(
@@ -186,8 +186,8 @@ package final class FoundingSimulation {
     }
 
     func tell(_ text: @autoclosure () -> String) {
-        guard keeps == .story || keeps == .everything else { return }
-        story.append("\(now) \(text())")
+        guard keeps == .trace || keeps == .everything else { return }
+        trace.append("\(now) \(text())")
     }
 
     // MARK: - Network

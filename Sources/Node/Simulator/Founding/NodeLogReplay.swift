@@ -16,7 +16,7 @@ package final class NodeLogReplay {
     }
 
     /// A human-readable trace of what the node did.
-    package private(set) var story: [String] = []
+    package private(set) var trace: [String] = []
     package private(set) var steps = 0
     package private(set) var difference: Difference?
     /// Whether the log reached its size limit, after which the node stopped logging.
@@ -194,7 +194,7 @@ extension NodeLogReplay {
     private func tell(_ text: String) {
         let milliseconds = (now - start).clampedNanoseconds / 1_000_000
         let fraction = "\(milliseconds % 1_000 + 1_000)".dropFirst()
-        story.append("\(milliseconds / 1_000).\(fraction) s: \(text)")
+        trace.append("\(milliseconds / 1_000).\(fraction) s: \(text)")
     }
 
     private func name(_ node: NodeID) -> String { hostnames[node] ?? node.short }

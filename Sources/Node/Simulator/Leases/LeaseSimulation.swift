@@ -53,7 +53,7 @@ package struct LeaseSimulation {
     var rules: LeaseRules
     package private(set) var violation: String?
     /// The human-readable trace, if enabled.
-    package private(set) var story: [String] = []
+    package private(set) var trace: [String] = []
     private let recordsTrace: Bool
     private let hasFullDisks: Bool
     var highest: UInt64 = 0
@@ -154,7 +154,7 @@ package struct LeaseSimulation {
     }
 
     private mutating func tell(_ text: @autoclosure () -> String) {
-        if recordsTrace { story.append("\(instant) \(text())") }
+        if recordsTrace { trace.append("\(instant) \(text())") }
     }
 
     private mutating func handle(_ event: Event) {
