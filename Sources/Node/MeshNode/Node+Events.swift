@@ -62,7 +62,8 @@ extension Node {
         case .tunnel(let change):
             membership.tunnelChanged(change, &context)
             guests.tunnelChanged(change, &context)
-            restricted.tunnelChanged(change, &trust, &context)
+            guard let peer = restricted.tunnelChanged(change) else { return }
+            trust.update(&context) { $0.connect(peer, isForced: true, at: $1.boot, into: &$2) }
         case .frame(let frame, let member):
             membership.send(frame, to: member, &context)
             restricted.send(frame, to: member, &context)
@@ -139,12 +140,15 @@ extension Node {
         case .keyProven(let member):
             membership.keyProven(by: member, at: reachability.paths.address(of: member), &context)
         case .helloRejected(let hello):
-            restricted.greet(
-                hello, trust.rules, membership, &reachability.paths, at: context.now.boot)
-            guard let notice = joins.receive(hello, &trust, members, &context) else { return }
+            greetIfIsolated(hello)
+            guard let (notice, request) = joins.receive(hello, trust, members, &context) else {
+                return
+            }
+            if let request, trust.sponsor(request, key: joins.key, &context) { return }
             reachability.send(notice, for: hello, &context)
         case .welcomeRejected(let welcome):
-            restricted.open(welcome, trust.rules, &membership, &context)
+            guard restricted.open(welcome, trust.rules, membership, &context) else { return }
+            membership.connectRestrictedTunnel(welcome, &context)
         case .joinNotice(let notice): joins.receive(notice, &context)
         case .send, .sendWithTTL, .socket, .channelsChanged, .introduced, .rejected, .dropped: break
         }
@@ -154,7 +158,7 @@ extension Node {
         let body = frame.body
         switch frame.kind {
         case .ledger:
-            membership.resumeReplication(for: sender, &records, &context)
+            if membership.resumeReplication(for: sender) { updateReplication(with: sender) }
             records.receive(body, from: sender, &context)
             forgetting.forgottenByPeers.formUnion(records.ledger.takeForgottenByPeers())
             if !forgetting.forgottenByPeers.isEmpty { stale.insert(.forgotten) }
@@ -162,7 +166,9 @@ extension Node {
         case .cluster: cluster.stepCoordinator(.message(body, from: sender), &context)
         case .adminLog: trust.receive(body, from: sender, among: members, &context)
         case .lease: cluster.receiveLease(body, from: sender, &context)
-        case .join: joins.receiveForwarded(body, reachability.paths, &trust, members, &context)
+        case .join:
+            let request = joins.receiveForwarded(body, reachability.paths, trust, members, &context)
+            if let request { trust.sponsor(request, key: joins.key, &context) }
         case .call:
             calls.receive(body, from: sender, access: machines.machineAccess(of: sender), &context)
         case .ping: membership.send(frame.response(.pong, body), to: sender, &context)
@@ -170,9 +176,5 @@ extension Node {
         case .pathAnswer: membership.receivePathAnswer(frame.requestID, from: sender, &context)
         case .pong: membership.receivePong(frame.requestID, &context)
         }
-    }
-
-    mutating func closeFinishedRestrictedSessions() {
-        restricted.closeFinished(&trust, &membership, sparing: guests.book, &context)
     }
 }

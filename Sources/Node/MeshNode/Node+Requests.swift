@@ -24,9 +24,15 @@ extension Node {
     ) throws(GuestProblem) -> GuestStatus {
         let now = context.now.boot
         let address = records.freeAddress(for: NodeID(key.bytes), mesh, at: now)
-        try guests.add(
-            name.lowercased(), key, address: address, allowsExit: allowsExit, machines, membership,
-            &records, &context)
+        try guests.validate(name.lowercased(), key, allowsExit: allowsExit, machines, membership)
+        let entry = GuestEntry.added(name: name.lowercased(), ipv4: address, allowsExit: allowsExit)
+        do throws(LedgerWriteError) {
+            try records.put(
+                bucket: GuestEntry.bucket, key: GuestEntry.key(of: key), value: entry.encoded,
+                &context)
+        } catch {
+            throw .ledger(error)
+        }
         step()
         guard let status = guestStatus(at: now).first(where: { $0.guest.key == key }) else {
             throw .full
@@ -36,7 +42,15 @@ extension Node {
 
     /// Removes any member's guest. Each member closes its sessions when the entry arrives.
     package mutating func removeGuest(_ name: String) throws(GuestProblem) -> GuestStatus {
-        try guests.remove(name, membership, &records, &context)
+        guard let found = guestStatus(at: context.now.boot).guest(named: name) else {
+            throw .missing(name)
+        }
+        do throws(LedgerWriteError) {
+            try records.removeGuest(found.guest.key, from: guests.book, &context)
+        } catch {
+            throw .ledger(error)
+        }
+        return found
     }
 
     /// Lets traffic leave directly while the exit node is unreachable, for example to sign in to a

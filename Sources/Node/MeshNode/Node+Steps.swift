@@ -74,8 +74,8 @@ extension Node {
     // MARK: - Startup and timers
 
     mutating func start(_ restored: RestoredState) {
-        identityCheck.begin(
-            configuration, records.ledger, &reachability.paths, at: context.now.boot)
+        reachability.beginIdentityCheck(
+            identityCheck, configuration, records.ledger, at: context.now.boot)
         if identityCheck.phase == .checking { cluster.beginHold() }
         cluster.beginLog(configuration, record: restored.founding, &context)
         cluster.adoptOwner(trust.rules, rereading: [], &context)
@@ -133,7 +133,7 @@ extension Node {
         { $0.membership.expirePings(&$0.context) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.runRouteTimer() },
-        { $0.guests.runTimer(&$0.records, &$0.context) },
+        { $0.runGuestTimer() },
         { $0.calls.runTimers(&$0.context) },
         { $0.runExitTimer() },
         { $0.runPeriodicWork() },

@@ -100,9 +100,7 @@ package struct Node {
         if identityCheck.isDue(
             reachability.paths, isConnected: !membership.connected.isEmpty, at: now.boot)
         {
-            perform(at: now, into: &actions) {
-                $0.identityCheck.advance(&$0.reachability, &$0.membership, &$0.cluster, &$0.context)
-            }
+            perform(at: now, into: &actions) { $0.advanceIdentityCheck() }
         }
         if records.isSettled { configuration.onApplyEntry?(nil) }
     }
@@ -117,7 +115,7 @@ package struct Node {
                 bytes, from: source, interface: interface, toGroup: toGroup, &context)
         case .interfaces(let networks):
             reachability.networksChanged(networks, &context)
-            identityCheck.networkChanged(&reachability, at: context.now.boot)
+            searchForClones()
             reachability.updateLocalDiscovery(&context)
             records.setLocalAddresses(reachability.announcedAddresses, &context)
             reachability.localEndpointsChanged(records.localEndpoints, &context)
@@ -137,9 +135,7 @@ package struct Node {
         case .gateway(let report):
             reachability.gatewayReported(report, &context)
         case .controlFrame(let payload, let key) where restricted.tunnels[key] != nil:
-            restricted.receive(payload, from: key, &trust, &context)
-            // New entries are applied first, and may turn the session into an ordinary one.
-            if !trust.hasChanges { closeFinishedRestrictedSessions() }
+            receiveRestricted(payload, from: key)
         case .controlFrame(let payload, let key):
             membership.receive(payload, from: key, &context)
         case .sessionWanted(let key):
@@ -152,7 +148,7 @@ package struct Node {
             membership.sessionConfirmed(index, &context)
         case .endpointMoved(let key, let address):
             membership.tunnelPacketReceived(key, from: address, &context)
-            guests.endpointMoved(key, to: address, reachability.paths, &membership, &context)
+            guestMoved(key, to: address)
         case .bulkSent(let key):
             membership.bulkSent(to: key, &context)
         case .denied(let denial):

@@ -58,10 +58,10 @@ package struct GuestAccess: Hashable, Sendable {
 
 /// Guest requests from the API.
 extension Guests {
-    func add(
-        _ name: String, _ key: StaticPublicKey, address: IPAddress?, allowsExit: Bool,
-        _ machines: MachineDirectory, _ membership: Members, _ records: inout Records,
-        _ context: inout StepContext
+    /// Checks that this member may add the guest.
+    func validate(
+        _ name: String, _ key: StaticPublicKey, allowsExit: Bool, _ machines: MachineDirectory,
+        _ membership: Members
     ) throws(GuestProblem) {
         guard MachineRecord.isValidHostname(name) else { throw .name(name) }
         let names = Set(
@@ -71,18 +71,10 @@ extension Guests {
         guard !membership.isMemberKey(key),
             book.guests[key] == nil, !book.isRemoved(key)
         else { throw .key }
-        guard !allowsExit || records.facts.offeredExit != nil else { throw .noExit }
+        guard !allowsExit || machines.ownFacts.offeredExit != nil else { throw .noExit }
         guard book.guests.count < GuestTable.limit else { throw .full }
         let own = book.guests.values.count { $0.host == node }
         guard own < GuestTable.hostLimit else { throw .hostFull }
-        do throws(LedgerWriteError) {
-            try records.put(
-                bucket: GuestEntry.bucket, key: GuestEntry.key(of: key),
-                value: GuestEntry.added(name: name, ipv4: address, allowsExit: allowsExit).encoded,
-                &context)
-        } catch {
-            throw .ledger(error)
-        }
     }
 
     /// Returns all guests, sorted by name.

@@ -6,54 +6,49 @@ import PathDiscovery
 import WireGuard
 
 /// Keeps the guests' tunnels in line with the ledger.
-extension Guests {
-    /// Reloads the guests from the ledger if their entries or the members' tunnel keys changed.
-    ///
-    /// - Returns: whether the table changed.
-    mutating func reload(
-        _ records: inout Records, _ membership: inout Members, _ context: inout StepContext
-    ) -> Bool {
-        defer { recordRemovals(membership, &records, &context) }
+extension Node {
+    /// Reads the guests from the ledger.
+    mutating func reloadGuests() {
         guard
             records.guestsAreStale
-                || book.guests.keys.contains(where: { membership.isMemberKey($0) })
-                || book.memberKeys.contains(where: { !membership.isMemberKey($0) })
-        else { return false }
+                || guests.book.guests.keys.contains(where: membership.isMemberKey)
+                || !guests.book.memberKeys.allSatisfy(membership.isMemberKey)
+        else { return }
+        records.guestsAreStale = false
+        let knownRemovals = guests.book.removed.union(records.removalsBeforeRevocation)
+        records.removalsBeforeRevocation = []
         let table = GuestTable(
-            records.ledger.entries(bucket: GuestEntry.bucket),
-            knownRemovals: book.removed.union(records.removalsBeforeRevocation),
+            records.ledger.entries(bucket: GuestEntry.bucket), knownRemovals: knownRemovals,
             meshID: records.token.meshID, isMemberKey: membership.isMemberKey)
-        (records.guestsAreStale, records.removalsBeforeRevocation) = (false, [])
-        guard table != book else { return false }
-        let changes = update(table)
+        guard table != guests.book else { return }
+        let changes = guests.update(table)
         for key in changes.ended { membership.disconnectGuest(key, &context) }
         // Guests that moved to another member may come back.
-        for key in changes.added + changes.ended where book.guests[key] != nil {
+        for key in changes.added + changes.ended where table.guests[key] != nil {
             membership.acceptGuest(key)
         }
-        return true
+        guests.updateAddresses(machines)
     }
 
     /// Publishes the guests served here, if that is due.
-    mutating func runTimer(_ records: inout Records, _ context: inout StepContext) {
-        guard context.isDue(deadline) else { return }
+    mutating func runGuestTimer() {
+        guard context.isDue(guests.deadline) else { return }
+        let served = guests.announcement(at: context.now.boot)
         records.publish(
-            bucket: GuestEntry.bucket, key: GuestEntry.servedKey,
-            value: announcement(at: context.now.boot), &context)
+            bucket: GuestEntry.bucket, key: GuestEntry.servedKey, value: served, &context)
     }
 
     /// Updates a guest's endpoint after an authenticated packet from a new address.
-    mutating func endpointMoved(
-        _ key: StaticPublicKey, to address: SocketAddress, _ paths: PathFinder,
-        _ membership: inout Members, _ context: inout StepContext
-    ) {
-        guard tunnels[key] != nil, !address.isVirtual,
-            !paths.isRoutedThroughMesh(address)
+    mutating func guestMoved(_ key: StaticPublicKey, to address: SocketAddress) {
+        guard guests.tunnels[key] != nil, !address.isVirtual,
+            !reachability.paths.isRoutedThroughMesh(address)
         else { return }
         membership.tunnels.endpointMoved(key, to: address)
-        tunnelChanged(.endpointChanged(key, address), &context)
+        guests.tunnelChanged(.endpointChanged(key, address), &context)
     }
+}
 
+extension Guests {
     /// The forwarding entries for the guests that this node serves.
     func forwarding(routedSubnets: [IPPrefix], _ machines: MachineDirectory) -> [ForwardingPeer] {
         // Routes in use, not accepted blocks: those may cover this machine's LAN or the Internet.

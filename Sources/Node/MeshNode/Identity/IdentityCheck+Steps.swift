@@ -1,4 +1,3 @@
-import Ledger
 import MeshBase
 import NetAddress
 import PathDiscovery
@@ -13,104 +12,55 @@ extension IdentityCheck {
         phase == .checking ? end(hasRival: paths.hasRival) : nil
     }
 
-    /// Runs before any other step of the start.
-    func begin(
-        _ configuration: NodeParameters, _ ledger: LedgerState, _ paths: inout PathFinder,
-        at now: BootInstant
-    ) {
-        paths.seniority.hasClusterData = configuration.hasClusterData
-        paths.seniority.isOnSameHardware = origin != .storedOnOtherHardware
-        paths.seniority.knowsMembers = ledger.entries(bucket: LedgerBucket.members).contains {
-            $0.owner != configuration.identity.node
-        }
-        if phase == .checking {
-            paths.quietUntil = now + PathFinder.quietTime
-        } else {
-            paths.seniority.activeSince = now
-        }
+    /// Whether the check waits for the machine's first network, which may come long after the start.
+    var awaitsNetwork: Bool { origin != .generated && networkSince == nil }
+
+    func isAtSameAddress(_ addresses: [IPAddress]) -> Bool {
+        previousEndpoints.contains { addresses.contains($0.ip) }
     }
 
-    /// Searches for clones when the machine first has a network, which may be long after the start.
-    mutating func networkChanged(_ reachability: inout Reachability, at now: BootInstant) {
-        guard origin != .generated, networkSince == nil else { return }
-        let addresses = reachability.announcedAddresses
-        guard !addresses.isEmpty else { return reachability.paths.quietUntil = nil }
-        let elsewhere = previousEndpoints.filter { !addresses.contains($0.ip) }
-        let isAtSameAddress = elsewhere.count < previousEndpoints.count
+    mutating func networkChanged(_ addresses: [IPAddress], at now: BootInstant) {
+        guard !addresses.isEmpty else { return }
         networkSince = now
-        isOrdinaryStart = isAtSameAddress && origin == .stored
-        reachability.paths.seniority.isAtSameAddress = isAtSameAddress
-        let staysQuiet = !isOrdinaryStart && reachability.isIsolated
-        reachability.paths.quietUntil = staysQuiet ? now + PathFinder.quietTime : nil
-        let end = deadline(reachability.paths) ?? now + PathFinder.quietTime
-        reachability.paths.searchForClones(at: elsewhere, until: end, now: now)
+        isOrdinaryStart = isAtSameAddress(addresses) && origin == .stored
     }
 
-    /// Whether ``advance(_:_:_:_:)`` has something to do.
+    /// Whether ``Node/advanceIdentityCheck()`` has something to do.
     func isDue(_ paths: borrowing PathFinder, isConnected: Bool, at now: BootInstant) -> Bool {
         if paths.hasCloneEvents { return true }
         if let end = deadline(paths) { return end <= now }
         return paths.seniority.connectedSince == nil && isConnected
     }
 
-    mutating func advance(
-        _ reachability: inout Reachability, _ membership: inout Members, _ cluster: inout Cluster,
-        _ context: inout StepContext
-    ) {
-        let now = context.now.boot
-        for event in reachability.paths.takeCloneEvents() {
-            if case .conceded = phase { return }
-            handle(event, &reachability, &membership, &context)
-        }
-        if let end = deadline(reachability.paths), end <= now {
-            phase = .passed
-            reachability.paths.seniority.activeSince = now
-            cluster.endHold(&context)
-        }
-        if reachability.paths.seniority.connectedSince == nil, phase == .passed,
-            !membership.connected.isEmpty
-        {
-            reachability.paths.seniority.knowsMembers = true
-            reachability.paths.seniority.connectedSince = now
-        }
+    /// Ends the check if its time is over, and returns whether it did.
+    mutating func passIfDue(_ paths: borrowing PathFinder, at now: BootInstant) -> Bool {
+        guard let end = deadline(paths), end <= now else { return false }
+        phase = .passed
+        return true
     }
 
-    private mutating func handle(
-        _ event: CloneEvent, _ reachability: inout Reachability, _ membership: inout Members,
-        _ context: inout StepContext
+    /// Records and logs what an event means for the identity of `node`, which is this one.
+    mutating func handle(
+        _ event: CloneEvent, as node: NodeID, _ paths: PathFinder, _ context: inout StepContext
     ) {
         switch event {
         case .cannotConcede(let clone) where phase != .checking:
             let isNew = unresolvedClone == nil
             unresolvedClone = clone
-            if isNew, let text = warning(reachability.paths) { context.log(.error, text) }
+            if isNew, let text = warning(paths) { context.log(.error, text) }
         case .outranked(let clone), .cannotConcede(let clone):
-            // No leave message is sent, because members would attribute it to the clone.
             phase = .conceded(to: clone)
             context.log(
                 .warning,
-                "\(describe(clone, reachability.paths)) already runs with this machine's identity "
-                    + "\(membership.node.short); this machine is a copy and restarts with a new identity"
-            )
-            var results: [PathAction] = []
-            reachability.paths.announceConcession(
-                to: membership.known.all.keys.sorted(), at: context.now.boot,
-                random: &context.random, into: &results)
-            reachability.apply(results, &context)
-            membership.dropAllSessions()
+                "\(describe(clone, paths)) already runs with this machine's identity "
+                    + "\(node.short); this machine is a copy and restarts with a new identity")
         case .conceded(let clone):
             unresolvedClone = nil
             context.log(
                 .notice,
-                "\(describe(clone, reachability.paths)) started from a copy of this machine's state; "
+                "\(describe(clone, paths)) started from a copy of this machine's state; "
                     + "this machine keeps its identity, and the copy gets a new one")
-        case .memberCopyConceded(let member, let addresses):
-            // The paths and sessions may point to the copy.
-            guard let certificate = membership.known[member]?.certificate else { return }
-            reachability.forget(member, &context)
-            reachability.acceptMessages(of: certificate)
-            membership.resetTunnel(with: member, &context)
-            reachability.search(for: member, at: addresses, isForced: true, &context)
+        case .memberCopyConceded: break
         }
     }
 

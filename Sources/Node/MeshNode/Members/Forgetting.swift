@@ -28,9 +28,9 @@ struct Forgetting: Sendable {
     /// The stored ledger may have many ephemeral nodes that are long gone.
     private var isStarting = true
 
-    /// - Returns: the machines that were forgotten now.
+    /// - Returns: the machines to forget now.
     mutating func update(
-        _ membership: inout Members, _ records: inout Records, _ log: AdminState,
+        _ membership: Members, _ records: Records, _ log: AdminState,
         _ cluster: ClusterCoordinator, _ context: inout StepContext
     ) -> [Machine] {
         defer { (isStarting, forgottenByPeers) = (false, []) }
@@ -55,11 +55,8 @@ struct Forgetting: Sendable {
                 }
                 context.log(.notice, "forgot member \(membership.label(of: machine))")
             }
-            membership.forget(machine)
-            records.hide(machine, cause, at: context.now.boot)
             forgotten.append(Machine(id: machine, cause: cause, candidates: member.candidates))
         }
-        erase(in: &records, membership, &context)
         return forgotten
     }
 
@@ -96,20 +93,16 @@ struct Forgetting: Sendable {
         case (.retired, _): mayReturn ? Members.searchInterval : .zero
         }
     }
-
-    private func erase(
-        in records: inout Records, _ membership: Members, _ context: inout StepContext
-    ) {
-        guard records.ledger.hasForgottenOwners else { return }
-        let hasOlderMember = membership.known.all.contains { machine, member in
-            member.isPresent && member.facts.release < .hasAdminLog
-                && !membership.ephemeral.contains(machine)
-        }
-        records.setErasesForgotten(!hasOlderMember, &context)
-    }
 }
 
 extension Members {
+    /// Whether a permanent member is present that runs a release without the admin log.
+    var hasMemberWithoutAdminLog: Bool {
+        known.all.contains { machine, member in
+            member.isPresent && member.facts.release < .hasAdminLog && !ephemeral.contains(machine)
+        }
+    }
+
     /// The capability bit of an ephemeral node. Its facts also report this, but it may stop before
     /// they arrive.
     static let isEphemeral: UInt32 = 1 << 12

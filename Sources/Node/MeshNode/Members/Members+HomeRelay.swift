@@ -28,31 +28,28 @@ extension Members {
     }
 
     /// Replicates the ledger over a metered link only between neighbors, so that other sessions expire.
-    mutating func pauseMeteredReplication(_ records: inout Records, _ context: inout StepContext) {
+    ///
+    /// - Returns: the members with which replication pauses or resumes.
+    mutating func pauseMeteredReplication() -> [NodeID] {
+        var changed: [NodeID] = []
         for member in connected.sorted() {
             guard let found = known[member] else { continue }
-            let isPaused =
-                isLinkMetered(to: found) && neighbors[member] == nil
+            let isPaused = isLinkMetered(to: found) && neighbors[member] == nil
             guard isPaused != found.isReplicationPaused else { continue }
             known[member]?.isReplicationPaused = isPaused
-            if isPaused {
-                records.ledger.peerDisconnected(member)
-            } else {
-                records.connected(member, pullsOwners: found.pullsOwners, &context)
-            }
+            changed.append(member)
         }
+        return changed
     }
 
     /// A metered member that sends ledger frames has made this node its home relay, and has no other
     /// way to publish that.
-    mutating func resumeReplication(
-        for member: NodeID, _ records: inout Records, _ context: inout StepContext
-    ) {
-        guard homeRelay == nil, known[member]?.isReplicationPaused == true else {
-            return
-        }
+    ///
+    /// - Returns: whether replication resumes.
+    mutating func resumeReplication(for member: NodeID) -> Bool {
+        guard homeRelay == nil, known[member]?.isReplicationPaused == true else { return false }
         known[member]?.isReplicationPaused = false
-        records.connected(member, pullsOwners: known[member]?.pullsOwners == true, &context)
+        return true
     }
 
     private func bestHomeRelay(_ reachability: Reachability, at now: BootInstant) -> NodeID? {

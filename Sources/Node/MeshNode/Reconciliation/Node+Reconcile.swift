@@ -59,12 +59,7 @@ extension Node {
         reachability.acceptMessages(of: certificate)
         records.reveal(member, &context)
         joins.memberAdmitted(member)
-        if let tunnel = restricted.lift(
-            for: certificate, &trust, &membership, sparing: guests.book, &context)
-        {
-            reachability.accept(tunnel.welcome, &context)
-            tunnel.handOver(&context)
-        }
+        liftRestriction(of: certificate)
         guard certificate.roles.contains(.voter) else { return }
         cluster.stepFounding(.voterSeen(member), &context)
         retryDecisions()
@@ -88,7 +83,8 @@ extension Node {
         let now = context.now.boot
         switch state {
         case .guests:
-            if guests.reload(&records, &membership, &context) { guests.updateAddresses(machines) }
+            reloadGuests()
+            records.recordGuestRemovals(guests.book, among: members, &context)
         case .addressRange:
             if let isAddressable = records.updateAddressRange(mesh, &context) {
                 cluster.stepFounding(.addressable(isAddressable), &context)
@@ -100,7 +96,9 @@ extension Node {
                 stale.insert(.addresses)
             }
         case .addresses:
-            records.resolveClaims(mesh, in: &membership.known, &context)
+            for (member, address) in records.resolveClaims(mesh, &context) {
+                membership.known[member]?.address = address
+            }
             guests.updateAddresses(machines)
             stale.insert(.serviceRoutes, .names, .clusterPeers)
         case .services:
@@ -120,7 +118,7 @@ extension Node {
             if membership.isMissingPeers { reachability.queryLocalLinks(&context) }
             membership.updateLeadingCandidates(cluster.founding)
             membership.searchMissingMembers(&context)
-            membership.pauseMeteredReplication(&records, &context)
+            for member in membership.pauseMeteredReplication() { updateReplication(with: member) }
             reachability.maintainConfiguredPaths(at: now)
         case .probePlan: membership.updateProbePlan(runsDatastore: settings.runsDatastore, at: now)
         case .discovery:
@@ -145,17 +143,33 @@ extension Node {
             cluster.updateElectorate(among: members, &context)
             records.updateControlPlane(mesh, &context)
         case .site: cluster.publishSite(settings, reachability, membership, &context)
-        case .forgotten:
-            let log = trust.rules.state
-            for member in forgetting.update(
-                &membership, &records, log, cluster.coordinator, &context)
-            {
-                // After a partition, its multicast DNS records may be unchanged and still cached.
-                reachability.localDiscovery?.rediscover(at: member.candidates)
-                if member.cause == .ephemeral { trust.firstContacts.remove(member.id) }
-            }
+        case .forgotten: forgetAbsentMembers()
         case .forwarding: context.act(.forwardingChanged)
         }
+    }
+
+    /// Pauses or resumes the ledger's replication with a connected member.
+    mutating func updateReplication(with id: NodeID) {
+        guard let member = members[id] else { return }
+        if member.isReplicationPaused {
+            records.ledger.peerDisconnected(id)
+        } else {
+            records.connected(id, pullsOwners: member.pullsOwners, &context)
+        }
+    }
+
+    private mutating func forgetAbsentMembers() {
+        let gone = forgetting.update(
+            membership, records, trust.rules.state, cluster.coordinator, &context)
+        for member in gone {
+            membership.forget(member.id)
+            records.hide(member.id, member.cause, at: context.now.boot)
+            // After a partition, its multicast DNS records may be unchanged and still cached.
+            reachability.localDiscovery?.rediscover(at: member.candidates)
+            if member.cause == .ephemeral { trust.firstContacts.remove(member.id) }
+        }
+        guard records.ledger.hasForgottenOwners else { return }
+        records.setErasesForgotten(!membership.hasMemberWithoutAdminLog, &context)
     }
 
     mutating func updateFounders() {

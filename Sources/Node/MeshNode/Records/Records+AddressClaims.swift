@@ -97,28 +97,31 @@ extension Records {
     }
 
     /// Assigns each address to one claimant, and picks a new address if this node lost its own.
-    mutating func resolveClaims(
-        _ mesh: MeshView, in table: inout MemberTable, _ context: inout StepContext
-    ) {
+    ///
+    /// - Returns: the members whose address changes.
+    mutating func resolveClaims(_ mesh: MeshView, _ context: inout StepContext)
+        -> [(member: NodeID, address: AssignedAddress?)]
+    {
         let now = context.now.boot
         let owners = addressOwners(mesh, at: now)
         var claims = mesh.members.compactMapValues { $0.record?.ipv4 }
         claims[node] = address.ipv4
         let contested = Set(claims.filter { owners[$1] != nil && owners[$1] != $0 }.values)
         contestedClaims = claims.filter { contested.contains($1) }
+        var changes: [(member: NodeID, address: AssignedAddress?)] = []
         for member in mesh.members.keys.sorted() {
             let claimed = mesh.members[member]?.record?.ipv4
             let assigned = claimed.flatMap { owners[$0] == member ? $0 : nil }
             guard mesh.members[member]?.address?.ipv4 != assigned else { continue }
-            table[member]?.address = assigned.map {
-                AssignedAddress(ipv4: $0, provenAt: now + Records.addressProbation)
-            }
+            let provenAt = now + Records.addressProbation
+            changes.append((member, assigned.map { AssignedAddress(ipv4: $0, provenAt: provenAt) }))
         }
         if let ipv4 = address.ipv4 {
             if owners[ipv4] != node { yieldAddress(mesh, &context) }
         } else if lacksFreeAddress, freeCandidate(of: node, from: 0, mesh, at: now) != nil {
             renewAddress(mesh, &context)
         }
+        return changes
     }
 
     // MARK: - This machine's address

@@ -16,13 +16,21 @@ extension Joins {
     /// How long members try one sponsor before the next, in case its clock is wrong.
     private static let sponsorTimeoutSeconds: Int64 = 30
 
+    /// A join that this node is ready to sponsor.
+    struct Request {
+        let node: NodeID
+        let issuer: NodeID
+        let isFirstAttempt: Bool
+    }
+
+    /// The response to an invited node's hello: `notice`, unless this node grants `request`.
+    typealias Response = (notice: JoinNotice, request: Request?)
+
     /// Handles the hello of a node that this node does not accept.
-    ///
-    /// - Returns: the notice to respond with, if any.
     mutating func receive(
-        _ hello: RejectedContact, _ trust: inout Trust, _ members: [NodeID: Member],
+        _ hello: RejectedContact, _ trust: Trust, _ members: [NodeID: Member],
         _ context: inout StepContext
-    ) -> JoinNotice? {
+    ) -> Response? {
         guard let certificate = try? MembershipCertificate(decoding: hello.credential),
             let invitation = openInvitation(of: certificate, trust.rules)
         else { return nil }
@@ -30,23 +38,31 @@ extension Joins {
             context.drop("join rate limit")
             return nil
         }
-        return forward(hello, with: invitation, &trust, members, &context)
+        return forward(hello, with: invitation, trust.log, members, &context)
     }
 
     /// Handles a hello that a member forwarded. The member is not trusted to have verified it.
     mutating func receiveForwarded(
-        _ body: [UInt8], _ paths: PathFinder, _ trust: inout Trust, _ members: [NodeID: Member],
+        _ body: [UInt8], _ paths: PathFinder, _ trust: Trust, _ members: [NodeID: Member],
         _ context: inout StepContext
-    ) {
-        guard PathFinder.isHello(body) else { return context.drop("malformed frame") }
+    ) -> Request? {
+        guard PathFinder.isHello(body) else {
+            context.drop("malformed frame")
+            return nil
+        }
         guard allowsForwardedHello(at: context.now.boot) else {
-            return context.drop("join rate limit")
+            context.drop("join rate limit")
+            return nil
         }
         guard let credential = paths.credential(inHello: body),
             let certificate = try? MembershipCertificate(decoding: credential)
-        else { return context.drop("malformed frame") }
-        guard let invitation = openInvitation(of: certificate, trust.rules) else { return }
-        sponsor(certificate.nodeID, with: invitation, &trust, members, &context)
+        else {
+            context.drop("malformed frame")
+            return nil
+        }
+        guard let invitation = openInvitation(of: certificate, trust.rules) else { return nil }
+        return request(
+            for: certificate.nodeID, with: invitation, trust.log, members, at: context.now.boot)
     }
 
     /// Returns the invitation with which the holder of an authentic certificate could join.
@@ -61,26 +77,25 @@ extension Joins {
     }
 
     /// Passes a hello to a sponsor, which may be this node.
-    ///
-    /// - Returns: the notice for the invited node; `nil` if it has joined.
     private mutating func forward(
-        _ hello: RejectedContact, with invitation: Invitation, _ trust: inout Trust,
+        _ hello: RejectedContact, with invitation: Invitation, _ log: AdminLogInstance,
         _ members: [NodeID: Member], _ context: inout StepContext
-    ) -> JoinNotice? {
-        let available = trust.log.state.availableSponsors(of: invitation)
-        guard !available.isEmpty else { return .usedUp }
-        let chosen = chooseSponsor(
-            for: hello.peer.node, among: available, members, at: context.now.boot)
+    ) -> Response {
+        let available = log.state.availableSponsors(of: invitation)
+        guard !available.isEmpty else { return (.usedUp, nil) }
+        let node = hello.peer.node
+        let chosen = chooseSponsor(for: node, among: available, members, at: context.now.boot)
+        var own: Request?
         if chosen == key.publicKey {
-            if sponsor(hello.peer.node, with: invitation, &trust, members, &context) { return nil }
+            own = request(for: node, with: invitation, log, members, at: context.now.boot)
         } else if let chosen {
             // Only the sponsor's clock decides, so the hello is forwarded whatever this one shows.
             context.emit(.frame(ControlFrame(kind: .join, body: hello.body), to: chosen))
         }
         let (validity, now) = (invitation.terms.validity, context.now.wall.seconds)
-        if now < validity.lowerBound { return .notYetValid }
-        if now > validity.upperBound { return .expired }
-        return chosen == nil ? .noSponsor : .forwarded
+        if now < validity.lowerBound { return (.notYetValid, own) }
+        if now > validity.upperBound { return (.expired, own) }
+        return (chosen == nil ? .noSponsor : .forwarded, own)
     }
 
     /// Members that see the same sponsors online choose the same one, so a node spends one use even
@@ -95,36 +110,17 @@ extension Joins {
         return ranked[Int(clamping: waited / Self.sponsorTimeoutSeconds) % ranked.count].1
     }
 
-    /// - Returns: whether this node granted a use.
-    @discardableResult
-    private mutating func sponsor(
-        _ node: NodeID, with invitation: Invitation, _ trust: inout Trust,
-        _ members: [NodeID: Member], _ context: inout StepContext
-    ) -> Bool {
-        guard invitation.terms.sponsors[key.publicKey] != nil else { return false }
-        let waited = timeWaited(by: node, at: context.now.boot)
-        guard
-            isSynchronized(trust.log, members, at: context.now.boot)
-                || waited >= Self.synchronizationTimeout
-        else { return false }
-        let (issuer, key) = (invitation.terms.issuer, key)
-        let decision = trust.update(&context) {
-            $0.sponsor(node, issuer: issuer, key: key, at: $1, into: &$2)
+    /// Returns `nil` if this node is no sponsor, or still waits for its peers' logs.
+    private mutating func request(
+        for node: NodeID, with invitation: Invitation, _ log: AdminLogInstance,
+        _ members: [NodeID: Member], at now: BootInstant
+    ) -> Request? {
+        guard invitation.terms.sponsors[key.publicKey] != nil else { return nil }
+        let waited = timeWaited(by: node, at: now)
+        guard isSynchronized(log, members, at: now) || waited >= Self.synchronizationTimeout else {
+            return nil
         }
-        switch decision {
-        case .granted:
-            context.log(.notice, "node \(node.short) joined with invitation \(issuer.short)")
-            return true
-        case .notYetValid, .expired:
-            guard waited == .zero else { return false }
-            context.log(
-                .info,
-                "rejected node \(node.short): invitation \(issuer.short) is not valid at this "
-                    + "machine's time")
-            return false
-        case .alreadyMember, .unknownInvitation, .nodeRevoked, .closed, .notSponsor, .usedUp:
-            return false
-        }
+        return Request(node: node, issuer: invitation.terms.issuer, isFirstAttempt: waited == .zero)
     }
 
     /// Whether no peer is known to have entries that this node lacks, such as a closing or, after a
@@ -135,5 +131,31 @@ extension Joins {
         let peers = members.filter { $1.isConnected && $1.facts.release >= .hasAdminLog }.keys
         guard peers.isEmpty else { return peers.allSatisfy(log.isSynchronized) }
         return members.isEmpty || now - startedAt >= Self.synchronizationTimeout
+    }
+}
+
+extension Trust {
+    /// Stores and publishes a `join` entry, signed with `key`.
+    ///
+    /// - Returns: whether this node granted a use.
+    @discardableResult
+    mutating func sponsor(_ request: Joins.Request, key: SigningKey, _ context: inout StepContext)
+        -> Bool
+    {
+        let (node, issuer) = (request.node, request.issuer)
+        switch update(&context, { $0.sponsor(node, issuer: issuer, key: key, at: $1, into: &$2) }) {
+        case .granted:
+            context.log(.notice, "node \(node.short) joined with invitation \(issuer.short)")
+            return true
+        case .notYetValid, .expired:
+            guard request.isFirstAttempt else { return false }
+            context.log(
+                .info,
+                "rejected node \(node.short): invitation \(issuer.short) is not valid at this "
+                    + "machine's time")
+            return false
+        case .alreadyMember, .unknownInvitation, .nodeRevoked, .closed, .notSponsor, .usedUp:
+            return false
+        }
     }
 }

@@ -60,65 +60,64 @@ extension RestrictedSessions {
             && rules.state.closings[.invitation(issuer: delegation.issuer)] == nil
     }
 
-    /// Contacts the sender of a rejected hello, whose log may have what this isolated node lacks.
-    func greet(
+    /// Returns the certificate in a rejected hello, if its holder's log may have what this isolated
+    /// node lacks.
+    func peerToGreet(
         _ hello: RejectedContact, _ rules: MembershipRules, _ membership: Members,
-        _ paths: inout PathFinder, at now: BootInstant
-    ) {
+        at now: BootInstant
+    ) -> MembershipCertificate? {
         guard membership.connected.isEmpty,
             let certificate = try? MembershipCertificate(decoding: hello.credential),
             mayPullLog(from: certificate, rules, membership, at: now)
-        else { return }
-        // Members contact an invited node as soon as they have its join.
-        paths.greet(
-            hello, isUrgent: rules.credential(of: certificate.delegation) == .token, at: now)
+        else { return nil }
+        return certificate
     }
 
     /// Handles the response to this node's hello from a node that it does not accept.
+    ///
+    /// - Returns: whether a session was added, whose handshake the caller starts.
     mutating func open(
-        _ welcome: RejectedContact, _ rules: MembershipRules, _ membership: inout Members,
+        _ welcome: RejectedContact, _ rules: MembershipRules, _ membership: Members,
         _ context: inout StepContext
-    ) {
+    ) -> Bool {
         let (key, now) = (welcome.peer.staticKey, context.now.boot)
         guard let certificate = try? MembershipCertificate(decoding: welcome.credential),
             mayPullLog(from: certificate, rules, membership, at: now), !welcome.address.isRelayed,
             membership.known[certificate.nodeID] == nil, self.key(of: certificate.nodeID) == nil,
             !membership.tunnels.contains(peer: key)
-        else { return }
+        else { return false }
         guard tunnels.count < Self.limit,
             openings.spend(
                 at: now, interval: Self.openingInterval,
                 burst: Self.openingBurst)
-        else { return context.drop("too many restricted sessions") }
+        else {
+            context.drop("too many restricted sessions")
+            return false
+        }
         tunnels[key] = Tunnel(
             certificate: certificate, welcome: welcome, endsAt: now + Self.lifetime)
-        membership.configureTunnel(with: key, supporting: PacketSuites(rawValue: welcome.suites))
-        membership.tunnels.setEndpoint(key, welcome.address)
-        var results: [TunnelAction] = []
-        membership.tunnels.connect(
-            key, isPathVerified: true, at: context.now, random: &context.random, into: &results)
-        membership.apply(results, &context)
+        return true
     }
 
     /// Applies a change to a restricted tunnel. Ignores changes to other tunnels.
-    mutating func tunnelChanged(
-        _ change: TunnelAction, _ trust: inout Trust, _ context: inout StepContext
-    ) {
+    ///
+    /// - Returns: the peer whose log can be pulled now.
+    mutating func tunnelChanged(_ change: TunnelAction) -> NodeID? {
         switch change {
         case .installSession(let key, let session) where tunnels[key] != nil:
             tunnels[key]?.sessions.append(session)
-        case .useSession(let key, let session):
-            guard let peer = tunnels[key]?.certificate.nodeID else { return }
+        case .useSession(let key, let session) where tunnels[key] != nil:
             tunnels[key]?.sending = session
-            trust.update(&context) { $0.connect(peer, isForced: true, at: $1.boot, into: &$2) }
+            return tunnels[key]?.certificate.nodeID
         case .removeSession(let key, let index) where tunnels[key] != nil:
             tunnels[key]?.sessions.removeAll { $0.localIndex == index }
             if tunnels[key]?.sending?.localIndex == index {
                 tunnels[key]?.sending = nil
             }
         default:
-            return
+            break
         }
+        return nil
     }
 
     /// The forwarding entries, which have no addresses and therefore carry no packets.
@@ -142,18 +141,13 @@ extension RestrictedSessions {
         context.emit(.send(datagram, to: tunnel.welcome.address))
     }
 
-    mutating func receive(
-        _ payload: [UInt8], from key: StaticPublicKey, _ trust: inout Trust,
-        _ context: inout StepContext
-    ) {
-        guard let peer = tunnels[key]?.certificate.nodeID,
-            let frame = try? ControlFrame(decoding: payload), frame.kind == .adminLog,
+    /// Returns the admin log message in a frame, or `nil` if a restricted session may not carry it.
+    func logMessage(in payload: [UInt8]) -> [UInt8]? {
+        guard let frame = try? ControlFrame(decoding: payload), frame.kind == .adminLog,
             let message = try? AdminLogMessage(decoding: frame.body)
-        else { return context.drop("restricted session") }
-        if case .request = message { return context.drop("restricted session") }
-        trust.update(&context) {
-            $0.receive(frame.body, from: peer, isMember: false, at: $1.boot, into: &$2)
-        }
+        else { return nil }
+        if case .request = message { return nil }
+        return frame.body
     }
 
     // MARK: - The end of a session
@@ -166,45 +160,12 @@ extension RestrictedSessions {
         }
     }
 
-    /// Removes a new member's restricted tunnel, and returns it if `Members` can take it over.
-    mutating func lift(
-        for certificate: MembershipCertificate, _ trust: inout Trust, _ membership: inout Members,
-        sparing guests: GuestTable, _ context: inout StepContext
-    ) -> Tunnel? {
-        let member = certificate.nodeID
-        if let other = key(of: member), other != certificate.staticKey {
-            close(other, &trust, &membership, sparing: guests, &context)
-        }
-        guard let tunnel = tunnels.removeValue(forKey: certificate.staticKey) else { return nil }
-        if tunnel.certificate.nodeID == member { return tunnel }
-        // The peer had claimed this member's tunnel key.
-        trust.disconnect(tunnel.certificate.nodeID, &context)
-        membership.resetTunnel(with: member, &context)
-        return nil
-    }
-
-    /// Closes the sessions that have expired or have nothing left to pull.
-    mutating func closeFinished(
-        _ trust: inout Trust, _ membership: inout Members, sparing guests: GuestTable,
-        _ context: inout StepContext
-    ) {
-        for (key, tunnel) in tunnels.sorted(by: { $0.key < $1.key })
-        where tunnel.endsAt <= context.now.boot
-            || !mayPullLog(from: tunnel.certificate, trust.rules, membership, at: context.now.boot)
-            || trust.log.isSynchronized(with: tunnel.certificate.nodeID)
-        {
-            close(key, &trust, &membership, sparing: guests, &context)
-        }
-    }
-
-    private mutating func close(
-        _ key: StaticPublicKey, _ trust: inout Trust, _ membership: inout Members,
-        sparing guests: GuestTable, _ context: inout StepContext
-    ) {
-        guard let tunnel = tunnels.removeValue(forKey: key) else { return }
-        trust.disconnect(tunnel.certificate.nodeID, &context)
-        // Omitting the sessions from the forwarding table makes these actions unnecessary.
-        var unused: [TunnelAction] = []
-        if guests.guests[key] == nil { membership.tunnels.removePeer(key, into: &unused) }
+    /// Returns the keys of the sessions that have expired or have nothing left to pull.
+    func finished(_ trust: Trust, _ membership: Members, at now: BootInstant) -> [StaticPublicKey] {
+        tunnels.filter { _, tunnel in
+            tunnel.endsAt <= now
+                || !mayPullLog(from: tunnel.certificate, trust.rules, membership, at: now)
+                || trust.log.isSynchronized(with: tunnel.certificate.nodeID)
+        }.keys.sorted()
     }
 }

@@ -8,7 +8,7 @@ import MeshBase
 /// 2. The member that added the guest sees the removal and deletes its own entry.
 /// 3. The removal can disappear before step 2, for example when its writer is revoked. Every member
 ///    that has seen the removal then adds it to its own list.
-extension Guests {
+extension Records {
     /// Removals that a member keeps after step 2: a machine that was offline for a long time may still
     /// bring the old entry.
     private static let keptRemovals = 16
@@ -17,103 +17,91 @@ extension Guests {
     /// Entries that stay free for the datastore and for users.
     private static let spareEntries = 8
 
-    /// Writes the entries that remove the guest with this name.
-    func remove(
-        _ name: String, _ membership: Members, _ records: inout Records,
-        _ context: inout StepContext
-    ) throws(GuestProblem) -> GuestStatus {
-        guard let found = status(at: context.now.boot, membership, records).guest(named: name)
-        else { throw .missing(name) }
-        let key = found.guest.key
-        do throws(LedgerWriteError) {
-            if book.hosts[key] == [node] {
-                try records.delete(
-                    bucket: GuestEntry.bucket, key: GuestEntry.key(of: key), &context)
-            } else {
-                deleteOldRemovals(&records, &context)
-                try putRemoval(of: key, &records, &context)
-            }
-        } catch {
-            throw .ledger(error)
+    /// Writes the entries that remove a guest.
+    mutating func removeGuest(
+        _ key: StaticPublicKey, from book: GuestTable, _ context: inout StepContext
+    ) throws(LedgerWriteError) {
+        if book.hosts[key] == [node] {
+            try delete(bucket: GuestEntry.bucket, key: GuestEntry.key(of: key), &context)
+        } else {
+            deleteOldRemovals(book, &context)
+            try putRemoval(of: key, &context)
         }
-        return found
     }
 
     /// Performs steps 2 and 3. Does nothing when the ledger already has what they would write.
-    func recordRemovals(
-        _ membership: Members, _ records: inout Records, _ context: inout StepContext
+    mutating func recordGuestRemovals(
+        _ book: GuestTable, among members: [NodeID: Member], _ context: inout StepContext
     ) {
         guard !book.removed.isEmpty else { return }
         let pending = book.hosts.keys.filter(book.isRemoved).sorted()
         guard !pending.isEmpty else { return }
         for key in pending where book.hosts[key]?.contains(node) == true {
             let name = GuestEntry.key(of: key)
-            let own = records.ledger.entry(bucket: GuestEntry.bucket, key: name, owner: node)
+            let own = ledger.entry(bucket: GuestEntry.bucket, key: name, owner: node)
             guard own?.removedGuest == nil else { continue }
-            try? records.delete(bucket: GuestEntry.bucket, key: name, &context)
+            try? delete(bucket: GuestEntry.bucket, key: name, &context)
         }
-        let entries = records.ledger.entries(bucket: GuestEntry.bucket)
+        let entries = ledger.entries(bucket: GuestEntry.bucket)
         let addedByOthers = pending.filter { book.hosts[$0] != [node] }
         let recorded = GuestTable.removals(in: entries)
         inheritRemovals(
-            addedByOthers.map(GuestEntry.handle).filter { !recorded.contains($0) }, &records,
-            &context)
-        repeatRemovalsForOlderMembers(addedByOthers, in: entries, membership, &records, &context)
+            addedByOthers.map(GuestEntry.handle).filter { !recorded.contains($0) }, book, &context)
+        repeatRemovalsForOlderMembers(addedByOthers, in: entries, book, members, &context)
     }
 
-    private func inheritRemovals(
-        _ handles: [UInt64], _ records: inout Records, _ context: inout StepContext
+    private mutating func inheritRemovals(
+        _ handles: [UInt64], _ book: GuestTable, _ context: inout StepContext
     ) {
         guard !handles.isEmpty else { return }
-        let entry = records.ledger.entry(
+        let entry = ledger.entry(
             bucket: GuestEntry.bucket, key: GuestEntry.removedKey, owner: node)
         let former = GuestEntry.removed(decoding: entry?.value ?? [])
         let added = book.addedHandles
         let pending = (former.filter(added.contains) + handles).prefix(Self.inheritedRemovalLimit)
         let done = former.filter { !added.contains($0) }.suffix(Self.keptRemovals)
-        records.publish(
+        publish(
             bucket: GuestEntry.bucket, key: GuestEntry.removedKey,
             value: GuestEntry.encode(removed: Array(done) + Array(pending)), &context)
     }
 
     /// Older releases read no lists, so they need a removal under each guest's key. Each takes one of this
     /// member's entries, so it writes only a few and leaves room for other entries.
-    private func repeatRemovalsForOlderMembers(
-        _ keys: [StaticPublicKey], in entries: [LedgerEntry], _ membership: Members,
-        _ records: inout Records, _ context: inout StepContext
+    private mutating func repeatRemovalsForOlderMembers(
+        _ keys: [StaticPublicKey], in entries: [LedgerEntry], _ book: GuestTable,
+        _ members: [NodeID: Member], _ context: inout StepContext
     ) {
         let missing = Set(keys).subtracting(entries.compactMap(\.removedGuest))
         guard !missing.isEmpty,
-            membership.known.all.values.contains(where: { $0.facts.release == .knowsGuests })
+            members.values.contains(where: { $0.facts.release == .knowsGuests })
         else { return }
-        deleteOldRemovals(&records, &context)
+        deleteOldRemovals(book, &context)
         let written = entries.count {
             $0.owner == node && $0.removedGuest.map(keys.contains) == true
         }
-        let used = records.ledger.allEntries.count { $0.owner == node && !$0.isTombstone }
+        let used = ledger.allEntries.count { $0.owner == node && !$0.isTombstone }
         let room = min(
             Self.keptRemovals - written, LedgerLimits.entriesPerOwner - Self.spareEntries - used)
         for key in missing.sorted().prefix(max(0, room)) {
-            try? putRemoval(of: key, &records, &context)
+            try? putRemoval(of: key, &context)
         }
     }
 
-    private func putRemoval(
-        of guest: StaticPublicKey, _ records: inout Records, _ context: inout StepContext
+    private mutating func putRemoval(
+        of guest: StaticPublicKey, _ context: inout StepContext
     ) throws(LedgerWriteError) {
-        try records.put(
+        try put(
             bucket: GuestEntry.bucket, key: GuestEntry.key(of: guest),
             value: GuestEntry.removed.encoded, &context)
     }
 
     /// Makes room for another removal by deleting the oldest ones whose step 2 is complete.
-    private func deleteOldRemovals(_ records: inout Records, _ context: inout StepContext) {
-        let hosts = book.hosts
-        let done = records.ledger.entries(bucket: GuestEntry.bucket).filter { entry in
-            entry.owner == node && entry.removedGuest.map { hosts[$0] == nil } == true
+    private mutating func deleteOldRemovals(_ book: GuestTable, _ context: inout StepContext) {
+        let done = ledger.entries(bucket: GuestEntry.bucket).filter { entry in
+            entry.owner == node && entry.removedGuest.map { book.hosts[$0] == nil } == true
         }.sorted { $0.version < $1.version }
         for entry in done.dropLast(Self.keptRemovals) {
-            try? records.delete(bucket: entry.bucket, key: entry.key, &context)
+            try? delete(bucket: entry.bucket, key: entry.key, &context)
         }
     }
 }
