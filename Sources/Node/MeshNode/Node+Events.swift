@@ -101,7 +101,7 @@ extension Node {
             default: records.read(entry, &context)
             }
         case .entryErased(let key):
-            records.forget(key)
+            records.forget(key, &context)
             if key.bucket == MachineRecord.bucket, key.key == MachineRecord.key {
                 membership.recordChanged(of: key.owner, nil, &context)
             } else if key.bucket == LedgerBucket.cluster, key.owner != id {
@@ -161,7 +161,6 @@ extension Node {
             if membership.resumeReplication(for: sender) { updateReplication(with: sender) }
             records.receive(body, from: sender, &context)
             forgetting.forgottenByPeers.formUnion(records.ledger.takeForgottenByPeers())
-            if !forgetting.forgottenByPeers.isEmpty { stale.insert(.forgotten) }
         case .founding: cluster.stepFounding(.message(body, from: sender), &context)
         case .cluster: cluster.stepCoordinator(.message(body, from: sender), &context)
         case .adminLog: trust.receive(body, from: sender, among: members, &context)

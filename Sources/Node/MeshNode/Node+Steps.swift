@@ -84,7 +84,6 @@ extension Node {
         updateFounders()
         for alarm in trust.alarms { context.log(.error, "alarm: \(alarm.text)") }
         reachability.addCached(restored.peerCache ?? [], at: context.now.boot)
-        for state in DerivedState.allCases where state != .neighbors { stale.insert(state) }
 
         // Revocations come before the certificates that they may invalidate.
         let buckets = [
@@ -100,6 +99,7 @@ extension Node {
 
     private mutating func publishOwnEntries() {
         reconcile(.guests)
+        reconcile(.guestRemovals)
         records.publish(configuration.certificate, &context)
         records.restoreAddressRange(mesh)
         records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)
@@ -155,9 +155,7 @@ extension Node {
     }
 
     private mutating func runPeriodicWork() {
-        if context.isDue(records.zoneContent.scanDue) { stale.insert(.memberScan) }
-        if context.isDue(records.zoneContent.tableDue) { stale.insert(.names) }
-        if context.isDue(forgetting.deadline) { stale.insert(.forgotten) }
+        stale.invalidateDue(records.zoneContent, forgetting, context)
         guard membership.beginSearch(at: context.now.boot) else { return }
         membership.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)

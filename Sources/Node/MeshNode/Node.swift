@@ -42,6 +42,8 @@ package struct Node {
     var forgetting = Forgetting()
     var overhead: OverheadMeter
     var stale = StaleState()
+    /// When each ``DerivedState`` was last computed.
+    var derivedAt: [Now]
     /// What the derived state was last compared with.
     var inputs: DerivationInputs?
     /// The interpreter's list during a step, and otherwise empty.
@@ -72,6 +74,7 @@ package struct Node {
         joins = Joins(key: configuration.identity.signingKey, at: now.boot)
         restricted = RestrictedSessions(startedAt: now.boot)
         overhead = OverheadMeter(at: now.boot)
+        derivedAt = DerivedState.allCases.map { _ in now }
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
         membership.election = cluster.election(as: configuration.certificate)
         perform(at: now, into: &actions) { $0.start(restored) }

@@ -28,12 +28,15 @@ extension Simulation {
         checkDerivedState()
     }
 
-    /// Deriving a node's state again changes nothing. Each call checks one machine.
+    /// Deriving a node's state again changes nothing. Each call checks one machine and a third of
+    /// its derived state, because checking all would slow every simulation.
     private func checkDerivedState() {
         let machine = machines[steps % machines.count]
         guard let node = machine.node, node.supersededBy == nil else { return }
-        for action in node.missedChanges() {
-            report("\(machine.name) has outdated derived state: \(action)")
+        let third = steps / machines.count % 3
+        for state in DerivedState.allCases
+        where state.rawValue % 3 == third && node.isOutdated(state) {
+            report("\(machine.name) has outdated derived state: \(state)")
         }
         let current = ForwardingSample(
             snapshot: machine.snapshots, peers: node.forwarding, relaying: node.relaying,

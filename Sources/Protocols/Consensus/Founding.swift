@@ -31,7 +31,7 @@ package struct Founding: Sendable {
     // Observation
     var observingSince: BootInstant
     /// The reachable peers, sorted.
-    var reachable: [NodeID] = [] {
+    package internal(set) var reachable: [NodeID] = [] {
         didSet { reachableSet = Set(reachable) }
     }
     private var reachableSet: Set<NodeID> = []

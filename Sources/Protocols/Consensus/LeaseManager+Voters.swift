@@ -14,6 +14,9 @@ struct VoterPreferences: Hashable, Sendable {
 }
 
 extension LeaseManager {
+    /// The live servers that may become voters, in order of preference.
+    package var voterCandidates: [NodeID] { voterPreferences.candidates }
+
     /// Updates the voter candidates and peer liveness.
     ///
     /// - Parameters:

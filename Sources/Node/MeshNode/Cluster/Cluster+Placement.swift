@@ -8,7 +8,7 @@ import PathDiscovery
 ///
 /// Paths come and go with traffic and restarts, so a published value stays until a path contradicts it.
 extension Cluster {
-    func publishSite(
+    mutating func publishSite(
         _ settings: NodeSettings, _ reachability: Reachability, _ membership: Members,
         _ context: inout StepContext
     ) {
@@ -23,6 +23,7 @@ extension Cluster {
         let networks = reachability.interfaces.filter(\.isAnnounced).flatMap(\.prefixes)
             .filter { !$0.address.isLoopback && ($0.address.isIPv4 || !$0.address.isLinkLocal) }
         fact.networks = Array(Set(networks).sorted().prefix(SiteFact.listLimit))
+        localSite = fact
         let previous = stored.flatMap { $0.networks == fact.networks ? $0 : nil } ?? fact
         addPublicAddress(to: &fact, previous: previous, reachability)
         if settings.runsDatastore {

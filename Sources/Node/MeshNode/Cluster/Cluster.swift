@@ -31,6 +31,8 @@ package struct Cluster: Sendable {
     var summary: FoundingSummary?
     /// The server to which this node routes the Kubernetes API's virtual IP.
     var serviceServer: NodeID?
+    /// The part of this machine's site that its settings and interfaces determine.
+    var localSite: SiteFact?
     /// Set while the node checks whether it is a clone.
     var hold: ClusterHold?
 

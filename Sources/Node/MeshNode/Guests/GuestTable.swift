@@ -30,8 +30,6 @@ struct GuestTable: Equatable, Sendable {
     private(set) var removed: Set<UInt64> = []
     /// The members with an entry that adds each key, including keys that were removed.
     private(set) var hosts: [StaticPublicKey: [NodeID]] = [:]
-    /// Member tunnel keys that were added as guests. They are ignored: a key identifies one peer.
-    private(set) var memberKeys: Set<StaticPublicKey> = []
 
     /// The number of served guests that one member can list in one entry.
     static let limit = 200
@@ -60,10 +58,8 @@ struct GuestTable: Equatable, Sendable {
                     decoding: entry.value)
             else { continue }
             hosts[key, default: []].append(entry.owner)
-            guard !isMemberKey(key) else {
-                memberKeys.insert(key)
-                continue
-            }
+            // A key identifies one peer.
+            guard !isMemberKey(key) else { continue }
             // If several members add the same key, the lowest node ID wins.
             if let other = added[key], other.host < entry.owner { continue }
             added[key] = Guest(

@@ -9,12 +9,6 @@ import WireGuard
 extension Node {
     /// Reads the guests from the ledger.
     mutating func reloadGuests() {
-        guard
-            records.guestsAreStale
-                || guests.book.guests.keys.contains(where: membership.isMemberKey)
-                || !guests.book.memberKeys.allSatisfy(membership.isMemberKey)
-        else { return }
-        records.guestsAreStale = false
         let knownRemovals = guests.book.removed.union(records.removalsBeforeRevocation)
         records.removalsBeforeRevocation = []
         let table = GuestTable(

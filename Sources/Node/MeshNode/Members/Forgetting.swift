@@ -25,6 +25,8 @@ struct Forgetting: Sendable {
     /// Unless this node follows its peers, new nodes pass an ephemeral node's entries on to each
     /// other, and each starts another grace period.
     var forgottenByPeers: Set<NodeID> = []
+    /// Whether an absent machine is kept only because the datastore lists it.
+    private(set) var sparesListedMachines = false
     /// The stored ledger may have many ephemeral nodes that are long gone.
     private var isStarting = true
 
@@ -34,16 +36,22 @@ struct Forgetting: Sendable {
         _ cluster: ClusterCoordinator, _ context: inout StepContext
     ) -> [Machine] {
         defer { (isStarting, forgottenByPeers) = (false, []) }
-        deadline = nil
+        (deadline, sparesListedMachines) = (nil, false)
         for machine in records.retired.sorted()
-        where cause(for: machine, membership, records, log, cluster) == nil {
+        where isListed(machine, records, cluster)
+            || cause(for: machine, membership, records, log) == nil
+        {
             records.recall(machine, &context)
         }
         var forgotten: [Machine] = []
         for machine in membership.ephemeral.union(log.forgotten.keys).sorted() {
             guard let member = membership.known[machine], !member.isPresent,
-                let cause = cause(for: machine, membership, records, log, cluster)
+                let cause = cause(for: machine, membership, records, log)
             else { continue }
+            guard !isListed(machine, records, cluster) else {
+                sparesListedMachines = true
+                continue
+            }
             let mayReturn = member.state == .unknown && records.ledger.isHeard(machine)
             let followsPeer =
                 cause == .ephemeral && forgottenByPeers.contains(machine) && !mayReturn
@@ -60,19 +68,20 @@ struct Forgetting: Sendable {
         return forgotten
     }
 
-    /// Why the machine is forgotten while it is absent; `nil` if it is not.
+    /// The address is in the datastore's certificates until `cluster remove`. A lost founder's own
+    /// member list is never updated, so the current list must agree.
+    private func isListed(_ machine: NodeID, _ records: Records, _ cluster: ClusterCoordinator)
+        -> Bool
+    {
+        guard let record = records.record(of: machine), let ipv4 = record.ipv4 else { return false }
+        return record.priority > .requested && cluster.lists(machine, at: ipv4)
+            && cluster.view.members.contains { $0.ipv4 == ipv4 }
+    }
+
+    /// Why the machine is forgotten while it is absent and not listed; `nil` if it is not.
     private func cause(
-        for machine: NodeID, _ membership: Members, _ records: Records, _ log: AdminState,
-        _ cluster: ClusterCoordinator
+        for machine: NodeID, _ membership: Members, _ records: Records, _ log: AdminState
     ) -> ForgetCause? {
-        // The address is in the datastore's certificates until `cluster remove`. A lost founder's own
-        // member list is never updated, so the current list must agree.
-        if let record = records.record(of: machine), let ipv4 = record.ipv4,
-            record.priority > .requested, cluster.lists(machine, at: ipv4),
-            cluster.view.members.contains(where: { $0.ipv4 == ipv4 })
-        {
-            return nil
-        }
         // New nodes need a voter's certificate to verify the bootstrap, so it is never erased.
         if membership.ephemeral.contains(machine),
             membership.known[machine]?.certificate.roles.contains(.voter) == false

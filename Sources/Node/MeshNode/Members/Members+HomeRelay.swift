@@ -8,23 +8,22 @@ extension MachineFacts {
     }
 }
 
+extension NodeSettings {
+    var usesHomeRelay: Bool { isMetered && !runsDatastore }
+}
+
 /// A metered node keeps one path alive, to its home relay, and publishes that member's ID. Other
 /// members reach the node through the relay until they have a direct path.
 extension Members {
     /// Keeps the home relay while it is connected, and otherwise selects another one.
-    ///
-    /// - Returns: whether it has changed.
     mutating func selectHomeRelay(
         _ settings: NodeSettings, _ reachability: Reachability, _ context: inout StepContext
-    ) -> Bool {
-        let relay =
-            settings.isMetered && !settings.runsDatastore
-            ? bestHomeRelay(reachability, at: context.now.boot) : nil
-        guard relay != homeRelay, !isLeaving else { return false }
+    ) {
+        let relay = settings.usesHomeRelay ? bestHomeRelay(reachability, at: context.now.boot) : nil
+        guard relay != homeRelay, !isLeaving else { return }
         homeRelay = relay
         scheduleSearch(at: context.now.boot)
         if let relay { context.log(.info, "the home relay is \(label(of: relay))") }
-        return true
     }
 
     /// Replicates the ledger over a metered link only between neighbors, so that other sessions expire.

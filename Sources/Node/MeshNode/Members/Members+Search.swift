@@ -51,7 +51,7 @@ extension Members {
     /// Returns `true` every ``searchInterval``, and when a search was scheduled.
     mutating func beginSearch(at now: BootInstant) -> Bool {
         guard min(nextSearch, earlySearch ?? nextSearch) <= now else { return false }
-        earlySearch = nil
+        (lastSearch, earlySearch) = (now, nil)
         nextSearch = now + Members.searchInterval + swim.lag.grace / 8
         return true
     }

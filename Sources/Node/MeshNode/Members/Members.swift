@@ -33,6 +33,7 @@ struct Members: Sendable {
     var pings: [UInt32: PendingPing] = [:]
     /// When to search again for members without a path.
     var nextSearch: BootInstant
+    var lastSearch: BootInstant = .zero
     var earlySearch: BootInstant?
     var nextTrafficPoll: BootInstant?
     /// The neighbors as of the last search, and since when each has been one.

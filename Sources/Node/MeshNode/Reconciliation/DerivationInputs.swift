@@ -36,12 +36,17 @@ struct DerivationInputs: Sendable {
     let range: Int
     /// The contested claims that the datastore confirms.
     let listedClaims: [NodeID: IPAddress]
+    /// The priority of this machine's claim, if it is contested.
+    let contestedPriority: ClaimPriority?
     let isVoter: Bool
+    let homeRelay: NodeID?
+    let ephemeral: Set<NodeID>
     let guests: GuestTable
     let publishedServices: [MeshService]
     let usableServices: [MeshService]
-    let hasNewRecords: Bool
     let hasRetiredMachines: Bool
+    let hasMachinesForgottenByPeers: Bool
+    let sparesListedMachines: Bool
     let interfaces: [LocalInterface]
     let mappedAddress: SocketAddress?
     let isLinkCrowded: Bool
@@ -57,11 +62,16 @@ struct DerivationInputs: Sendable {
         listedClaims = node.records.contestedClaims.filter {
             node.cluster.coordinator.lists($0, at: $1)
         }
+        contestedPriority =
+            node.records.contestedClaims[node.records.node] == nil
+            ? nil : node.records.address.priority
+        (homeRelay, ephemeral) = (node.membership.homeRelay, node.membership.ephemeral)
         isVoter = node.configuration.certificate.roles.contains(.voter)
         guests = node.guests.book
         (publishedServices, usableServices) = (node.services.published, node.services.usable)
-        hasNewRecords = node.records.zoneContent.isStale
         hasRetiredMachines = !node.trust.rules.state.forgotten.isEmpty
+        hasMachinesForgottenByPeers = !node.forgetting.forgottenByPeers.isEmpty
+        sparesListedMachines = node.forgetting.sparesListedMachines
         interfaces = node.reachability.interfaces
         mappedAddress = node.reachability.portMapper?.mapped
         isLinkCrowded = node.reachability.isLinkCrowded
@@ -86,7 +96,15 @@ struct Revisions: Sendable {
     var settings: UInt32 = 0
     var rules: UInt32 = 0
     var ledger: UInt32 = 0
+    /// Counts the changes of the ledger's guest entries.
+    var guests: UInt32 = 0
+    /// Counts the changes of published DNS records.
+    var names: UInt32 = 0
+    /// Counts the member scans that the rate limit has allowed.
+    var scans: UInt32 = 0
     var bootstrap: UInt32 = 0
+    /// Counts the changes of the bootstrap's summary.
+    var summary: UInt32 = 0
     var datastore: UInt32 = 0
     var channels: UInt32 = 0
     var services: UInt32 = 0

@@ -1,8 +1,8 @@
 import MeshBase
 
 /// What a node computes from its other state, in the order of computation.
-enum DerivedState: Int, CaseIterable, Sendable {
-    case guests, addressRange
+package enum DerivedState: Int, CaseIterable, Sendable {
+    case guests, guestRemovals, addressRange
     /// Requests `addresses` at a limited rate, because that examines every member.
     case memberScan
     case addresses, services, serviceRoutes, names, ownFacts, routes
@@ -17,7 +17,12 @@ enum DerivedState: Int, CaseIterable, Sendable {
 struct StaleState: Sendable {
     private var bits: UInt32 = 0
 
-    mutating func insert(_ states: DerivedState...) {
+    /// Everything is stale at the start, but the neighbors wait for the first search.
+    init() {
+        for state in DerivedState.allCases where state != .neighbors { insert(state) }
+    }
+
+    private mutating func insert(_ states: DerivedState...) {
         for state in states { bits |= 1 << UInt32(state.rawValue) }
     }
 
@@ -29,21 +34,27 @@ struct StaleState: Sendable {
 
 /// The only place that knows what depends on what.
 extension StaleState {
-    mutating func invalidate(after change: MemberChange, isFullMesh: Bool) {
+    mutating func invalidate(after change: MemberChange, isFullMesh: Bool, guests: GuestTable) {
         if (change.before?.isConnected == true) != (change.after?.isConnected == true) {
             insert(.probePlan, .discovery, .reachableVoters)
             insert(change.after?.isConnected == true ? .site : .homeRelay)
         }
         guard let old = change.before, let new = change.after, old.certificate == new.certificate
         else {
-            return insert(.guests, .memberScan, .routes, .discovery, .forgotten, .forwarding)
+            let key = (change.after ?? change.before)?.certificate.staticKey
+            if let key, guests.hosts[key] != nil { insert(.guests) }
+            return insert(
+                .guestRemovals, .addressRange, .memberScan, .routes, .discovery, .forgotten,
+                .forwarding)
         }
         if old.state != new.state {
-            insert(.memberScan, .serviceRoutes, .routes, .forgotten)
-            if isFullMesh { insert(.probePlan) }
+            insert(.addressRange, .memberScan, .serviceRoutes, .routes, .forgotten)
+            if isFullMesh || new.isConnected && old.isPresent != new.isPresent {
+                insert(.probePlan)
+            }
         }
         if old.facts != new.facts {
-            insert(.guests, .addressRange, .routes, .discovery, .forgotten)
+            insert(.guestRemovals, .addressRange, .routes, .discovery, .forgotten)
             if isFullMesh || new.isConnected { insert(.probePlan) }
             if old.facts.podNetworks != new.facts.podNetworks { insert(.memberScan, .forwarding) }
         }
@@ -56,18 +67,27 @@ extension StaleState {
             insert(.memberScan, .ownFacts, .homeRelay, .probePlan, .site, .forwarding)
         }
         if old.revisions.rules != new.revisions.rules {
-            insert(.addresses, .ownFacts, .routes, .discovery, .forgotten, .forwarding)
+            insert(.ownFacts, .routes, .discovery, .forgotten, .forwarding)
         }
+        if old.revisions.scans != new.revisions.scans || old.revisions.rules != new.revisions.rules
+            || old.ipv4 != new.ipv4 || old.range != new.range
+        {
+            insert(.addresses, .serviceRoutes, .names, .clusterPeers)
+        }
+        if old.revisions.guests != new.revisions.guests { insert(.guests) }
+        if old.revisions.names != new.revisions.names { insert(.names) }
         if old.revisions.ledger != new.revisions.ledger {
-            insert(.guests)
-            if new.hasRetiredMachines { insert(.forgotten) }
+            insert(.guestRemovals)
+            if new.hasRetiredMachines || new.sparesListedMachines { insert(.forgotten) }
         }
         if old.revisions.bootstrap != new.revisions.bootstrap {
             insert(.addressRange, .bootstrapResult)
         }
         if old.revisions.datastore != new.revisions.datastore {
             insert(.datastoreResult, .services)
+            if new.sparesListedMachines { insert(.forgotten) }
         }
+        if old.revisions.summary != new.revisions.summary { insert(.site) }
         if old.revisions.services != new.revisions.services { insert(.services) }
         if old.revisions.paths != new.revisions.paths { insert(.serviceRoutes) }
         if old.publishedServices != new.publishedServices { insert(.serviceRoutes, .routes) }
@@ -77,17 +97,31 @@ extension StaleState {
                 .ownFacts, .homeRelay, .neighbors, .probePlan, .discovery, .site, .forgotten,
                 .serviceRoutes)
         }
-        if old.ipv4 != new.ipv4 || old.range != new.range { insert(.addresses, .forwarding) }
-        if old.isVoter != new.isVoter || old.listedClaims != new.listedClaims {
+        if old.ipv4 != new.ipv4 || old.range != new.range { insert(.addressRange, .forwarding) }
+        if old.isVoter != new.isVoter || old.listedClaims != new.listedClaims
+            || old.contestedPriority != new.contestedPriority
+        {
             insert(.memberScan)
         }
         if old.guests != new.guests { insert(.memberScan, .forwarding) }
-        if new.hasNewRecords, !old.hasNewRecords { insert(.names) }
+        if old.ephemeral != new.ephemeral { insert(.discovery, .forgotten) }
+        if new.hasMachinesForgottenByPeers { insert(.forgotten) }
         if old.host != new.host { insert(.ownFacts, .routes, .forwarding) }
         if old.interfaces != new.interfaces || old.isHeld != new.isHeld { insert(.site) }
         if old.isLinkCrowded != new.isLinkCrowded { insert(.discovery) }
-        if old.mappedAddress != new.mappedAddress { insert(.ownFacts) }
+        if old.mappedAddress != new.mappedAddress || old.homeRelay != new.homeRelay {
+            insert(.ownFacts)
+        }
         if old.forwarding != new.forwarding { insert(.forwarding) }
+    }
+
+    /// Invalidates the state whose computation was postponed until now.
+    mutating func invalidateDue(
+        _ zone: ZoneContent, _ forgetting: Forgetting, _ context: StepContext
+    ) {
+        if context.isDue(zone.scanDue) { insert(.memberScan) }
+        if context.isDue(zone.tableDue) { insert(.names) }
+        if context.isDue(forgetting.deadline) { insert(.forgotten) }
     }
 }
 

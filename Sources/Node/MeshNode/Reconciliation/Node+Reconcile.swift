@@ -35,7 +35,7 @@ extension Node {
     /// Updates the protocols that keep state for each member.
     private mutating func memberChanged(_ change: MemberChange) {
         let (id, wasConnected) = (change.id, change.before?.isConnected == true)
-        stale.invalidate(after: change, isFullMesh: membership.isFullMesh)
+        stale.invalidate(after: change, isFullMesh: membership.isFullMesh, guests: guests.book)
         if wasConnected, change.after?.isConnected != true {
             trust.disconnect(id, &context)
             records.ledger.peerDisconnected(id)
@@ -81,10 +81,10 @@ extension Node {
 
     mutating func reconcile(_ state: DerivedState) {
         let now = context.now.boot
+        derivedAt[state.rawValue] = context.now
         switch state {
-        case .guests:
-            reloadGuests()
-            records.recordGuestRemovals(guests.book, among: members, &context)
+        case .guests: reloadGuests()
+        case .guestRemovals: records.recordGuestRemovals(guests.book, among: members, &context)
         case .addressRange:
             if let isAddressable = records.updateAddressRange(mesh, &context) {
                 cluster.stepFounding(.addressable(isAddressable), &context)
@@ -93,14 +93,13 @@ extension Node {
             if records.zoneContent.requestScan(
                 members: membership.known.count, grace: membership.swim.lag.grace, at: now)
             {
-                stale.insert(.addresses)
+                context.revisions.scans &+= 1
             }
         case .addresses:
             for (member, address) in records.resolveClaims(mesh, &context) {
                 membership.known[member]?.address = address
             }
             guests.updateAddresses(machines)
-            stale.insert(.serviceRoutes, .names, .clusterPeers)
         case .services:
             if context.revisions.services > 0 {
                 services.read(records.ledger, servers: cluster.servers)
@@ -111,9 +110,8 @@ extension Node {
         case .ownFacts: publishFacts()
         case .routes: routes.reconsider(settings, at: now)
         case .homeRelay:
-            guard membership.selectHomeRelay(settings, reachability, &context) else { return }
+            membership.selectHomeRelay(settings, reachability, &context)
             cluster.leases.isMetered = membership.homeRelay != nil
-            stale.insert(.ownFacts)
         case .neighbors:
             if membership.isMissingPeers { reachability.queryLocalLinks(&context) }
             membership.updateLeadingCandidates(cluster.founding)
@@ -133,7 +131,7 @@ extension Node {
         case .bootstrapResult:
             if let summary = cluster.updateSummary() {
                 cluster.stepCoordinator(.founding(summary), &context)
-                stale.insert(.site)
+                context.revisions.summary &+= 1
             }
             membership.election = cluster.election(as: configuration.certificate)
             cluster.beginLeases(&context)
@@ -198,23 +196,5 @@ extension Node {
         facts.homeRelay = membership.homeRelay
         routes.describe(in: &facts, settings)
         records.publish(facts, &context)
-    }
-
-    /// Derives the state that does not depend on time again, in a copy of the node.
-    ///
-    /// - Returns: the resulting changes. There are none unless a dependency is missing.
-    package func missedChanges() -> [NodeAction] {
-        guard records.isSettled, supersededBy == nil else { return [] }
-        var (copy, actions) = (self, [NodeAction]())
-        copy.records.guestsAreStale = true
-        copy.perform(at: context.now, into: &actions) { node in
-            for state: DerivedState in [.guests, .services, .names, .bootstrapResult] {
-                node.reconcile(state)
-            }
-            node.guests.updateAddresses(node.machines)
-            node.updateFounders()
-            node.cluster.chooseServiceServer(in: node.records.plans.current)
-        }
-        return actions
     }
 }

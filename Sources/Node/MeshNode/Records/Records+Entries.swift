@@ -22,22 +22,22 @@ extension Records {
             let isHeard = ledger.isHeard(entry.owner)
             context.emit(.certificateFound(certificate, isHeard: isHeard))
         case LedgerBucket.names:
-            readNames(entry)
+            readNames(entry, &context)
         case GuestEntry.bucket:
-            guestsAreStale = true
+            context.revisions.guests &+= 1
         default:
             break
         }
     }
 
     /// Reverts an entry that was removed without a tombstone, whether or not its owner is a member.
-    mutating func forget(_ id: LedgerKey) {
-        if id.bucket == GuestEntry.bucket { guestsAreStale = true }
+    mutating func forget(_ id: LedgerKey, _ context: inout StepContext) {
+        if id.bucket == GuestEntry.bucket { context.revisions.guests &+= 1 }
         if id.isCertificate { hidden[id.owner] = nil }
         if id.bucket == LedgerBucket.names, id.owner != node,
             zoneContent.published.note(nil, at: id)
         {
-            zoneContent.isStale = true
+            context.revisions.names &+= 1
         }
     }
 

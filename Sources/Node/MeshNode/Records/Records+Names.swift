@@ -8,8 +8,6 @@ import NetAddress
 /// The inputs to the mesh's DNS zone, and the contents of the latest ``NameTable``.
 struct ZoneContent: Sendable {
     var published = PublishedNames()
-    /// An entry changed since the table was built.
-    var isStale = false
     private var isScanPending = false
     private var scanRate = RateLimit()
     private var scanInterval = Duration.zero
@@ -44,7 +42,8 @@ struct ZoneContent: Sendable {
         tableRate.allowedFrom(interval: Self.delayPerRecord, burst: Self.tableBurst)
     }
     private var tableRate = RateLimit()
-    var tableDue: BootInstant? { isStale ? nextTableAt : nil }
+    /// When to build the table that the rate limit has postponed.
+    var tableDue: BootInstant?
 
     /// The rate limit's burst, in machines and records: one large table or many small ones.
     static let tableBurst = 4_096
@@ -69,20 +68,21 @@ struct ZoneContent: Sendable {
 /// Builds the mesh's DNS zone from machines, the control plane and published records.
 extension Records {
     /// Whether no member scan or DNS rebuild is pending.
-    var isSettled: Bool { zoneContent.scanDue == nil && !zoneContent.isStale }
+    var isSettled: Bool { zoneContent.scanDue == nil && zoneContent.tableDue == nil }
 
     /// Records an entry of the `dns` bucket. ``updateNames`` rebuilds the table later.
-    mutating func readNames(_ entry: LedgerEntry) {
+    mutating func readNames(_ entry: LedgerEntry, _ context: inout StepContext) {
         let content =
             entry.isTombstone
             ? nil : PublishedName(key: entry.key, value: entry.value, zone: names.zone)
-        if zoneContent.published.note(content, at: entry.id) { zoneContent.isStale = true }
+        if zoneContent.published.note(content, at: entry.id) { context.revisions.names &+= 1 }
     }
 
     /// Rebuilds the table if its inputs changed.
     mutating func updateNames(_ mesh: MeshView, _ context: inout StepContext) {
-        zoneContent.isStale = context.now.boot < zoneContent.nextTableAt
-        guard !zoneContent.isStale else { return }
+        let allowedFrom = zoneContent.nextTableAt
+        zoneContent.tableDue = context.now.boot < allowedFrom ? allowedFrom : nil
+        guard zoneContent.tableDue == nil else { return }
         let hostnames = hostnames(among: mesh.members)
         let machines = hostnames.sorted { $0.key < $1.key }.map { id, name in
             let member = mesh.members[id]

@@ -47,8 +47,6 @@ package struct Records: Sendable {
     /// The external address of the gateway's port mapping.
     var mappedAddress: SocketAddress?
 
-    /// Whether the guest entries changed since they were last read.
-    var guestsAreStale = true
     /// The handles of the guests that were removed when a revocation came. The revocation may erase
     /// removals that were not read yet.
     var removalsBeforeRevocation: Set<UInt64> = []

@@ -371,6 +371,9 @@ package struct ClusterCoordinator: Sendable {
     /// The nodes last passed to ``revocationsChanged(_:at:random:into:)``.
     package var revoked: Set<NodeID> { mesh.revoked }
 
+    /// The machines of the mesh that are not ``revoked``, and this one.
+    package var peers: [NodeID: ClusterPeer] { mesh.peers }
+
     /// Whether the last call of ``moveLeader(from:at:random:into:)`` has nothing left to wait for.
     package var isLeaderMoved: Bool { handover.isDone }
 

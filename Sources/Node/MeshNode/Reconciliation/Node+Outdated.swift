@@ -1,0 +1,119 @@
+import ClusterPlan
+import Consensus
+import Membership
+import MeshBase
+
+/// Finds missing dependencies for the simulator, by deriving state again in a copy of the node.
+///
+/// The copy's clock is set back to the last computation, so time alone changes nothing. Path
+/// measurements are sampled with each search for neighbors, so what they decide is not compared.
+/// The copy handles no events, because it shares the sessions and their counters with the node.
+extension Node {
+    /// Whether `state` differs from what its inputs yield, which means that a dependency is missing.
+    package func isOutdated(_ state: DerivedState) -> Bool {
+        guard records.isSettled, supersededBy == nil else { return false }
+        var copy = self
+        // At an earlier time, the rate limit would postpone the names.
+        if state != .names { copy.context.now = derivedAt[state.rawValue] }
+        return !copy.isCurrent(state)
+    }
+
+    private mutating func isCurrent(_ state: DerivedState) -> Bool {
+        switch state {
+        case .guests: return keeps(state) { $0.guests.book }
+        case .guestRemovals, .addressRange, .names, .ownFacts:
+            reconcile(state)
+            return hasNoEffects
+        case .memberScan:
+            // It has no value. A missed scan shows in the addresses, the names or the cluster's peers.
+            return true
+        case .addresses: return keeps(state) { $0.guests.addresses } && hasNoEffects
+        case .services: return keeps(state) { $0.services.published }
+        case .serviceRoutes:
+            let isPresent = services.prefixes.keys.allSatisfy {
+                $0 == id || members[$0]?.isPresent == true
+            }
+            let routed = Set(services.nextHops.keys)
+            return isPresent && keeps(state) { $0.services.usable }
+                && routed == Set(services.nextHops.keys)
+        case .routes: return areRoutesCurrent()
+        case .homeRelay:
+            guard let relay = membership.homeRelay, !membership.isLeaving else { return true }
+            return settings.usesHomeRelay && membership.connected.contains(relay)
+        case .neighbors: return context.now.boot >= membership.lastSearch
+        case .probePlan: return keeps(state) { $0.connectedProbePlan }
+        case .discovery:
+            return keeps(state) {
+                [
+                    $0.reachability.isIsolated, $0.reachability.isFullMesh,
+                    $0.membership.isLinkCrowded,
+                ]
+            } && hasNoEffects
+        case .clusterPeers:
+            // Every input makes the cores run their timers, so their copy of it is compared.
+            let revoked = trust.rules.state.revoked
+            let peers = machines.clusterPeers(records).filter {
+                $0.id == id || !revoked.contains($0.id)
+            }
+            let known = cluster.coordinator.peers
+            return known.count == peers.count && peers.allSatisfy { known[$0.id] == $0 }
+                && cluster.coordinator.revoked == revoked
+                && access.founders == machines.allowedFounders
+        case .reachableVoters:
+            return cluster.holdsFounding
+                || cluster.founding.reachable == membership.connected.sorted()
+        case .bootstrapResult:
+            let summary = cluster.summary
+            return keeps(state) { $0.membership.election } && cluster.summary == summary
+                && hasNoEffects
+        case .datastoreResult:
+            let (priority, server) = (records.address.priority, cluster.serviceServer)
+            return keeps(state) { $0.cluster.leases.voterCandidates }
+                && (priority, server) == (records.address.priority, cluster.serviceServer)
+        case .site:
+            guard settings.runsDatastore || settings.site != nil else { return true }
+            return keeps(state) { $0.cluster.localSite }
+        case .forgotten:
+            let due = forgetting.deadline ?? .distantFuture
+            reconcile(state)
+            return !membership.known.hasChanges && due <= forgetting.deadline ?? .distantFuture
+        case .forwarding:
+            // The interpreter holds the published table, so the simulator compares it.
+            return true
+        }
+    }
+
+    /// Derives `state` again, and returns whether `value` stays the same.
+    private mutating func keeps<Value: Equatable>(_ state: DerivedState, _ value: (Node) -> Value)
+        -> Bool
+    {
+        let former = value(self)
+        reconcile(state)
+        return value(self) == former
+    }
+
+    private var hasNoEffects: Bool { !context.hasOutputs && !membership.known.hasChanges }
+
+    /// The routes and the exit node are polled while they have a deadline. Without one, they must
+    /// have nothing to do.
+    private mutating func areRoutesCurrent() -> Bool {
+        let (areRoutesIdle, isExitIdle) = (routes.deadline == nil, routes.exit.deadline == nil)
+        reconcile(.routes)
+        if areRoutesIdle { runRouteTimer() }
+        if isExitIdle { runExitTimer() }
+        return hasNoEffects && (!areRoutesIdle || routes.deadline == nil)
+            && (!isExitIdle || routes.exit.deadline == nil)
+    }
+
+    /// The plan for the members that are connected over unmetered links. For the others, it is as of
+    /// the last search.
+    private var connectedProbePlan: ProbePlan {
+        let unmetered = membership.connected.filter {
+            membership.homeRelay == nil && members[$0]?.facts.homeRelay == nil
+        }
+        let plan = membership.swim.plan
+        return ProbePlan(
+            targets: plan.targets.intersection(unmetered),
+            critical: plan.critical.intersection(unmetered))
+    }
+}
