@@ -74,17 +74,16 @@ extension Node {
     // MARK: - Startup and timers
 
     mutating func start(_ restored: RestoredState) {
-        identityCheck.begin(
-            configuration, records.ledger, &reachability.paths, at: context.now.boot)
+        reachability.beginIdentityCheck(
+            identityCheck, configuration, records.ledger, at: context.now.boot)
         if identityCheck.phase == .checking { cluster.beginHold() }
         cluster.beginLog(configuration, record: restored.founding, &context)
-        cluster.followOwner(trust.rules, rereading: [], &context)
+        cluster.adoptOwner(trust.rules, rereading: [], &context)
         access.logPolicy(&context)
         configuration.logUnusedInvitation(&context)
         updateFounders()
         for alarm in trust.alarms { context.log(.error, "alarm: \(alarm.text)") }
         reachability.addCached(restored.peerCache ?? [], at: context.now.boot)
-        for state in DerivedState.allCases where state != .neighbors { stale.insert(state) }
 
         // Revocations come before the certificates that they may invalidate.
         let buckets = [
@@ -100,6 +99,7 @@ extension Node {
 
     private mutating func publishOwnEntries() {
         reconcile(.guests)
+        reconcile(.guestRemovals)
         records.publish(configuration.certificate, &context)
         records.restoreAddressRange(mesh)
         records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)
@@ -133,7 +133,7 @@ extension Node {
         { $0.membership.expirePings(&$0.context) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.runRouteTimer() },
-        { $0.guests.runTimer(&$0.records, &$0.context) },
+        { $0.runGuestTimer() },
         { $0.calls.runTimers(&$0.context) },
         { $0.runExitTimer() },
         { $0.runPeriodicWork() },
@@ -155,9 +155,7 @@ extension Node {
     }
 
     private mutating func runPeriodicWork() {
-        if context.isDue(records.zoneContent.scanDue) { stale.insert(.memberScan) }
-        if context.isDue(records.zoneContent.tableDue) { stale.insert(.names) }
-        if context.isDue(forgetting.deadline) { stale.insert(.forgotten) }
+        stale.invalidateDue(records.zoneContent, forgetting, context)
         guard membership.beginSearch(at: context.now.boot) else { return }
         membership.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)

@@ -42,6 +42,8 @@ package struct Node {
     var forgetting = Forgetting()
     var overhead: OverheadMeter
     var stale = StaleState()
+    /// When each ``DerivedState`` was last computed.
+    var derivedAt: [Now]
     /// What the derived state was last compared with.
     var inputs: DerivationInputs?
     /// The interpreter's list during a step, and otherwise empty.
@@ -72,6 +74,7 @@ package struct Node {
         joins = Joins(key: configuration.identity.signingKey, at: now.boot)
         restricted = RestrictedSessions(startedAt: now.boot)
         overhead = OverheadMeter(at: now.boot)
+        derivedAt = DerivedState.allCases.map { _ in now }
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
         membership.election = cluster.election(as: configuration.certificate)
         perform(at: now, into: &actions) { $0.start(restored) }
@@ -100,9 +103,7 @@ package struct Node {
         if identityCheck.isDue(
             reachability.paths, isConnected: !membership.connected.isEmpty, at: now.boot)
         {
-            perform(at: now, into: &actions) {
-                $0.identityCheck.advance(&$0.reachability, &$0.membership, &$0.cluster, &$0.context)
-            }
+            perform(at: now, into: &actions) { $0.advanceIdentityCheck() }
         }
         if records.isSettled { configuration.onApplyEntry?(nil) }
     }
@@ -117,7 +118,7 @@ package struct Node {
                 bytes, from: source, interface: interface, toGroup: toGroup, &context)
         case .interfaces(let networks):
             reachability.networksChanged(networks, &context)
-            identityCheck.networkChanged(&reachability, at: context.now.boot)
+            searchForClones()
             reachability.updateLocalDiscovery(&context)
             records.setLocalAddresses(reachability.announcedAddresses, &context)
             reachability.localEndpointsChanged(records.localEndpoints, &context)
@@ -137,9 +138,7 @@ package struct Node {
         case .gateway(let report):
             reachability.gatewayReported(report, &context)
         case .controlFrame(let payload, let key) where restricted.tunnels[key] != nil:
-            restricted.receive(payload, from: key, &trust, &context)
-            // New entries are applied first, and may turn the session into an ordinary one.
-            if !trust.hasChanges { closeFinishedRestrictedSessions() }
+            receiveRestricted(payload, from: key)
         case .controlFrame(let payload, let key):
             membership.receive(payload, from: key, &context)
         case .sessionWanted(let key):
@@ -152,7 +151,7 @@ package struct Node {
             membership.sessionConfirmed(index, &context)
         case .endpointMoved(let key, let address):
             membership.tunnelPacketReceived(key, from: address, &context)
-            guests.endpointMoved(key, to: address, reachability.paths, &membership, &context)
+            guestMoved(key, to: address)
         case .bulkSent(let key):
             membership.bulkSent(to: key, &context)
         case .denied(let denial):

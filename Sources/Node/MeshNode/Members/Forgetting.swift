@@ -25,25 +25,33 @@ struct Forgetting: Sendable {
     /// Unless this node follows its peers, new nodes pass an ephemeral node's entries on to each
     /// other, and each starts another grace period.
     var forgottenByPeers: Set<NodeID> = []
+    /// Whether an absent machine is kept only because the datastore lists it.
+    private(set) var sparesListedMachines = false
     /// The stored ledger may have many ephemeral nodes that are long gone.
     private var isStarting = true
 
-    /// - Returns: the machines that were forgotten now.
+    /// - Returns: the machines to forget now.
     mutating func update(
-        _ membership: inout Members, _ records: inout Records, _ log: AdminState,
+        _ membership: Members, _ records: Records, _ log: AdminState,
         _ cluster: ClusterCoordinator, _ context: inout StepContext
     ) -> [Machine] {
         defer { (isStarting, forgottenByPeers) = (false, []) }
-        deadline = nil
+        (deadline, sparesListedMachines) = (nil, false)
         for machine in records.retired.sorted()
-        where cause(for: machine, membership, records, log, cluster) == nil {
+        where isListed(machine, records, cluster)
+            || cause(for: machine, membership, records, log) == nil
+        {
             records.recall(machine, &context)
         }
         var forgotten: [Machine] = []
         for machine in membership.ephemeral.union(log.forgotten.keys).sorted() {
             guard let member = membership.known[machine], !member.isPresent,
-                let cause = cause(for: machine, membership, records, log, cluster)
+                let cause = cause(for: machine, membership, records, log)
             else { continue }
+            guard !isListed(machine, records, cluster) else {
+                sparesListedMachines = true
+                continue
+            }
             let mayReturn = member.state == .unknown && records.ledger.isHeard(machine)
             let followsPeer =
                 cause == .ephemeral && forgottenByPeers.contains(machine) && !mayReturn
@@ -55,27 +63,25 @@ struct Forgetting: Sendable {
                 }
                 context.log(.notice, "forgot member \(membership.label(of: machine))")
             }
-            membership.forget(machine)
-            records.hide(machine, cause, at: context.now.boot)
             forgotten.append(Machine(id: machine, cause: cause, candidates: member.candidates))
         }
-        erase(in: &records, membership, &context)
         return forgotten
     }
 
-    /// Why the machine is forgotten while it is absent; `nil` if it is not.
+    /// The address is in the datastore's certificates until `cluster remove`. A lost founder's own
+    /// member list is never updated, so the current list must agree.
+    private func isListed(_ machine: NodeID, _ records: Records, _ cluster: ClusterCoordinator)
+        -> Bool
+    {
+        guard let record = records.record(of: machine), let ipv4 = record.ipv4 else { return false }
+        return record.priority > .requested && cluster.lists(machine, at: ipv4)
+            && cluster.view.members.contains { $0.ipv4 == ipv4 }
+    }
+
+    /// Why the machine is forgotten while it is absent and not listed; `nil` if it is not.
     private func cause(
-        for machine: NodeID, _ membership: Members, _ records: Records, _ log: AdminState,
-        _ cluster: ClusterCoordinator
+        for machine: NodeID, _ membership: Members, _ records: Records, _ log: AdminState
     ) -> ForgetCause? {
-        // The address is in the datastore's certificates until `cluster remove`. A lost founder's own
-        // member list is never updated, so the current list must agree.
-        if let record = records.record(of: machine), let ipv4 = record.ipv4,
-            record.priority > .requested, cluster.lists(machine, at: ipv4),
-            cluster.view.members.contains(where: { $0.ipv4 == ipv4 })
-        {
-            return nil
-        }
         // New nodes need a voter's certificate to verify the bootstrap, so it is never erased.
         if membership.ephemeral.contains(machine),
             membership.known[machine]?.certificate.roles.contains(.voter) == false
@@ -96,20 +102,16 @@ struct Forgetting: Sendable {
         case (.retired, _): mayReturn ? Members.searchInterval : .zero
         }
     }
-
-    private func erase(
-        in records: inout Records, _ membership: Members, _ context: inout StepContext
-    ) {
-        guard records.ledger.hasForgottenOwners else { return }
-        let hasOlderMember = membership.known.all.contains { machine, member in
-            member.isPresent && member.facts.release < .hasAdminLog
-                && !membership.ephemeral.contains(machine)
-        }
-        records.setErasesForgotten(!hasOlderMember, &context)
-    }
 }
 
 extension Members {
+    /// Whether a permanent member is present that runs a release without the admin log.
+    var hasMemberWithoutAdminLog: Bool {
+        known.all.contains { machine, member in
+            member.isPresent && member.facts.release < .hasAdminLog && !ephemeral.contains(machine)
+        }
+    }
+
     /// The capability bit of an ephemeral node. Its facts also report this, but it may stop before
     /// they arrive.
     static let isEphemeral: UInt32 = 1 << 12

@@ -8,51 +8,47 @@ extension MachineFacts {
     }
 }
 
+extension NodeSettings {
+    var usesHomeRelay: Bool { isMetered && !runsDatastore }
+}
+
 /// A metered node keeps one path alive, to its home relay, and publishes that member's ID. Other
 /// members reach the node through the relay until they have a direct path.
 extension Members {
     /// Keeps the home relay while it is connected, and otherwise selects another one.
-    ///
-    /// - Returns: whether it has changed.
     mutating func selectHomeRelay(
         _ settings: NodeSettings, _ reachability: Reachability, _ context: inout StepContext
-    ) -> Bool {
-        let relay =
-            settings.isMetered && !settings.runsDatastore
-            ? bestHomeRelay(reachability, at: context.now.boot) : nil
-        guard relay != homeRelay, !isLeaving else { return false }
+    ) {
+        let relay = settings.usesHomeRelay ? bestHomeRelay(reachability, at: context.now.boot) : nil
+        guard relay != homeRelay, !isLeaving else { return }
         homeRelay = relay
         scheduleSearch(at: context.now.boot)
         if let relay { context.log(.info, "the home relay is \(label(of: relay))") }
-        return true
     }
 
     /// Replicates the ledger over a metered link only between neighbors, so that other sessions expire.
-    mutating func pauseMeteredReplication(_ records: inout Records, _ context: inout StepContext) {
+    ///
+    /// - Returns: the members with which replication pauses or resumes.
+    mutating func pauseMeteredReplication() -> [NodeID] {
+        var changed: [NodeID] = []
         for member in connected.sorted() {
             guard let found = known[member] else { continue }
-            let isPaused =
-                isLinkMetered(to: found) && neighbors[member] == nil
+            let isPaused = isLinkMetered(to: found) && neighbors[member] == nil
             guard isPaused != found.isReplicationPaused else { continue }
             known[member]?.isReplicationPaused = isPaused
-            if isPaused {
-                records.ledger.peerDisconnected(member)
-            } else {
-                records.connected(member, pullsOwners: found.pullsOwners, &context)
-            }
+            changed.append(member)
         }
+        return changed
     }
 
     /// A metered member that sends ledger frames has made this node its home relay, and has no other
     /// way to publish that.
-    mutating func resumeReplication(
-        for member: NodeID, _ records: inout Records, _ context: inout StepContext
-    ) {
-        guard homeRelay == nil, known[member]?.isReplicationPaused == true else {
-            return
-        }
+    ///
+    /// - Returns: whether replication resumes.
+    mutating func resumeReplication(for member: NodeID) -> Bool {
+        guard homeRelay == nil, known[member]?.isReplicationPaused == true else { return false }
         known[member]?.isReplicationPaused = false
-        records.connected(member, pullsOwners: known[member]?.pullsOwners == true, &context)
+        return true
     }
 
     private func bestHomeRelay(_ reachability: Reachability, at now: BootInstant) -> NodeID? {

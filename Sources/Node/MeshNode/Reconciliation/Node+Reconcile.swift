@@ -10,22 +10,22 @@ extension Node {
     /// that no message is sent or accepted under outdated rules.
     mutating func membershipWork() -> [Handler] {
         if membership.known.hasChanges {
-            return membership.known.takeChanges().map { change in { $0.follow(change) } }
+            return membership.known.takeChanges().map { change in { $0.memberChanged(change) } }
         }
         let change = trust.updateRules(ledger: records.ledger, &context)
-        return (change.isNewOwner ? [{ $0.followOwner() }] : [])
-            + (change.isNewState ? Node.followRules : [])
+        return (change.isNewOwner ? [{ $0.ownerChanged() }] : [])
+            + (change.isNewState ? Node.ruleHandlers : [])
     }
 
-    private static let followRules: [Handler] = [
+    private static let ruleHandlers: [Handler] = [
         {
-            $0.access.follow($0.trust.rules.state.policy, &$0.context)
-            for claimant in $0.membership.follow($0.trust.rules, &$0.context) {
+            $0.access.adoptPolicy($0.trust.rules.state.policy, &$0.context)
+            for claimant in $0.membership.removeNonMembers(under: $0.trust.rules, &$0.context) {
                 $0.reachability.forget(claimant, &$0.context)
             }
         },
-        { $0.reachability.follow($0.trust.rules, &$0.context) },
-        { $0.records.follow($0.trust.rules, &$0.context) },
+        { $0.reachability.applyRules($0.trust.rules, &$0.context) },
+        { $0.records.applyRules($0.trust.rules, &$0.context) },
         { $0.restricted.admitPeers(under: $0.trust.rules, &$0.context) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.trust.recallMembers(&$0.context) },
@@ -33,9 +33,9 @@ extension Node {
     ]
 
     /// Updates the protocols that keep state for each member.
-    private mutating func follow(_ change: MemberChange) {
+    private mutating func memberChanged(_ change: MemberChange) {
         let (id, wasConnected) = (change.id, change.before?.isConnected == true)
-        stale.follow(change, isFullMesh: membership.isFullMesh)
+        stale.invalidate(after: change, isFullMesh: membership.isFullMesh, guests: guests.book)
         if wasConnected, change.after?.isConnected != true {
             trust.disconnect(id, &context)
             records.ledger.peerDisconnected(id)
@@ -44,14 +44,14 @@ extension Node {
             if change.before != nil { reachability.forget(id, &context) }
             return
         }
-        if member.certificate != change.before?.certificate { follow(member.certificate) }
+        if member.certificate != change.before?.certificate { memberAdmitted(member.certificate) }
         if change.hasReturned { records.ledger.markSeenAlive(id) }
         guard member.isConnected else { return }
         if !wasConnected || change.mayHaveAnotherLog { trust.connect(id, &context) }
         if !wasConnected { records.connected(id, pullsOwners: member.pullsOwners, &context) }
     }
 
-    private mutating func follow(_ certificate: MembershipCertificate) {
+    private mutating func memberAdmitted(_ certificate: MembershipCertificate) {
         let member = certificate.nodeID
         trust.memberAdmitted(certificate, &context)
         // A large mesh saves them with the next search for neighbors.
@@ -59,12 +59,7 @@ extension Node {
         reachability.acceptMessages(of: certificate)
         records.reveal(member, &context)
         joins.memberAdmitted(member)
-        if let tunnel = restricted.lift(
-            for: certificate, &trust, &membership, sparing: guests.book, &context)
-        {
-            reachability.accept(tunnel.welcome, &context)
-            tunnel.handOver(&context)
-        }
+        liftRestriction(of: certificate)
         guard certificate.roles.contains(.voter) else { return }
         cluster.stepFounding(.voterSeen(member), &context)
         retryDecisions()
@@ -79,16 +74,17 @@ extension Node {
     /// Returns the first derived state whose inputs have changed.
     mutating func nextStaleState() -> DerivedState? {
         let current = DerivationInputs(&self)
-        if let inputs { stale.follow(from: inputs, to: current) }
+        if let inputs { stale.invalidate(from: inputs, to: current) }
         inputs = current
         return stale.popFirst()
     }
 
     mutating func reconcile(_ state: DerivedState) {
         let now = context.now.boot
+        derivedAt[state.rawValue] = context.now
         switch state {
-        case .guests:
-            if guests.reload(&records, &membership, &context) { guests.updateAddresses(machines) }
+        case .guests: reloadGuests()
+        case .guestRemovals: records.recordGuestRemovals(guests.book, among: members, &context)
         case .addressRange:
             if let isAddressable = records.updateAddressRange(mesh, &context) {
                 cluster.stepFounding(.addressable(isAddressable), &context)
@@ -97,12 +93,13 @@ extension Node {
             if records.zoneContent.requestScan(
                 members: membership.known.count, grace: membership.swim.lag.grace, at: now)
             {
-                stale.insert(.addresses)
+                context.revisions.scans &+= 1
             }
         case .addresses:
-            records.resolveClaims(mesh, in: &membership.known, &context)
+            for (member, address) in records.resolveClaims(mesh, &context) {
+                membership.known[member]?.address = address
+            }
             guests.updateAddresses(machines)
-            stale.insert(.serviceRoutes, .names, .clusterPeers)
         case .services:
             if context.revisions.services > 0 {
                 services.read(records.ledger, servers: cluster.servers)
@@ -113,21 +110,20 @@ extension Node {
         case .ownFacts: publishFacts()
         case .routes: routes.reconsider(settings, at: now)
         case .homeRelay:
-            guard membership.selectHomeRelay(settings, reachability, &context) else { return }
+            membership.selectHomeRelay(settings, reachability, &context)
             cluster.leases.isMetered = membership.homeRelay != nil
-            stale.insert(.ownFacts)
         case .neighbors:
             if membership.isMissingPeers { reachability.queryLocalLinks(&context) }
             membership.updateLeadingCandidates(cluster.founding)
             membership.searchMissingMembers(&context)
-            membership.pauseMeteredReplication(&records, &context)
+            for member in membership.pauseMeteredReplication() { updateReplication(with: member) }
             reachability.maintainConfiguredPaths(at: now)
         case .probePlan: membership.updateProbePlan(runsDatastore: settings.runsDatastore, at: now)
         case .discovery:
             membership.isLinkCrowded = reachability.isLinkCrowded
-            reachability.follow(membership, trust.log, &context)
+            reachability.adaptDiscovery(to: membership, trust.log, &context)
         case .clusterPeers:
-            cluster.followRevocations(trust.rules.state.revoked, &context)
+            cluster.updateRevocations(trust.rules.state.revoked, &context)
             updateFounders()
             cluster.stepCoordinator(.peers(machines.clusterPeers(records)), &context)
         case .reachableVoters:
@@ -135,7 +131,7 @@ extension Node {
         case .bootstrapResult:
             if let summary = cluster.updateSummary() {
                 cluster.stepCoordinator(.founding(summary), &context)
-                stale.insert(.site)
+                context.revisions.summary &+= 1
             }
             membership.election = cluster.election(as: configuration.certificate)
             cluster.beginLeases(&context)
@@ -145,17 +141,33 @@ extension Node {
             cluster.updateElectorate(among: members, &context)
             records.updateControlPlane(mesh, &context)
         case .site: cluster.publishSite(settings, reachability, membership, &context)
-        case .forgotten:
-            let log = trust.rules.state
-            for member in forgetting.update(
-                &membership, &records, log, cluster.coordinator, &context)
-            {
-                // After a partition, its multicast DNS records may be unchanged and still cached.
-                reachability.localDiscovery?.rediscover(at: member.candidates)
-                if member.cause == .ephemeral { trust.firstContacts.remove(member.id) }
-            }
+        case .forgotten: forgetAbsentMembers()
         case .forwarding: context.act(.forwardingChanged)
         }
+    }
+
+    /// Pauses or resumes the ledger's replication with a connected member.
+    mutating func updateReplication(with id: NodeID) {
+        guard let member = members[id] else { return }
+        if member.isReplicationPaused {
+            records.ledger.peerDisconnected(id)
+        } else {
+            records.connected(id, pullsOwners: member.pullsOwners, &context)
+        }
+    }
+
+    private mutating func forgetAbsentMembers() {
+        let gone = forgetting.update(
+            membership, records, trust.rules.state, cluster.coordinator, &context)
+        for member in gone {
+            membership.forget(member.id)
+            records.hide(member.id, member.cause, at: context.now.boot)
+            // After a partition, its multicast DNS records may be unchanged and still cached.
+            reachability.localDiscovery?.rediscover(at: member.candidates)
+            if member.cause == .ephemeral { trust.firstContacts.remove(member.id) }
+        }
+        guard records.ledger.hasForgottenOwners else { return }
+        records.setErasesForgotten(!membership.hasMemberWithoutAdminLog, &context)
     }
 
     mutating func updateFounders() {
@@ -165,9 +177,9 @@ extension Node {
         cluster.stepFounding(.founders(founders), &context)
     }
 
-    private mutating func followOwner() {
+    private mutating func ownerChanged() {
         let entries = records.ledger.entries(bucket: LedgerBucket.cluster)
-        cluster.followOwner(trust.rules, rereading: entries, &context)
+        cluster.adoptOwner(trust.rules, rereading: entries, &context)
     }
 
     mutating func saveFirstContacts(isForced: Bool = false) {
@@ -184,23 +196,5 @@ extension Node {
         facts.homeRelay = membership.homeRelay
         routes.describe(in: &facts, settings)
         records.publish(facts, &context)
-    }
-
-    /// Derives the state that does not depend on time again, in a copy of the node.
-    ///
-    /// - Returns: the resulting changes. There are none unless a dependency is missing.
-    package func missedChanges() -> [NodeAction] {
-        guard records.isSettled, supersededBy == nil else { return [] }
-        var (copy, actions) = (self, [NodeAction]())
-        copy.records.guestsAreStale = true
-        copy.perform(at: context.now, into: &actions) { node in
-            for state: DerivedState in [.guests, .services, .names, .bootstrapResult] {
-                node.reconcile(state)
-            }
-            node.guests.updateAddresses(node.machines)
-            node.updateFounders()
-            node.cluster.chooseServiceServer(in: node.records.plans.current)
-        }
-        return actions
     }
 }
