@@ -189,19 +189,12 @@ struct DemoRunner {
     var summary: String {
         let held = screen.steps.count { $0.outcome == .held }
         let total = rounded((SystemClock.boot() - began).inSeconds, 1)
-        let rows = screen.steps.map { step in
-            [
-                step.outcome == .held ? "passed" : step.outcome.rawValue,
-                step.sinceStart.map { "\(rounded($0, 2)) s" } ?? "-",
-                step.name, step.detail,
-            ]
-        }
+        let count = screen.steps.count
         let verdict =
             success
-            ? "Demo passed: \(counted(lab.nodes.count, "node")), \(held) of \(rows.count) steps"
-            : "Demo FAILED: \(held) of \(rows.count) steps passed"
-        return "\n" + table(["RESULT", "SINCE START", "STEP", "DETAILS"], rows)
-            + "\n\n\(verdict), \(total) s in total."
+            ? "Demo passed: \(counted(lab.nodes.count, "node")), \(held) of \(count) steps"
+            : "Demo FAILED: \(held) of \(count) steps passed"
+        return "\n\(verdict), \(total) s in total."
     }
 
     /// Instructions for inspecting a demo that was run with `--keep`.

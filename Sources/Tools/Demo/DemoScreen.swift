@@ -22,7 +22,8 @@ struct DemoStep: Codable, Hashable, Sendable {
     var sinceStart: Double?
 }
 
-/// Shows the steps as they go: redrawn in place on a terminal, one line per event elsewhere.
+/// Shows the steps as they go: redrawn in place on a terminal. Elsewhere, prints one line per
+/// result, preceded by the progress of a step that has to wait.
 struct DemoScreen {
     private(set) var steps: [DemoStep]
     /// One line per node, redrawn with the steps.
@@ -40,7 +41,6 @@ struct DemoScreen {
 
     mutating func begin(_ index: Int) {
         steps[index].outcome = .running
-        if !isTerminal, !isSilent { writeLine("...     \(steps[index].name)") }
         redraw()
     }
 
@@ -56,14 +56,15 @@ struct DemoScreen {
 
     /// Updates the status of a running step.
     mutating func progress(_ index: Int, _ detail: String, nodes: [String]) {
-        let changed = steps[index].detail != detail
+        let previous = steps[index].detail
         steps[index].detail = detail
         nodeLines = nodes
         spinner += 1
         if isTerminal {
             redraw()
-        } else if changed, !isSilent {
-            writeLine("        \(steps[index].name): \(detail)")
+        } else if detail != previous, !isSilent {
+            if previous.isEmpty { writeLine("...     \(steps[index].name)") }
+            writeLine("          \(detail)")
         }
     }
 
@@ -75,7 +76,9 @@ struct DemoScreen {
         // Move the cursor to the start of the previous output, and clear everything below.
         let home = drawnLines > 0 ? "\u{1B}[\(drawnLines)A\r\u{1B}[J" : ""
         let width = terminalWidth()
-        let shown = lines.map { String($0.prefix(width)) }
+        // A wrapped line would break the next redraw, but the results must be complete in the end.
+        let isFinal = steps.allSatisfy { $0.outcome != .waiting && $0.outcome != .running }
+        let shown = isFinal ? lines : lines.map { String($0.prefix(width)) }
         writeLine(home + shown.joined(separator: "\n"))
         drawnLines = lines.count
     }
@@ -84,8 +87,7 @@ struct DemoScreen {
         let mark =
             switch step.outcome {
             case .waiting: "        "
-            case .running:
-                isTerminal ? "  " + ["|", "/", "-", "\\"][spinner % 4] + "     " : "...     "
+            case .running: "  " + ["|", "/", "-", "\\"][spinner % 4] + "     "
             case .held: "  ok    "
             case .failed: "FAILED  "
             case .skipped: "skipped "

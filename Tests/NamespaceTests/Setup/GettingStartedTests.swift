@@ -57,6 +57,8 @@ struct GettingStartedTests {
             let run = try LabProcess.start([try Lab.binary(), "demo"], in: lab.directory)
             let status = try await run.end(within: .seconds(300))
             #expect(status == 0, "\(run.output)")
+            let lines = run.output.split(separator: "\n")
+            #expect(lines.count { $0.contains("each with its own API") } == 1, "\(run.output)")
         }
     }
 
