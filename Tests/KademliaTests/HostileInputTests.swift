@@ -240,6 +240,7 @@ struct HostileInputTests {
             node.receive(
                 message, from: nodeAddress(1), room: max(room, message.count), at: start,
                 random: &random, into: &actions)
+            #expect(answers(actions).count == 1)
             for case .send(let bytes, _, _) in actions {
                 #expect(bytes.count <= max(room, message.count))
             }

@@ -115,10 +115,15 @@ struct HostileInputTests {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
         var poisoner = TestLedger(5)
-        for _ in 0..<3 { try poisoner.put("dns", "mine", [9]) }
-        victim.receive([6] + framed(poisoner.certificate), from: peer)
+        for value: UInt8 in 7...9 { try poisoner.put("dns", "mine", [value]) }
         let counter = victim.state.counter
+        try #require(poisoner.state.counter > counter)
+        victim.receive([6] + framed(poisoner.certificate), from: peer)
         for entry in poisoner.state.allEntries { victim.receive([6] + framed(entry), from: peer) }
+        #expect(
+            victim.state.entry(bucket: "dns", key: "mine", owner: poisoner.state.local)?.value == [
+                9
+            ])
         #expect(victim.state.counter == counter)
         #expect(
             victim.state.entry(bucket: "dns", key: "mine", owner: victim.state.local)?.value
@@ -256,6 +261,7 @@ struct HostileInputTests {
         want.write(UInt8(3))
         for _ in 0..<148 { want.write(victim.state.local.bytes.prefix64) }
         for _ in 0..<1_000 { victim.receive(want.bytes, from: peer) }
-        #expect(victim.sends.count <= 48, "\(victim.sends.count) answers in an instant")
+        #expect(
+            (1...48).contains(victim.sends.count), "\(victim.sends.count) answers in an instant")
     }
 }

@@ -93,7 +93,7 @@ func prefersLossyDirectPathToRelay() {
     "A direct path is restored within 15 s after a NAT router restarts", arguments: [false, true],
     [false, true]) func directPathRecoversAfterRouterRestart(
         renumbering: Bool, routersAcceptInput: Bool
-    )
+    ) throws
 {
     var times: [Duration] = []
     for seed in 1...12 as ClosedRange<UInt64> {
@@ -126,7 +126,7 @@ func prefersLossyDirectPathToRelay() {
         }
         let begin = world.now
         _ = run(for: 60, until: bothDirect)
-        times.append(world.now - begin)
+        if isBroken { times.append(world.now - begin) }
         // The nodes may never report the break, so only replies prove that the path works.
         let before = (world.pongs(of: 1), world.pongs(of: 2))
         let hasReplies = run(for: 15) {
@@ -134,14 +134,16 @@ func prefersLossyDirectPathToRelay() {
         }
         #expect(hasReplies && world.now - begin < .seconds(15), "seed \(seed)")
     }
-    times.sort()
+    // A strict router that keeps its address restores the mapping before the nodes notice.
+    guard renumbering || routersAcceptInput else { return }
+    try #require(times.count >= 4, "too few runs broke the path: \(times)")
+    let median = times.sorted()[times.count / 2]
     print(
-        "measured: router restart (\(renumbering), \(routersAcceptInput)), median \(times[6]), worst \(times[11])"
+        "measured: router restart (\(renumbering), \(routersAcceptInput)), median \(median) of \(times.count) breaks"
     )
-    #expect(times[11] < .seconds(15), "\(times)")
     // A node must punch back on request even if its own path looks healthy. Otherwise recovery
     // takes a second longer.
-    #expect(times[6] < .milliseconds(1_400), "\(times)")
+    #expect(median < .seconds(1), "\(times)")
 }
 
 /// Both ends ping ten times a second when the router restarts.
