@@ -24,6 +24,26 @@ struct RemoteAccessTests {
 
     private let world = Simulation(options: SimulationOptions(seed: 1, machines: 6))
 
+    @Test("The rejections that released nodes send are recognized")
+    func releasedRejections() {
+        func failure(_ error: String, fix: String) -> RemoteFailure {
+            let json = #"{"error": "\#(error)", "fix": "\#(fix)", "kind": "refused"}"#
+            return RemoteFailure(
+                response: Array(json.utf8),
+                to: APIRequest(method: "POST", target: "/v1/config", body: []))
+        }
+        #expect(
+            failure(
+                "this operation is not available from another machine",
+                fix: "run it on the machine itself") == .unknownRoute)
+        #expect(
+            failure(
+                "the caller has not been granted write access",
+                fix: "run `edgevpn-swift access grant the caller write` with the admin key, or add "
+                    + "a grant to the access policy") == .call(.denied))
+        #expect(failure("a", fix: "b") == .operation(APIError(.refused, "a", fix: "b")))
+    }
+
     @Test("Each kind of caller reaches exactly its routes")
     func routesByCaller() throws {
         world.run(until: world.now + .seconds(60))

@@ -20,38 +20,27 @@ extension RunningNode {
             }
             return APIResponse(remote: try await change(machine, request), to: request)
         } catch {
-            // Commands recognize a release without plans by the original error.
-            guard error == RemoteRoutes.localOnly, RemoteRoutes.requiredAccess(for: request) != nil,
-                !request.matches(PlanConfig.route)
-            else { return APIResponse(error) }
-            return APIResponse(
-                APIError(
-                    .refused, "its release does not offer this operation to other machines",
-                    fix: "upgrade it"))
+            return APIResponse(error)
+        }
+    }
+
+    /// Returns the body of a successful response, as the machine sent it.
+    func call(_ machine: NodeID, _ request: APIRequest) async throws(APIError) -> [UInt8] {
+        do throws(RemoteFailure) {
+            return try await exchange(with: machine, request)
+        } catch {
+            throw await apiError(for: error, request)
         }
     }
 
     private func change(_ machine: NodeID, _ request: APIRequest) async throws(APIError) -> [UInt8]
     {
-        do throws(APIError) {
-            let response = try await call(machine, request)
-            let confirmation = APIRequest(
-                method: "POST", target: ConfirmConfig.path,
-                body: request.matches(ChangeConfig.route) ? request.body : [])
-            for attempt in 1...Self.confirmationAttempts {
-                try? await Task.sleep(for: Self.settlingTime)
-                do throws(APIError) {
-                    _ = try await call(machine, confirmation)
-                    break
-                } catch {
-                    guard error == .noResponse, attempt < Self.confirmationAttempts else {
-                        throw error
-                    }
-                }
-            }
+        do throws(RemoteFailure) {
+            let response = try await exchange(with: machine, request)
+            try await confirm(request, on: machine)
             return response
         } catch {
-            guard error == .noResponse else { throw error }
+            guard error == .call(.timedOut) else { throw await apiError(for: error, request) }
             throw APIError(
                 .unavailable,
                 "the machine stopped responding; it reverts an unconfirmed change within a minute",
@@ -59,22 +48,24 @@ extension RunningNode {
         }
     }
 
-    /// Returns the body of a successful response, as the machine sent it.
-    func call(_ machine: NodeID, _ request: APIRequest) async throws(APIError) -> [UInt8] {
-        do throws(APIError) {
-            return try await exchange(with: machine, request)
-        } catch {
-            let access = RemoteRoutes.requiredAccess(for: request) ?? .read
-            guard error == RemoteRoutes.missingGrant(access) else { throw error }
-            let name = await runtime.read { node in
-                let id = node.configuration.identity.node
-                return node.hostnames[id] ?? id.short
+    private func confirm(_ change: APIRequest, on machine: NodeID) async throws(RemoteFailure) {
+        let confirmation = APIRequest(
+            method: "POST", target: ConfirmConfig.path,
+            body: change.matches(ChangeConfig.route) ? change.body : [])
+        for attempt in 1...Self.confirmationAttempts {
+            try? await Task.sleep(for: Self.settlingTime)
+            do throws(RemoteFailure) {
+                _ = try await exchange(with: machine, confirmation)
+                return
+            } catch {
+                guard error == .call(.timedOut), attempt < Self.confirmationAttempts else {
+                    throw error
+                }
             }
-            throw RemoteRoutes.missingGrant(access, for: name)
         }
     }
 
-    private func exchange(with machine: NodeID, _ request: APIRequest) async throws(APIError)
+    private func exchange(with machine: NodeID, _ request: APIRequest) async throws(RemoteFailure)
         -> [UInt8]
     {
         let bytes: [UInt8]
@@ -85,30 +76,69 @@ extension RunningNode {
         } else {
             do throws(CallFailure) {
                 bytes = try await runtime.call(machine, request.callBody)
-            } catch { throw APIError(error, request) }
+            } catch { throw .call(error) }
         }
         let body = Array(bytes.dropFirst())
         guard bytes.first != 0 else { return body }
-        guard let problem = try? decodeJSON(ErrorModel.self, from: body) else {
-            throw .malformedResponse
+        throw RemoteFailure(response: body, to: request)
+    }
+
+    private func apiError(for failure: RemoteFailure, _ request: APIRequest) async -> APIError {
+        switch failure {
+        case .call(let cause):
+            let name = await runtime.read { node in
+                let id = node.configuration.identity.node
+                return node.hostnames[id] ?? id.short
+            }
+            return APIError(cause, request, caller: name)
+        case .unknownRoute:
+            // Commands recognize a release without plans by the original error.
+            guard !request.matches(PlanConfig.route) else { return RemoteRoutes.localOnly }
+            return APIError(
+                .refused, "its release does not offer this operation to other machines",
+                fix: "upgrade it")
+        case .operation(let error): return error
         }
-        throw APIError(problem.kind, problem.error, fix: problem.fix)
+    }
+}
+
+/// Why a request to another machine failed.
+package enum RemoteFailure: Error, Hashable, Sendable {
+    /// The request was not delivered, not answered or not authorized.
+    case call(CallFailure)
+    /// The machine's release does not offer the route to other machines.
+    case unknownRoute
+    case operation(APIError)
+
+    /// Decodes an error response. Released nodes send no error code, so the texts of the two
+    /// rejections below are part of the wire format.
+    package init(response body: [UInt8], to request: APIRequest) {
+        guard let model = try? decodeJSON(ErrorModel.self, from: body) else {
+            self = .operation(.malformedResponse)
+            return
+        }
+        let error = APIError(model.kind, model.error, fix: model.fix)
+        let access = RemoteRoutes.requiredAccess(for: request) ?? .read
+        self =
+            switch error {
+            case RemoteRoutes.localOnly: .unknownRoute
+            case RemoteRoutes.missingGrant(access): .call(.denied)
+            default: .operation(error)
+            }
     }
 }
 
 extension APIError {
-    fileprivate static let noResponse = APIError(
-        .unavailable, "the machine does not respond",
-        fix: "run `edgevpn-swift peers` to check its path")
     static let malformedResponse = APIError(
         .unavailable, "the machine sent a malformed response",
         fix: "use the same version on both machines")
 
-    fileprivate init(_ failure: CallFailure, _ request: APIRequest) {
+    fileprivate init(_ failure: CallFailure, _ request: APIRequest, caller: String) {
         self =
             switch failure {
             case .denied:
-                RemoteRoutes.missingGrant(RemoteRoutes.requiredAccess(for: request) ?? .read)
+                RemoteRoutes.missingGrant(
+                    RemoteRoutes.requiredAccess(for: request) ?? .read, for: caller)
             case .busy:
                 APIError(
                     .unavailable, "too many calls are in progress",
@@ -128,7 +158,10 @@ extension APIError {
                 APIError(
                     .unavailable, "the machine is offline",
                     fix: "start it, or retire it with `edgevpn-swift forget`")
-            case .timedOut: .noResponse
+            case .timedOut:
+                APIError(
+                    .unavailable, "the machine does not respond",
+                    fix: "run `edgevpn-swift peers` to check its path")
             }
     }
 }
