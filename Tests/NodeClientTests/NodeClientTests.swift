@@ -79,7 +79,7 @@ func rows(_ text: String) -> [String] {
     func progress() async throws {
         let running: ProgressModel = try model(#"{"state": "running", "steps": []}"#)
         let failure = await #expect(throws: CommandFailure.self) {
-            try await ProgressPrinter(isSilent: true).follow(running, fix: "retry") {
+            try await ProgressPrinter(isSilent: true).printUntilDone(running, fix: "retry") {
                 try model(#"{"state": "failed", "steps": [], "problem": "disk full"}"#)
             }
         }

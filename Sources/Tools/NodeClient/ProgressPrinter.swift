@@ -22,7 +22,7 @@ package struct ProgressPrinter {
     /// - Parameter fix: the advice to print on failure.
     /// - Parameter ask: fetches the current state.
     /// - Returns: the final state.
-    package func follow(
+    package func printUntilDone(
         _ begun: ProgressModel, fix: String, _ ask: () async throws -> ProgressModel
     ) async throws -> ProgressModel {
         var state = begun

@@ -46,10 +46,10 @@ actor ServiceController: Service {
                 continue
             }
             do {
-                try await follow(
-                    runBlocking { [access] () throws(HostFailure) in
-                        try KubernetesWatcher(server: address, access: access)
-                    })
+                let watcher = try await runBlocking { [access] () throws(HostFailure) in
+                    try KubernetesWatcher(server: address, access: access)
+                }
+                try await watchServices(with: watcher)
             } catch let problem as HostFailure where !Task.isCancelled {
                 pause = failure == nil ? Self.checkInterval : min(pause * 2, .seconds(60))
                 if failure == nil { logger.info("cannot watch the cluster's Services: \(problem)") }
@@ -61,7 +61,7 @@ actor ServiceController: Service {
     }
 
     /// Returns when the watcher's certificate is due for renewal.
-    private func follow(_ watcher: KubernetesWatcher) async throws {
+    private func watchServices(with watcher: KubernetesWatcher) async throws {
         let inbox = Inbox()
         try await withThrowingTaskGroup(of: Void.self) { group in
             defer {

@@ -16,7 +16,7 @@ package struct RestoreCoordinator: Sendable {
         case run(MaintenanceTask, Failure)
         case inspect
         case recover
-        case follow(NodeID)
+        case handleRequest(of: NodeID)
         case respond(ClusterRestoreResponse)
         case validate(RestoreCommand)
         case prepare([RestoreRun.Machine], snapshot: String)
@@ -31,7 +31,7 @@ package struct RestoreCoordinator: Sendable {
     enum Failure: Hashable, Sendable {
         case log
         case wait
-        case followAgain
+        case rereadRequests
         case failRestore
         /// Rejects the command, by default with the task's error.
         case reject(MaintenanceRejection.Kind, text: String? = nil, fix: String)
@@ -55,7 +55,7 @@ package struct RestoreCoordinator: Sendable {
     /// The restores that were complete before this machine had data, with which it can verify them.
     private var precedingData: [NodeID: ClusterRestoreRequest] = [:]
     private var hasUnreadRequests: Bool = true
-    private var followAt: BootInstant = .zero
+    private var rereadAt: BootInstant = .zero
     private var checkAt: BootInstant = .zero
 
     package init() {}
@@ -64,7 +64,7 @@ package struct RestoreCoordinator: Sendable {
     package var deadline: BootInstant? {
         guard pending == nil else { return nil }
         guard steps.isEmpty, command == nil else { return .zero }
-        return earlier(hasUnreadRequests ? followAt : nil, run?.isOver == false ? checkAt : nil)
+        return earlier(hasUnreadRequests ? rereadAt : nil, run?.isOver == false ? checkAt : nil)
     }
 
     package var progress: MaintenanceProgress? {
@@ -101,7 +101,7 @@ package struct RestoreCoordinator: Sendable {
         switch failure {
         case .wait: break
         case .log: actions.append(.error(problem))
-        case .followAgain:
+        case .rereadRequests:
             actions.append(.error(problem))
             hasUnreadRequests = true
         case .failRestore: schedule(run?.resetEnded(problem: problem))
@@ -116,7 +116,7 @@ package struct RestoreCoordinator: Sendable {
         while let deadline, deadline <= view.now {
             if !steps.isEmpty {
                 take(steps.removeFirst(), view, into: &actions)
-            } else if hasUnreadRequests, followAt <= view.now {
+            } else if hasUnreadRequests, rereadAt <= view.now {
                 readRequests(view)
             } else if let command {
                 steps = validationSteps(of: command)
@@ -138,8 +138,8 @@ package struct RestoreCoordinator: Sendable {
             local.authentic = []
             steps.insert(.run(.inspect(requests), .log), at: 0)
         case .recover: recover(view, into: &actions)
-        case .follow(let owner):
-            let next = follow(owner, view, into: &actions)
+        case .handleRequest(let owner):
+            let next = stepsForRequest(of: owner, view, into: &actions)
             steps = next + steps
         case .respond(let response):
             if response.state == .stopped { heldNumber = response.number }
@@ -202,7 +202,7 @@ package struct RestoreCoordinator: Sendable {
                     isExcluded: checkpoint.excluded.contains("\(node)"))
             }
             checkpoint.number += 1
-            steps = startSteps(cluster, checkpoint, machines, onFailure: .followAgain)
+            steps = startSteps(cluster, checkpoint, machines, onFailure: .rereadRequests)
         case .held, .joined: break
         }
     }
@@ -214,8 +214,8 @@ package struct RestoreCoordinator: Sendable {
         let open = view.decoded(RestoreKey.order, ClusterRestoreRequest.init(decoding:))
             .filter { nextStep(for: $1, of: $0, in: $1.cluster, view) != .ignore }
         guard !open.isEmpty else { return }
-        followAt = view.now + MaintenanceView.retryInterval
-        steps = [.inspect] + open.keys.sorted().map(Step.follow)
+        rereadAt = view.now + MaintenanceView.retryInterval
+        steps = [.inspect] + open.keys.sorted().map(Step.handleRequest)
     }
 
     private func nextStep(
@@ -227,14 +227,14 @@ package struct RestoreCoordinator: Sendable {
         return step == .hold && heldNumber == request.number ? .ignore : step
     }
 
-    private mutating func follow(
-        _ owner: NodeID, _ view: MaintenanceView, into actions: inout [MaintenanceAction]
+    private mutating func stepsForRequest(
+        of owner: NodeID, _ view: MaintenanceView, into actions: inout [MaintenanceAction]
     ) -> [Step] {
         guard let request = requests[owner] else { return [] }
         let name = view.name(of: owner)
         func save(_ stage: RestoreCheckpoint.Stage) -> Step {
             let saved = RestoreCheckpoint(number: request.number, restorer: owner, stage: stage)
-            return .run(.save(saved), .followAgain)
+            return .run(.save(saved), .rereadRequests)
         }
         func respond(_ state: ClusterRestoreResponse.State) -> Step {
             .respond(ClusterRestoreResponse(restorer: owner, number: request.number, state: state))
@@ -263,7 +263,7 @@ package struct RestoreCoordinator: Sendable {
                 + "run `edgevpn-swift cluster restore --without \(name)` here"
             // The checkpoint comes first, because a cancellation releases only a recorded hold.
             return abandonRun(for: name) + [
-                respond(.stopping), save(.held), .run(.hold(reason: reason), .followAgain),
+                respond(.stopping), save(.held), .run(.hold(reason: reason), .rereadRequests),
                 respond(.stopped),
             ]
         case .join where precedingData[owner] == request: return [save(.joined)]
@@ -273,11 +273,11 @@ package struct RestoreCoordinator: Sendable {
                     "\(name) restored the cluster; moving the local data to a backup directory"))
             let reason = "the cluster was restored on \(name)"
             return abandonRun(for: name) + [
-                .run(.discard(reason: reason), .followAgain), save(.joined),
+                .run(.discard(reason: reason), .rereadRequests), save(.joined),
             ]
         case .resume:
             actions.append(.notice("the restore on \(name) was canceled; restarting the datastore"))
-            return [.run(.resume, .followAgain), save(.resumed)]
+            return [.run(.resume, .rereadRequests), save(.resumed)]
         }
     }
 

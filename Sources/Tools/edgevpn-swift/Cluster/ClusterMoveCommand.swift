@@ -35,7 +35,9 @@ extension ClusterCommand {
             let client = try await node.client()
             let fix = "run `edgevpn-swift doctor`, fix any problem, and run this command again"
             let begun = try await client.ask(MoveServers(from: from, to: to))
-            let result = try await ProgressPrinter(isSilent: output.json).follow(begun, fix: fix) {
+            let result = try await ProgressPrinter(isSilent: output.json).printUntilDone(
+                begun, fix: fix
+            ) {
                 let progress = try await client.ask(ShowServerMove())
                 guard progress.state != .none else {
                     throw CommandFailure.operating("the node restarted during the move", fix: fix)

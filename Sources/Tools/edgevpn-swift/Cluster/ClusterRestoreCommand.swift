@@ -41,7 +41,7 @@ extension ClusterCommand {
                 RestoreCluster(
                     snapshot: try snapshot.map { try absolutePath($0, option: "SNAPSHOT") },
                     without: without, allowForeign: allowForeign))
-            let result = try await ProgressPrinter(isSilent: output.json).follow(
+            let result = try await ProgressPrinter(isSilent: output.json).printUntilDone(
                 begun,
                 fix: "the other servers continue with their existing data; nothing was deleted"
             ) {

@@ -33,7 +33,7 @@ extension ClusterCommand {
             let begun = try await client.ask(
                 UpgradeCluster(
                     file: try absolutePath(file, option: "--k3s"), anyVersion: anyVersion))
-            let result = try await ProgressPrinter(isSilent: output.json).follow(
+            let result = try await ProgressPrinter(isSilent: output.json).printUntilDone(
                 begun,
                 fix:
                     "the upgrade stopped at that machine; fix it and run this command "
