@@ -11,7 +11,7 @@ struct RejoinTests {
         mesh.restart(index)
     }
 
-    private func rejoin(_ index: Int, in mesh: inout SimulatedMesh) -> ClusterRejoinError? {
+    func rejoin(_ index: Int, in mesh: inout SimulatedMesh) -> ClusterRejoinError? {
         var problem: ClusterRejoinError?
         mesh.apply(index) { coordinator, now, random, actions in
             do throws(ClusterRejoinError) {

@@ -44,16 +44,8 @@ struct ResetTests {
         mesh.run(for: .seconds(120)) { $0.isComplete(servers: 2, agents: 0) }
         // Wait until it has observed another voting server.
         mesh.run(for: .seconds(30)) { _ in false }
+        #expect(LeavingTests().leave(&mesh, 1) == nil)
         mesh.crash(0)
-        var problem: ClusterLeaveError?
-        mesh.apply(1) { coordinator, now, random, actions in
-            do throws(ClusterLeaveError) {
-                try coordinator.leave(at: now, random: &random, into: &actions)
-            } catch {
-                problem = error
-            }
-        }
-        #expect(problem == nil)
         #expect(!mesh.run(for: .seconds(60)) { $0.hosts[1].local == .retired })
         mesh.restart(0)
         mesh.resetAndFound(by: 0)

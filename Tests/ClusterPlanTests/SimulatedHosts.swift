@@ -19,6 +19,14 @@ struct SimulatedDatastore {
         return voters.filter { running[$0.id] != nil }.count * 2 > voters.count
     }
 
+    /// etcd rejects the removal of a running voter if the remaining voters would have no quorum.
+    func mayRemove(_ name: String) -> Bool {
+        guard let member = member(named: name), running[member.id] != nil else { return true }
+        var remaining = self
+        remaining.members.removeAll { $0.id == member.id }
+        return remaining.hasQuorum
+    }
+
     func member(named name: String) -> DatastoreMember? { members.first { $0.name == name } }
 }
 
@@ -157,6 +165,7 @@ extension SimulatedMesh {
             return .evicted(memberID: memberID)
         case .expel(let leaver, let nonce, _):
             guard store.hasQuorum else { return .failed(reason: "no quorum") }
+            guard store.mayRemove(leaver.name) else { return .failed(reason: "unhealthy cluster") }
             // A leaving member is still running.
             for member in store.members where member.name == leaver.name {
                 store.running[member.id] = nil

@@ -14,13 +14,20 @@ extension APIClient {
     package func leaveCluster() async throws -> ClusterStatusModel {
         var status = try await ask(LeaveCluster())
         let end = ContinuousClock.now + Self.leaveLimit
+        // A node that reports no findings counts as working while it leaves.
+        let reportsLeave = !status.cluster.works
         while status.cluster.phase != .none {
+            if reportsLeave, status.cluster.works {
+                throw CommandFailure.operating(
+                    "the leave was canceled by `cluster rejoin` or by a restart of the node",
+                    fix: "to leave the cluster, run this command again")
+            }
             guard ContinuousClock.now < end else {
                 throw CommandFailure.operating(
                     "this machine has not left the cluster yet: "
                         + "\(status.cluster.reason ?? "no server responds")",
-                    fix: "the node keeps trying; run `edgevpn-swift cluster status` to "
-                        + "check its progress")
+                    fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause, or "
+                        + "`edgevpn-swift cluster rejoin` to cancel the leave")
             }
             try await Task.sleep(for: .milliseconds(500))
             status = try await ask(ShowCluster())

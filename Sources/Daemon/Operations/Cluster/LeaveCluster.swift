@@ -13,9 +13,7 @@ package struct LeaveCluster: NodeOperation {
                 try state.cluster.leave(&state.context)
             }
         } catch {
-            throw APIError(
-                .refused, error.text,
-                fix: "run `edgevpn-swift cluster status` to list the cluster's members")
+            throw APIError(.refused, error.text, fix: error.fix)
         }
         return await ShowCluster().perform(on: node)
     }

@@ -1,7 +1,8 @@
 import ClusterPlan
 import HTTPAPI
 
-/// Starts to replace this machine's datastore data with a copy from the other servers.
+/// Starts to replace this machine's datastore data with a copy from the other servers, or cancels
+/// a pending leave.
 package struct RejoinCluster: NodeOperation {
     package static let route: Route = "POST /v1/cluster/rejoin"
 

@@ -11,7 +11,7 @@ import NetAddress
 ///     inspecting -> empty -> founding -> running (founder)
 ///                        \-> requesting -> starting -> running (joined) <-> restarting
 ///     any -> archivingData -> empty
-///     running -> leaving -> retired
+///     running -> leaving -> retired, or restarting if it is canceled
 ///     any stage with data -> revoked
 ///     running, restarting -> leaving -> archivingData (to rejoin)
 ///
@@ -64,7 +64,7 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         mesh.replaceRevoked(with: nodes, at: now.boot)
-        followRevocations()
+        applyRevocations()
         step(at: now, random: &random, into: &actions)
     }
 
@@ -206,7 +206,14 @@ package struct ClusterCoordinator: Sendable {
     package mutating func leave(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) throws(ClusterLeaveError) {
-        try lifecycle.leave(mesh: mesh, at: now, random: &random)
+        let unheard = mesh.peers.filter {
+            $1.isAlive
+                && !mesh.mayBeAlive($1, gracePeriod: ClusterTiming.discoveryPeriod, at: now.boot)
+        }
+        var state = evidence(
+            presence: unheard.mapValues { _ in .unheard }, revoked: mesh.revoked, at: now.boot)
+        state.datastore = configuration.kind.choice
+        try lifecycle.leave(mesh: mesh, health: state, at: now, random: &random)
         publisher.publishNotReady(mesh: mesh, isLeaving: true, into: &actions)
         step(at: now, random: &random, into: &actions)
     }
@@ -253,7 +260,7 @@ package struct ClusterCoordinator: Sendable {
             with: report, mesh: mesh, at: now, random: &random, into: &actions)
         mesh.owners = members.assignOwners()
         if isProbed {
-            followRevocations()
+            applyRevocations()
             publisher.publishProbeResult(members, into: &actions)
         }
         guard case .inspected(let local) = report else { return }
@@ -283,8 +290,8 @@ package struct ClusterCoordinator: Sendable {
         mesh.maintenance = (server, now)
     }
 
-    private mutating func followRevocations() {
-        lifecycle.admissions.followRevocations(
+    private mutating func applyRevocations() {
+        lifecycle.admissions.applyRevocations(
             members: members, pending: lifecycle.pending?.command)
     }
 

@@ -73,6 +73,13 @@ extension ClusterFinding {
         return detail.isEmpty ? words : "\(words) (\(detail))"
     }
 
+    /// Explains why this finding prevents a leave.
+    var leaveBlockerText: String {
+        memberName == nil
+            ? "the removal needs a quorum, but \(text)"
+            : "the remaining servers would have no quorum, because \(text)"
+    }
+
     private var location: String { target.text }
     private var listed: String { memberName ?? "a member without a name" }
 }

@@ -96,12 +96,23 @@ extension ClusterHealthState {
             }
         }
         result += joinFindings
+        if machines[node]?.isLeaving == true {
+            var leaving = makeFinding(node, .leaving)
+            if let blocker = leaveBlocker(among: result) {
+                leaving.detail = blocker.leaveBlockerText
+            }
+            result.append(leaving)
+        }
         // This machine is not ready even if no member list mentions it.
         if condition != .working, !result.contains(where: { $0.level == .outage }) {
             result.append(makeFinding(node, failure(of: node, as: machines[node]?.role)))
         }
         result = summarizingMaintenance(result)
-        for index in result.indices { result[index].remedy = remedy(for: result[index]) }
+        result = result.map { finding in
+            var advised = finding
+            advised.remedy = remedy(for: finding, among: result)
+            return advised
+        }
         return result.enumerated().sorted { left, right in
             let (a, b) = (left.element, right.element)
             return a.level != b.level ? a.level > b.level : left.offset < right.offset

@@ -2,7 +2,15 @@ import MeshBase
 
 /// The remedies for cluster findings.
 extension ClusterHealthState {
-    func remedy(for finding: ClusterFinding) -> Remedy {
+    func remedy(for finding: ClusterFinding, among findings: [ClusterFinding]) -> Remedy {
+        guard finding.issue == .leaving, machines[node]?.isLeaving == true else {
+            return remedy(for: finding)
+        }
+        return remedy(for: leaveBlocker(among: findings) ?? finding)
+            .or(.manual("run `edgevpn-swift cluster rejoin`"), "if you want to cancel the leave")
+    }
+
+    private func remedy(for finding: ClusterFinding) -> Remedy {
         safeRemedy(for: finding).or(lastResort(for: finding) ?? Remedy())
     }
 

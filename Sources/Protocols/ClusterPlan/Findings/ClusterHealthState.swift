@@ -30,7 +30,7 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var mayBeBooting: Bool
         /// See ``Observation/rejectsServerToken``.
         package var rejectsServerToken: Bool = false
-        /// Whether another machine has asked to be removed, which the member list shows later.
+        /// Whether it has asked to be removed, which the member list shows later. It votes until then.
         package var isLeaving: Bool = false
 
         package init(
@@ -148,6 +148,30 @@ extension ClusterHealthState {
     /// The unreachable servers.
     var unreachableServers: [NodeID] {
         members.compactMap(\.node).filter { machines[$0]?.presence != .here }
+    }
+}
+
+// MARK: - Leaving
+
+extension ClusterHealthState {
+    /// Whether the member is being removed at its own request.
+    func isDeparting(_ member: Member) -> Bool {
+        answers(member) && member.node.flatMap { machines[$0] }?.isLeaving == true
+    }
+
+    /// Returns the finding that prevents this machine's removal, if any.
+    ///
+    /// etcd removes a running voter only if a majority of the remaining voters responds.
+    func leaveBlocker(among findings: [ClusterFinding]) -> ClusterFinding? {
+        let remaining = voters.filter { $0.node != node && !isDeparting($0) }
+        let down = remaining.filter { !answers($0) }
+        guard !down.isEmpty, down.count * 2 >= remaining.count else { return nil }
+        return findings.first { finding in
+            switch finding.issue {
+            case .quorumLost, .quorumUnknown, .maintenance: true
+            default: down.contains { $0.name == finding.memberName }
+            }
+        }
     }
 }
 

@@ -7,8 +7,10 @@ extension ClusterCommand {
             abstract: "Remove this machine from the cluster.",
             discussion: """
                 One of the remaining servers removes this machine from the datastore. This \
-                machine then stops its datastore and renames the data. It stays in the mesh. To \
-                join the cluster again later, run `cluster rejoin`.
+                machine then stops its datastore and renames the data. It stays in the mesh. If \
+                the remaining servers would have no quorum, the command changes nothing and exits \
+                with status 3. To cancel a pending leave, or to join the cluster again later, run \
+                `cluster rejoin`.
                 """)
 
         @OptionGroup var node: MachineOptions

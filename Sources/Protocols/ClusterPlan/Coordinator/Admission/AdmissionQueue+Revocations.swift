@@ -14,7 +14,7 @@ extension AdmissionQueue {
 
     /// Drops the requests and grants of revoked nodes, and queues the removal of those that the
     /// datastore lists. Only a full node ID counts, so a machine that is merely absent stays.
-    mutating func followRevocations(members: MemberView, pending: HostCommand?) {
+    mutating func applyRevocations(members: MemberView, pending: HostCommand?) {
         let mesh = members.mesh
         queue.removeAll { mesh.revoked.contains($0.joiner.node) }
         grants.removeAll { mesh.revoked.contains($0.joiner) }

@@ -91,7 +91,9 @@ struct HealthMonitor: Sendable {
                 mayServe: peer.mayServe,
                 mayBeBooting: mesh.mayBeBooting(id, presence, at: now))
             machines[id]?.rejectsServerToken = fact?.rejectsServerToken ?? false
-            machines[id]?.isLeaving = id != mesh.configuration.node && fact?.isLeaving == true
+            machines[id]?.isLeaving =
+                id == mesh.configuration.node
+                ? lifecycle.stage.isLeavingPermanently : fact?.isLeaving == true
         }
         let condition = condition(lifecycle, view, at: now)
         if mesh.isParticipating {

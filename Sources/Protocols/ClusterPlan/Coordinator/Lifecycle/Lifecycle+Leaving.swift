@@ -7,11 +7,22 @@ package enum ClusterLeaveError: Error, Hashable, Sendable {
     case notInside
     /// Removing this server would destroy the datastore.
     case lastServer
+    /// The datastore would reject the removal until this finding is resolved.
+    case blocked(by: ClusterFinding)
 
     package var text: String {
         switch self {
         case .notInside: "this machine is not an active server or agent of the cluster"
         case .lastServer: "this machine is the only voting server"
+        case .blocked(let finding): finding.leaveBlockerText
+        }
+    }
+
+    package var fix: String {
+        switch self {
+        case .notInside, .lastServer:
+            "run `edgevpn-swift cluster status` to list the cluster's members"
+        case .blocked(let finding): finding.remedy.text
         }
     }
 }
@@ -28,26 +39,46 @@ struct LeaveAttempt: Hashable, Sendable {
     var isRemoved = false
     /// Why the machine joins again after its removal; `nil` if it leaves permanently.
     var rejoinReason: String?
+
+    /// After a reset, the old cluster is gone and no removal is needed.
+    func needsRemoval(mesh: MeshView) -> Bool {
+        !isRemoved && mesh.founding.generation <= cluster.generation
+    }
 }
 
 /// Leaving permanently: another server removes this machine from the datastore. The machine then
-/// stops its datastore, archives the data and records that it has left.
+/// stops its datastore, archives the data and records that it has left. Until the removal, its
+/// datastore keeps running, and `cluster rejoin` or a restart of the node cancels the leave.
 extension Lifecycle {
-
     /// Starts to leave. `cluster status` shows the progress.
     mutating func leave(
-        mesh: MeshView, at now: Now, random: inout SeededGenerator
+        mesh: MeshView, health: ClusterHealthState, at now: Now, random: inout SeededGenerator
     ) throws(ClusterLeaveError) {
+        if stage.isLeavingPermanently { return }
         guard case .running(let cluster, let role) = stage else { throw .notInside }
+        let view = members(in: mesh)
         if role == .server {
             let own = (name: mesh.ownName, address: mesh.peers[mesh.configuration.node]?.ipv4)
             // Before its first probe, a new server knows the members from another server.
-            let list = members(in: mesh).memberList
+            let list = view.memberList
             let known = observed.last?.members ?? (list.source == .current ? list.members : [])
+            let departing = health.voters.filter(health.isDeparting).map(\.name)
             let others = known.filter { member in
                 !member.isLearner && member.name != own.name && member.ipv4 != own.address
+                    && !departing.contains(member.name)
             }
             guard !others.isEmpty else { throw .lastServer }
+        }
+        // Any ready server can remove an agent.
+        if role == .server || !view.hasOtherReadyServer {
+            var current = health
+            // This machine learns of `cluster remove` on another server only with its next probe.
+            if let listed = view.readyServersMembers?.map(\.name) {
+                current.members.removeAll { !health.answers($0) && !listed.contains($0.name) }
+            }
+            if let finding = current.leaveBlocker(among: current.findings) {
+                throw .blocked(by: finding)
+            }
         }
         enter(
             .leaving(
@@ -60,8 +91,7 @@ extension Lifecycle {
         _ current: LeaveAttempt, mesh: MeshView, at now: Now, into actions: inout [ClusterAction]
     ) {
         guard pending == nil, notBefore == nil else { return }
-        // After a reset, the old cluster is gone and no removal is needed.
-        if current.isRemoved || mesh.founding.generation > current.cluster.generation {
+        guard current.needsRemoval(mesh: mesh) else {
             let generation = current.cluster.generation
             if let reason = current.rejoinReason {
                 enter(.archivingData(generation: generation, reason: reason), at: now)

@@ -25,23 +25,29 @@ package enum ClusterRejoinError: Error, Hashable, Sendable {
 ///    proves that the cluster works without the data on this machine.
 /// 3. Only then is the data renamed, and the machine joins as a new member.
 extension Lifecycle {
-    /// Starts to rejoin at an operator's request.
+    /// Starts to rejoin at an operator's request, or cancels a pending leave.
     mutating func rejoin(
         mesh: MeshView, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) throws(ClusterRejoinError) {
+        let reason = "an operator ran `cluster rejoin`"
         switch stage {
         case .running(let cluster, let role), .restarting(let cluster, let role):
             guard members(in: mesh).othersHaveQuorum else { throw .noQuorum }
             if role == .server, members(in: mesh).isServerTokenRejected { throw .tokenNotLoaded }
-            let reason = "an operator ran `cluster rejoin`"
             beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
+        case .leaving(let departure) where stage.isLeavingPermanently:
+            if departure.needsRemoval(mesh: mesh) {
+                // If a removal is under way after all, this machine detects it and joins again.
+                enter(.restarting(departure.cluster, departure.role), at: now)
+            } else {
+                enter(
+                    .archivingData(generation: departure.cluster.generation, reason: reason),
+                    at: now)
+            }
         case .retired:
             // Archiving also finishes an interrupted leave, and then removes its marker.
-            enter(
-                .archivingData(
-                    generation: mesh.founding.generation, reason: "an operator ran `cluster rejoin`"
-                ), at: now)
+            enter(.archivingData(generation: mesh.founding.generation, reason: reason), at: now)
         case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
             .leaving, .alarmed, .revoked:
             throw .notInside

@@ -80,7 +80,7 @@ struct Lifecycle: Sendable {
             if case .starting = stage { stage = .inspecting }
         }
         if let wait = notBefore, wait <= now.boot { notBefore = nil }
-        followOwnRevocation(mesh: mesh, at: now, into: &actions)
+        applyOwnRevocation(mesh: mesh, at: now, into: &actions)
         admissions.expire(at: now.boot)
         advanceMove(mesh: mesh, at: now, random: &random, into: &actions)
         switch stage {
@@ -112,7 +112,7 @@ struct Lifecycle: Sendable {
         }
     }
 
-    private mutating func followOwnRevocation(
+    private mutating func applyOwnRevocation(
         mesh: MeshView, at now: Now, into actions: inout [ClusterAction]
     ) {
         let isRevoked = mesh.revoked.contains(mesh.configuration.node)

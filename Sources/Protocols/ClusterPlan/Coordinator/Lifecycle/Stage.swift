@@ -24,6 +24,10 @@ enum Stage: Hashable, Sendable {
 
     var isAlarmed: Bool { if case .alarmed = self { true } else { false } }
 
+    var isLeavingPermanently: Bool {
+        if case .leaving(let departure) = self { departure.rejoinReason == nil } else { false }
+    }
+
     /// The role of the data on this machine, including data that is not part of the cluster yet.
     var role: DatastoreRole? {
         switch self {

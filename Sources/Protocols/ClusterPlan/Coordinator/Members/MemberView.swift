@@ -160,7 +160,8 @@ struct MemberView {
             .min()
     }
 
-    private var readyServersMembers: [DatastoreMember]? {
+    /// The member list of another server that is alive and ready.
+    var readyServersMembers: [DatastoreMember]? {
         trustedServers(among: memberPublishers.filter(isOtherReadyServer)).first
             .flatMap { mesh.memberFacts[$0]?.members }
     }
