@@ -47,6 +47,27 @@ struct DiagnosisTests {
             ])
     }
 
+    @Test("Only a machine that has left the cluster is advised to rejoin")
+    func leftCluster() throws {
+        var details = Diagnosis.NodeDetails()
+        details.clusterEntry = Remedy(.run(.clusterRejoin, on: .thisMachine))
+        let fix = try finding(.clusterLeft, in: diagnosis(details: details)).fix
+        #expect(fix?.contains("cluster rejoin") == true)
+        details.clusterEntry = Remedy(.configure(.automaticRole, on: .thisMachine))
+        let codes = try diagnosis(details: details).report.findings.map(\.code)
+        #expect(!codes.contains(DoctorCode.clusterLeft.rawValue))
+    }
+
+    @Test("A rejected route gets advice for its cause", arguments: [false, true])
+    func rejectedRoute(isDenied: Bool) throws {
+        var details = Diagnosis.NodeDetails()
+        details.deniedRoutes = isDenied ? ["192.0.2.0/24"] : []
+        let route =
+            #", "routes": [{"network": "192.0.2.0/24", "state": "refused", "offeredBy": []}]"#
+        let fix = try finding(.routeRejected, in: diagnosis(route, details: details)).fix
+        #expect(fix?.contains("access apply") == isDenied)
+    }
+
     @Test("Advice to extend a list keeps its current values")
     func lists() throws {
         var details = Diagnosis.NodeDetails()

@@ -23,17 +23,15 @@ extension Diagnosis {
     }
 
     var proxyFindings: [Diagnostic] {
-        guard let proxy = status.proxy else { return [] }
+        guard var proxy = status.proxy else { return [] }
         let lost = proxy.forwards.filter { forward in
             !names.contains { name in
                 name.name == forward.host || name.name.hasPrefix("\(forward.host).")
                     || name.addresses.contains(forward.host)
             }
         }
-        let working = proxy.words.filter { words in
-            !lost.contains { words.hasPrefix("\($0.listen) ") }
-        }
-        return working.map { Diagnostic(.proxyActive, .good, $0) }
+        proxy.forwards.removeAll(where: lost.contains)
+        return proxy.words.map { Diagnostic(.proxyActive, .good, $0) }
             + lost.map {
                 Diagnostic(
                     .forwardUnknownHost, .note,

@@ -18,7 +18,13 @@ extension Diagnosis {
     private func summary(_ cluster: ClusterModel) -> Diagnostic? {
         let reason = cluster.reason.map { $0.isEmpty ? "" : ": \($0)" } ?? ""
         switch cluster.phase {
-        case .none: return nil
+        case .none:
+            // A machine that is not configured for a cluster needs no advice.
+            guard let entry = details?.clusterEntry,
+                case .run(.clusterRejoin, _)? = entry.steps.first?.action
+            else { return nil }
+            return Diagnostic(
+                .clusterLeft, .note, "this machine has left the cluster", remedy: entry)
         case .ready, .joined:
             let servers = counted(cluster.members?.count ?? 0, "server")
             let agents = counted(cluster.agents?.count ?? 0, "agent")

@@ -20,7 +20,7 @@ extension Diagnosis {
                     .routeUnused, .note, route.words,
                     fix: "on each node that needs this route, `edgevpn-swift doctor` prints the "
                         + "command that accepts it")
-            case .refused where route.reason == RouteModel.deniedReason:
+            case .refused where details?.deniedRoutes.contains(route.network) == true:
                 Diagnostic(
                     .routeRejected, .note, route.words,
                     fix: "list \(route.network) under networks in the policy file, with its router "

@@ -11,6 +11,8 @@ package struct Diagnosis: Sendable {
         package var warnings: [Diagnostic] = []
         /// See ``NodeStatus/bootstrap``.
         var bootstrap: Diagnostic?
+        /// See ``NodeStatus/clusterEntry``.
+        package var clusterEntry: Remedy = Remedy()
         /// See ``NodeStatus/accessFindings``.
         var accessFindings: [Diagnostic] = []
         var exitRemedy: Remedy = Remedy()
@@ -18,6 +20,8 @@ package struct Diagnosis: Sendable {
         /// The values of `--peer` and `--accept-routes`.
         package var peers: [String] = []
         package var acceptedRoutes: [String] = []
+        /// The subnets whose routers the access policy does not allow.
+        package var deniedRoutes: [String] = []
         package var hasInterface: Bool = true
         package var ingress: IngressIntent?
         var dnsUpstreams: [DNSUpstream] = []

@@ -39,11 +39,13 @@ extension RunningNode {
         var details = Diagnosis.NodeDetails()
         details.warnings = status.problems
         details.bootstrap = status.bootstrap
+        details.clusterEntry = status.clusterEntry
         details.accessFindings = status.accessFindings
         details.contact = status.contact
         details.exitRemedy = status.exit?.remedy ?? Remedy()
         details.peers = options.peers.map(\.description)
         details.acceptedRoutes = options.acceptedNetworks.map(\.description)
+        details.deniedRoutes = status.routes.filter { $0.state == .denied }.map { "\($0.network)" }
         details.hasInterface = options.interfaceName != nil
         details.ingress = await runtime.read { IngressIntent(options, $0) }
         details.clusterPorts = options.clusterPorts

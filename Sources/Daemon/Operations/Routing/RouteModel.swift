@@ -33,8 +33,6 @@ package struct RouteModel: Codable, Hashable, Sendable {
     /// DNS servers in the subnet, as `SUFFIX=ADDRESS:PORT`.
     package var resolvers: [String]?
 
-    static let deniedReason = "the access policy does not allow its router to advertise it"
-
     /// - Parameter names: hostnames by node ID.
     init(_ route: RouteStatus, names: [NodeID: String]) {
         let name = { (machine: NodeID) in names[machine] ?? machine.short }
@@ -50,7 +48,9 @@ package struct RouteModel: Codable, Hashable, Sendable {
         case .carried(let machine): (state, carrier) = (.accepted, name(machine))
         case .unreached: state = .unreached
         case .refused(let text): (state, reason) = (.refused, text)
-        case .denied: (state, reason) = (.refused, Self.deniedReason)
+        case .denied:
+            state = .refused
+            reason = "the access policy does not allow its router to advertise it"
         case .notAccepted: state = .ignored
         }
     }

@@ -143,6 +143,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case clusterHealthy = "cluster-healthy"
     case clusterRefused = "cluster-refused"
     case clusterPending = "cluster-pending"
+    case clusterLeft = "cluster-left"
     case clusterPortsOpen = "cluster-ports-open"
     case clusterPortsClosed = "cluster-ports-closed"
 
@@ -198,7 +199,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .externalAddress:
             "dht"
         case .servicePublished, .serviceUnready, .servicesUnwatched, .serviceLimit: "services"
-        case .clusterHealthy, .clusterRefused, .clusterPending, .clusterPortsOpen,
+        case .clusterHealthy, .clusterRefused, .clusterPending, .clusterLeft, .clusterPortsOpen,
             .clusterPortsClosed:
             "cluster"
         case .otherEtcd: "etcd"

@@ -60,7 +60,7 @@ package struct NodeStatus: Sendable {
     /// Why there is no cluster yet. Set together with the cluster's findings.
     package var bootstrap: Diagnostic?
     /// Empty if this machine runs a datastore. Set together with the cluster's findings.
-    var clusterEntry: Remedy = Remedy()
+    package var clusterEntry: Remedy = Remedy()
     /// The findings about the access policy and pending nodes. Set together with the cluster's.
     package var accessFindings: [Diagnostic] = []
     /// Set together with the cluster's findings.
