@@ -201,7 +201,7 @@ import Testing
         let again = machine.ask(.restartExisting())
         #expect(
             again == .startFailed(.removed, reason: "this member was removed from the cluster"))
-        #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
+        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
         #expect(access(machine.scratch.path + "/data/server", F_OK) != 0)
     }
 
@@ -251,7 +251,7 @@ import Testing
         let data = machine.scratch.path + "/data"
         if afterCrash { run(["/bin/mv", data + "/agent", data + "/agent.fencing"]) }
 
-        #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
+        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
         for name in kept { #expect(machine.text("data/" + name) == name) }
         for (directory, name) in moved {
             #expect(!machine.has("data/\(directory)/\(name)"))
@@ -273,7 +273,7 @@ import Testing
         machine.put("etc/config.yaml", "data-dir: \(machine.scratch.path)/elsewhere\n")
         #expect(machine.ask(.inspect) == .inspected(.foreign(caHash: .zero)))
         #expect("\(String(describing: machine.found()))".contains("foundingFailed"))
-        #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
+        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
         #expect(machine.has(file) && !machine.has("etc/config.yaml.d") && !machine.has("calls"))
     }
 
@@ -343,7 +343,7 @@ import Testing
         #expect(report.contains("`disable`") && report.contains("zzz.yaml"), "\(report)")
         let late = "etc/config.yaml.d/zz-edgevpn-agent.yaml"
         #expect(machine.text(late).contains("\nflannel-backend: []\n"))
-        #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
+        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
         #expect(!machine.has(late), "the machine may become a server")
     }
 

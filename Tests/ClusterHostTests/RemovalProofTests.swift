@@ -170,7 +170,7 @@ struct RemovalProofTests {
     @Test("Moving data aside logs the new location and the reason")
     func dataIsMovedWithALogLine() {
         let server = Server()
-        #expect(server.ask(.setAside(generation: 1, reason: "the reason")) == .asideSet)
+        #expect(server.ask(.setAside(generation: 1, reason: "the reason")) == .dataSetAside)
         #expect(server.log.text.contains(server.scratch.path + "/cluster.fenced-g1"))
         #expect(server.log.text.hasSuffix(": the reason"))
     }

@@ -11,7 +11,7 @@ struct BlockedLeaveTests {
         mesh.forgetsStates = true
         mesh.foundByNode0()
         let isComplete = mesh.run(for: .seconds(600)) { $0.isComplete(servers: servers, agents: 1) }
-        try #require(isComplete, "\(mesh.story)")
+        try #require(isComplete, "\(mesh.stateDescription)")
         mesh.wait(90)
         return mesh
     }
@@ -22,7 +22,7 @@ struct BlockedLeaveTests {
 
     private func expectToRetire(_ index: Int, in mesh: inout SimulatedMesh) {
         let hasLeft = mesh.run(for: .seconds(120)) { $0.hosts[index].local == .retired }
-        #expect(hasLeft, "\(mesh.story)")
+        #expect(hasLeft, "\(mesh.stateDescription)")
     }
 
     /// Server 0 is leaving, and server 2 went down before the removal.
@@ -127,11 +127,11 @@ struct BlockedLeaveTests {
         } else {
             #expect(RejoinTests().rejoin(0, in: &mesh) == nil)
         }
-        #expect(mesh.run(for: .seconds(30)) { $0.isReady(0) }, "\(mesh.story)")
+        #expect(mesh.run(for: .seconds(30)) { $0.isReady(0) }, "\(mesh.stateDescription)")
         mesh.wait(5)
         mesh.restart(2)
         mesh.wait(120)
-        #expect(mesh.isComplete(servers: 3, agents: 1), "\(mesh.story)")
+        #expect(mesh.isComplete(servers: 3, agents: 1), "\(mesh.stateDescription)")
         #expect(mesh.hosts[0].setAside.isEmpty && mesh.findings(1).isEmpty)
     }
 
@@ -142,6 +142,6 @@ struct BlockedLeaveTests {
         mesh.run(for: .seconds(60)) { $0.history.last?.command == .retire(generation: 1) }
         #expect(RejoinTests().rejoin(0, in: &mesh) == nil)
         let isBack = mesh.run(for: .seconds(120)) { $0.isReady(0) && $0.store.members.count == 3 }
-        #expect(isBack && mesh.violations == [], "\(mesh.story)")
+        #expect(isBack && mesh.violations == [], "\(mesh.stateDescription)")
     }
 }

@@ -17,10 +17,10 @@ struct CoordinatorTests {
         mesh.longestDelay = .seconds(2)
         mesh.foundByNode0()
         let formed = mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 2) }
-        #expect(formed, "\(mesh.story)")
+        #expect(formed, "\(mesh.stateDescription)")
         // Late duplicates must change nothing.
         mesh.run(for: .seconds(120)) { _ in false }
-        #expect(mesh.isComplete(servers: 3, agents: 2), "\(mesh.story)")
+        #expect(mesh.isComplete(servers: 3, agents: 2), "\(mesh.stateDescription)")
         #expect(mesh.violations == [])
         #expect(mesh.grants.values.allSatisfy { $0 == 1 }, "a repeated request was granted again")
     }
@@ -42,7 +42,7 @@ struct CoordinatorTests {
             mesh.restart(victim)
         }
         let formed = mesh.run(for: .seconds(1200)) { $0.isComplete(servers: 3, agents: 2) }
-        #expect(formed, "\(mesh.story)")
+        #expect(formed, "\(mesh.stateDescription)")
         #expect(mesh.violations == [])
     }
 
@@ -72,7 +72,7 @@ struct CoordinatorTests {
         mesh.restart(1)
         mesh.run(for: .seconds(300)) { _ in false }
         #expect(mesh.grants.count == 2)
-        #expect(mesh.isComplete(servers: 1, agents: 1), "\(mesh.story)")
+        #expect(mesh.isComplete(servers: 1, agents: 1), "\(mesh.stateDescription)")
     }
 
     @Test("A node can join a ready cluster while the founder is down")
@@ -84,7 +84,7 @@ struct CoordinatorTests {
         mesh.crash(0, withProcess: true)
         mesh.restart(4)
         let joined = mesh.run(for: .seconds(300)) { $0.view(4).phase == .joined }
-        #expect(joined, "\(mesh.story)")
+        #expect(joined, "\(mesh.stateDescription)")
         #expect(mesh.view(4).role == .agent)
         #expect(mesh.violations == [])
     }
@@ -211,7 +211,7 @@ struct CoordinatorTests {
         mesh.restart(0)
         #expect(mesh.run(for: .seconds(60)) { $0.hosts[0].setAside == [1] })
         #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
-        #expect(mesh.violations == [], "\(mesh.story)")
+        #expect(mesh.violations == [], "\(mesh.stateDescription)")
     }
 
     /// The other nodes' facts were rolled back too, and arrive again only after a delay.
@@ -228,7 +228,7 @@ struct CoordinatorTests {
         mesh.tell(0, facts)
         #expect(mesh.run(for: .seconds(60)) { $0.hosts[0].setAside == [1] })
         #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
-        #expect(mesh.violations == [], "\(mesh.story)")
+        #expect(mesh.violations == [], "\(mesh.stateDescription)")
     }
 
     /// The start was persisted, but the machine crashed before creating any data. Consensus still
@@ -283,7 +283,7 @@ struct CoordinatorTests {
         mesh.crash(1)
         mesh.restart(2)
         let joined = mesh.run(for: .seconds(600)) { $0.view(2).phase == .joined }
-        #expect(joined, "\(mesh.story)")
+        #expect(joined, "\(mesh.stateDescription)")
         #expect(mesh.view(2).role == .server)
         #expect(mesh.violations == [])
     }
@@ -298,7 +298,7 @@ struct CoordinatorTests {
         mesh.foundByNode0()
         // Once all server slots are taken, the broken machines join as agents.
         let formed = mesh.run(for: .seconds(1200)) { $0.isComplete(servers: 3, agents: 2) }
-        #expect(formed, "\(mesh.story)")
+        #expect(formed, "\(mesh.stateDescription)")
         #expect(mesh.violations == [])
     }
 
@@ -342,7 +342,7 @@ struct CoordinatorTests {
         mesh.nodes[1].isBusy = false
         #expect(
             mesh.run(for: .seconds(400)) { $0.isComplete(servers: 2, agents: 0) },
-            "\(mesh.story)")
+            "\(mesh.stateDescription)")
     }
 
     @Test("A slow bootstrap may run until its deadline")

@@ -27,7 +27,7 @@ struct FoundingRetryTests {
         mesh.run(for: .seconds(20)) { _ in false }
         mesh.now = deadline
         mesh.certify(starting(deadline + .seconds(60)), owner: 0)
-        #expect(mesh.run(for: .seconds(50)) { $0.foundingReady != nil }, "\(mesh.story)")
+        #expect(mesh.run(for: .seconds(50)) { $0.foundingReady != nil }, "\(mesh.stateDescription)")
         #expect(starts(mesh) == 2)
         #expect(!mesh.nodes[0].coordinator.view.reason.contains("a slow disk"))
     }

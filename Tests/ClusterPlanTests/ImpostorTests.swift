@@ -17,11 +17,11 @@ import Testing
         mesh.wait(15)
         mesh.apply(4) { try? $0.rejoin(at: $1, random: &$2, into: &$3) }
         mesh.wait(60)
-        #expect(mesh.hosts[4].setAside == [1] && mesh.view(4).isServing, "\(mesh.story)")
+        #expect(mesh.hosts[4].setAside == [1] && mesh.view(4).isServing, "\(mesh.stateDescription)")
         #expect(mesh.view(0).agents.map(\.node) == [3, 4].map(mesh.node))
         #expect(LeavingTests().leave(&mesh, 4) == nil)
         mesh.wait(30)
-        #expect(mesh.hosts[4].local == .retired, "\(mesh.story)")
+        #expect(mesh.hosts[4].local == .retired, "\(mesh.stateDescription)")
     }
 
     @Test("A server that joins after the impostor learns the agent's ID from the other servers")

@@ -28,7 +28,7 @@ import Testing
         mesh.admissionDelay = .seconds(12)
         mesh.foundByNode0()
         let isFormed = mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 1) }
-        #expect(isFormed, "\(mesh.story)")
+        #expect(isFormed, "\(mesh.stateDescription)")
     }
 
     @Test("A joiner does not fall back to the member lists of removed servers")

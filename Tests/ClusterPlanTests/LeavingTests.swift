@@ -32,7 +32,7 @@ struct LeavingTests {
         let left = mesh.run(for: .seconds(600)) { mesh in
             mesh.hosts[leaver].local == .retired && mesh.store.members.count == 2
         }
-        #expect(left, "\(mesh.story)")
+        #expect(left, "\(mesh.stateDescription)")
         mesh.crash(leaver, withProcess: true)
         mesh.restart(leaver)
         mesh.run(for: .seconds(300)) { _ in false }
@@ -92,14 +92,14 @@ struct LeavingTests {
         #expect(remove(&mesh, mesh.name(2), at: 1) == nil)
         #expect(remove(&mesh, "n4", at: 1) == nil)
         let replaced = mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) }
-        #expect(replaced, "\(mesh.story)")
+        #expect(replaced, "\(mesh.stateDescription)")
         #expect(mesh.view(3).role == .server)
         #expect(remove(&mesh, "n2", at: 1) == .unknown)
 
         // The dead server returns, finds its slot taken and joins as an agent.
         mesh.restart(2)
         let back = mesh.run(for: .seconds(900)) { $0.isComplete(servers: 3, agents: 1) }
-        #expect(back, "\(mesh.story)")
+        #expect(back, "\(mesh.stateDescription)")
         #expect(mesh.view(2).role == .agent)
         #expect(mesh.violations == [])
     }
@@ -114,7 +114,7 @@ struct LeavingTests {
             mesh.view(0).reason.contains("this mesh did not bootstrap")
                 && mesh.view(0).members.count == 1
         }
-        #expect(told, "\(mesh.story)")
+        #expect(told, "\(mesh.stateDescription)")
         #expect(mesh.view(1).phase == .alarm)
         #expect(mesh.alarms.count >= 2)
 
@@ -122,7 +122,7 @@ struct LeavingTests {
         mesh.crash(1)
         mesh.restart(1)
         let joined = mesh.run(for: .seconds(300)) { $0.isComplete(servers: 2, agents: 0) }
-        #expect(joined, "\(mesh.story)")
+        #expect(joined, "\(mesh.stateDescription)")
         #expect(!mesh.view(0).reason.contains("did not bootstrap"), "\(mesh.view(0).reason)")
     }
 }

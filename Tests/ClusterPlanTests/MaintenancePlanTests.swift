@@ -59,8 +59,8 @@ import Testing
             ("an agent", report { ($0.newestSnapshot, $0.since) = (nil, nil) }, []),
             ("the clock says 1970", report { $0.newestSnapshot = now + 9 * day }, []),
         ]
-        for (story, report, problems) in cases {
-            #expect(report.findings(at: now, host: "n1").map(\.text) == problems, "\(story)")
+        for (label, report, problems) in cases {
+            #expect(report.findings(at: now, host: "n1").map(\.text) == problems, "\(label)")
         }
     }
 

@@ -41,10 +41,10 @@ struct ReadinessTests {
             mesh.isReady(2) || mesh.view(2).isServing
                 || mesh.nodes[0].coordinator.readyServers.contains(mesh.node(2))
         }
-        #expect(!wasReady, "\(mesh.story)")
+        #expect(!wasReady, "\(mesh.stateDescription)")
         #expect(mesh.findings(2).map(\.code) == ["starting"])
         mesh.hosts[2].isSlow = false
-        #expect(mesh.run(for: .seconds(10)) { $0.isReady(2) }, "\(mesh.story)")
+        #expect(mesh.run(for: .seconds(10)) { $0.isReady(2) }, "\(mesh.stateDescription)")
     }
 
     @Test("A removed server is not ready until it has joined again")
@@ -55,7 +55,8 @@ struct ReadinessTests {
         mesh.run(for: .seconds(20)) { _ in false }
         mesh.restart(2)
         #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) })
-        #expect(mesh.store.member(named: mesh.name(2))?.isLearner == false, "\(mesh.story)")
+        #expect(
+            mesh.store.member(named: mesh.name(2))?.isLearner == false, "\(mesh.stateDescription)")
     }
 
     @Test("A server whose API responds without listing it is not ready")
@@ -64,7 +65,7 @@ struct ReadinessTests {
         let name = mesh.name(2)
         mesh.store.members.removeAll { $0.name == name }
         mesh.run(for: .seconds(20)) { _ in false }
-        #expect(mesh.findings(2).first?.code == "not-a-member", "\(mesh.story)")
+        #expect(mesh.findings(2).first?.code == "not-a-member", "\(mesh.stateDescription)")
         #expect(!mesh.isReady(2))
     }
 
@@ -85,9 +86,9 @@ struct ReadinessTests {
             let isWrong = mesh.run(for: .seconds(50)) { mesh in
                 advisesDestruction(mesh) || advice(mesh, index).contains("n0")
             }
-            #expect(!isWrong, "\(advice(mesh, index))\n\(mesh.story)")
+            #expect(!isWrong, "\(advice(mesh, index))\n\(mesh.stateDescription)")
         }
-        #expect((1...4).allSatisfy { mesh.isReady($0) }, "\(mesh.story)")
+        #expect((1...4).allSatisfy { mesh.isReady($0) }, "\(mesh.stateDescription)")
     }
 
     @Test("A server that restarts alone advises a restore later, without the current servers")

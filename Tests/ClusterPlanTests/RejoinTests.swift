@@ -29,10 +29,10 @@ struct RejoinTests {
         (mesh.lossPercent, mesh.duplicatePercent) = (20, 20)
         let server = seed % 3
         restart(server, with: .dataLost, in: &mesh)
-        #expect(mesh.run(for: .seconds(300)) { $0.isReady(server) }, "\(mesh.story)")
+        #expect(mesh.run(for: .seconds(300)) { $0.isReady(server) }, "\(mesh.stateDescription)")
         // A late copy of the request to leave must not remove the new member.
         mesh.run(for: .seconds(120)) { _ in false }
-        #expect(mesh.isReady(server) && mesh.store.members.count == 3, "\(mesh.story)")
+        #expect(mesh.isReady(server) && mesh.store.members.count == 3, "\(mesh.stateDescription)")
         #expect(mesh.hosts[server].setAside == [1])
         #expect(mesh.violations == [])
     }
@@ -46,7 +46,7 @@ struct RejoinTests {
         #expect(rejoin(2, in: &mesh) == .noQuorum)
         #expect(!mesh.findings(2).contains { $0.remedy.text.contains("cluster rejoin") })
         mesh.restart(1)
-        #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) }, "\(mesh.story)")
+        #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) }, "\(mesh.stateDescription)")
     }
 
     @Test("A server starts again with its data if the quorum is lost before its removal")
@@ -54,7 +54,9 @@ struct RejoinTests {
         var mesh = SimulatedMesh.threeServers()
         #expect(rejoin(2, in: &mesh) == nil)
         mesh.crash(1, withProcess: true)
-        #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) && $0.isReady(0) }, "\(mesh.story)")
+        #expect(
+            mesh.run(for: .seconds(120)) { $0.isReady(2) && $0.isReady(0) },
+            "\(mesh.stateDescription)")
         #expect(mesh.hosts[2].setAside.isEmpty)
     }
 
@@ -68,7 +70,7 @@ struct RejoinTests {
         let hasRejoined = mesh.run(for: .seconds(300)) { mesh in
             (1...2).allSatisfy { mesh.hosts[$0].setAside == [1] && mesh.isReady($0) }
         }
-        #expect(hasRejoined, "\(mesh.story)")
+        #expect(hasRejoined, "\(mesh.stateDescription)")
     }
 
     @Test("The only server never archives its data, and advises restoring a snapshot")
@@ -100,7 +102,7 @@ struct RejoinTests {
         #expect(findings.allSatisfy { $0.text.contains("bad data") })
         #expect(rejoin(2, in: &mesh) == nil)
         #expect(!mesh.isReady(2))
-        #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) }, "\(mesh.story)")
+        #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) }, "\(mesh.stateDescription)")
         #expect(mesh.hosts[2].setAside == [1] && mesh.violations == [])
     }
 }

@@ -33,7 +33,7 @@ struct RenameTests {
             mesh.isComplete(servers: 3, agents: 0)
                 && !mesh.store.members.contains { $0.id == previous }
         }
-        #expect(rejoined, "\(mesh.story)")
+        #expect(rejoined, "\(mesh.stateDescription)")
     }
 
     @Test("A new machine with a renamed server's previous hostname does not replace that server")
@@ -45,7 +45,8 @@ struct RenameTests {
         mesh.crash(2, withProcess: true)
         mesh.restart(3)
         rename(&mesh, [2: "shed", 3: "n2"])
-        #expect(mesh.run(for: .seconds(600)) { $0.view(3).role == .agent }, "\(mesh.story)")
+        #expect(
+            mesh.run(for: .seconds(600)) { $0.view(3).role == .agent }, "\(mesh.stateDescription)")
         let admissions = mesh.history.compactMap { entry -> Admission? in
             guard case .admit(let admission) = entry.command else { return nil }
             return admission
@@ -79,6 +80,7 @@ struct RenameTests {
         #expect(leaving.remove(&mesh, mesh.name(3), at: 1) == .alive(mesh.name(3)))
         #expect(leaving.remove(&mesh, "n2", at: 1) == .unknown)
         #expect(leaving.remove(&mesh, "shed", at: 1) == nil)
-        #expect(mesh.run(for: .seconds(60)) { $0.store.members.count == 2 }, "\(mesh.story)")
+        #expect(
+            mesh.run(for: .seconds(60)) { $0.store.members.count == 2 }, "\(mesh.stateDescription)")
     }
 }

@@ -20,7 +20,8 @@ struct ResetTests {
         #expect(failed)
         mesh.hosts[1].isBroken = false
         mesh.resetAndFound(by: 1)
-        #expect(mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.story)")
+        #expect(
+            mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.stateDescription)")
     }
 
     @Test("A reset interrupts a join")
@@ -33,7 +34,8 @@ struct ResetTests {
         // The command hangs until it is stopped.
         mesh.nodes[1].life += 1
         mesh.resetAndFound(by: 1)
-        #expect(mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.story)")
+        #expect(
+            mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.stateDescription)")
         #expect(mesh.hosts[1].setAside == [1])
     }
 
@@ -49,6 +51,8 @@ struct ResetTests {
         #expect(!mesh.run(for: .seconds(60)) { $0.hosts[1].local == .retired })
         mesh.restart(0)
         mesh.resetAndFound(by: 0)
-        #expect(mesh.run(for: .seconds(60)) { $0.hosts[1].local == .retired }, "\(mesh.story)")
+        #expect(
+            mesh.run(for: .seconds(60)) { $0.hosts[1].local == .retired },
+            "\(mesh.stateDescription)")
     }
 }

@@ -46,10 +46,10 @@ private let cluster = ClusterIdentity(
             (order(2, .stop), note(1, .resetting, of: 2), .ignore, "in the middle of its reset"),
             (order(2, .restored), note(1, .resetting, of: 2), .join, "somebody else finished"),
         ]
-        for (order, note, step, story) in cases {
+        for (order, note, step, label) in cases {
             let found = RestoreStep.next(
                 order, of: node(1), note: note, node: node(2), cluster: cluster)
-            #expect(found == step, "\(story)")
+            #expect(found == step, "\(label)")
         }
     }
 

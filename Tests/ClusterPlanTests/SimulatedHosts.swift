@@ -127,7 +127,7 @@ extension SimulatedMesh {
             hosts[index].local = .none
             hosts[index].memberID = 0
             hosts[index].isPromoted = false
-            return .asideSet
+            return .dataSetAside
         case .makeRequest(let identity):
             return .requestMade(Array(("request of " + identity.name).utf8))
         case .admit(let admission): return admit(admission, on: index)

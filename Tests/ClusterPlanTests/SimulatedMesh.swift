@@ -392,7 +392,7 @@ struct SimulatedMesh {
             }
     }
 
-    var story: String {
+    var stateDescription: String {
         let lines = nodes.indices.map { index in
             let view = view(index)
             return "n\(index)\(nodes[index].isUp ? "" : " (down)"): \(view.phase) "

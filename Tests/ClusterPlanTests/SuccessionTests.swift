@@ -16,7 +16,7 @@ struct SuccessionTests {
         let isComplete = mesh.run(for: .seconds(600)) {
             $0.isComplete(servers: 3, agents: roles.count - 3)
         }
-        try #require(isComplete, "\(mesh.story)")
+        try #require(isComplete, "\(mesh.stateDescription)")
         return mesh
     }
 
@@ -33,7 +33,7 @@ struct SuccessionTests {
                 && mesh.store.members.allSatisfy { $0.isStarted && !$0.isLearner }
                 && mesh.view(0).agents.count == 2
         }
-        #expect(isReplaced, "\(mesh.story)")
+        #expect(isReplaced, "\(mesh.stateDescription)")
         #expect(mesh.view(3).role == .server, "the one with the lowest id")
         #expect(mesh.view(4).role == .agent && mesh.view(5).role == .agent)
         // No other agent is promoted.
@@ -76,22 +76,22 @@ struct SuccessionTests {
         mesh.hosts[2].isBrokenAsAgent = true
         mesh.foundByNode0()
         let stuck = { (mesh: SimulatedMesh) in
-            [0, 1].allSatisfy { judge in
-                mesh.nodes[judge].coordinator.evidence(at: mesh.now).findings.contains {
+            [0, 1].allSatisfy { observer in
+                mesh.nodes[observer].coordinator.evidence(at: mesh.now).findings.contains {
                     $0.issue == .joinFails(.startFails) && $0.name == "n2" && !$0.isOwn
                 }
             }
         }
         let isSeen = mesh.run(for: .seconds(300), until: stuck)
-        #expect(isSeen, "\(mesh.story)")
+        #expect(isSeen, "\(mesh.stateDescription)")
         mesh.hosts[2].isBrokenAsAgent = false
-        let isWell = mesh.run(for: .seconds(600)) { mesh in
+        let isHealthy = mesh.run(for: .seconds(600)) { mesh in
             mesh.view(2).role == .agent
-                && (0...2).allSatisfy { judge in
-                    !mesh.nodes[judge].coordinator.evidence(at: mesh.now).findings
+                && (0...2).allSatisfy { observer in
+                    !mesh.nodes[observer].coordinator.evidence(at: mesh.now).findings
                         .contains { $0.level > .note }
                 }
         }
-        #expect(isWell, "\(mesh.story)")
+        #expect(isHealthy, "\(mesh.stateDescription)")
     }
 }

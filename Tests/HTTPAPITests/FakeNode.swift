@@ -21,8 +21,8 @@ actor FakeNode {
 
     fileprivate func delete(_ path: [String]) { entries.removeAll { [$0.bucket, $0.key] == path } }
 
-    nonisolated var routes: Routes {
-        Routes([
+    nonisolated var routes: APIRoutes {
+        APIRoutes([
             Endpoint(Greet.self, on: self), Endpoint(Ping.self, on: self),
             Endpoint(List.self, on: self), Endpoint(Write.self, on: self),
             Endpoint(Delete.self, on: self),

@@ -120,7 +120,7 @@ struct ServerTests {
     func rejectsOversizedBody() async throws {
         try await withDirectory { directory in
             try await serving(.unix(path: "\(directory)/api.sock")) { client in
-                let body = [UInt8](repeating: 0x20, count: Routes.bodyLimit + 1)
+                let body = [UInt8](repeating: 0x20, count: APIRoutes.bodyLimit + 1)
                 let answer = try? await client.send(
                     APIRequest(method: "PUT", target: "/v1/ledger/a/b", body: body))
                 #expect(answer == nil || answer?.status == 400)

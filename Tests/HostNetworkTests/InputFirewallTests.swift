@@ -67,9 +67,9 @@ import Testing
             ("one port only", "drop", [#"iifname "edgevpn0" tcp dport 22 accept"#], missing),
             ("another interface", "drop", [#"iifname "edgevpn01" accept"#], missing),
         ]
-        for (story, policy, rules, remedies) in cases {
+        for (label, policy, rules, remedies) in cases {
             let text = table("inet filter", policy: policy, rules)
-            #expect(ruleset(nftables: text).remedies == remedies, "\(story)")
+            #expect(ruleset(nftables: text).remedies == remedies, "\(label)")
         }
     }
 
@@ -120,13 +120,13 @@ import Testing
                 ["firewall-cmd --zone=trusted --change-interface=edgevpn0"]
             ),
         ]
-        for (story, lines, remedies) in cases {
+        for (label, lines, remedies) in cases {
             let ruleset = Advice {
                 $0.read(iptables: lines.joined(separator: "\n"), program: "iptables")
             }
-            #expect(ruleset.remedies == remedies, "\(story)")
+            #expect(ruleset.remedies == remedies, "\(label)")
             let deletions = ruleset.removals.filter { $0.contains("-D") }
-            #expect(deletions.count == (story == "accepted by us" ? 1 : 0), "\(story)")
+            #expect(deletions.count == (label == "accepted by us" ? 1 : 0), "\(label)")
         }
     }
 

@@ -35,8 +35,8 @@ func rows(_ text: String) -> [String] {
         let peers: [PeerModel] = try model(
             #"[{"id": "bb", "hostname": "be\u001b[2Jta", "state": "alive", "relay": "gamma"}]"#)
         let pipe = TextLayout(isTerminal: false)
-        #expect(rows(PeerTable(pipe).text(peers)).count == 2)
-        let text = PeerTable(pipe, isVerbose: true).text(peers)
+        #expect(rows(PeerListing(pipe).text(peers)).count == 2)
+        let text = PeerListing(pipe, isVerbose: true).text(peers)
         #expect(text.contains("via gamma") && !text.contains("\u{1B}"))
     }
 

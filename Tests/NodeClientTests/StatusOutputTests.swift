@@ -58,10 +58,10 @@ struct StatusOutputTests {
         let left = (1...9).map { peer("job\($0)", "left", #", "lastSeenSeconds": 5"#) }
         let dead = peer("gamma", "dead", #", "lastSeenSeconds": 9000"#)
         let peers = try status(left + [dead, peer("beta", "alive", direct)]).peers
-        let lines = rows(PeerTable(pipe).text(peers))
+        let lines = rows(PeerListing(pipe).text(peers))
         #expect(lines.count == 4 && lines[2].hasSuffix("gamma 10.158.162.197 dead - seen 2 h ago"))
         #expect(lines.last == "not listed: 9 left; run `edgevpn-swift peers --all`")
-        #expect(rows(PeerTable(pipe, showsAll: true).text(peers)).count == 12)
+        #expect(rows(PeerListing(pipe, showsAll: true).text(peers)).count == 12)
     }
 
     @Test("status of 500 machines fits a screen and lists the one that failed")
@@ -78,7 +78,7 @@ struct StatusOutputTests {
         let model = try status([peer(name, "suspect", direct), peer("beta", "alive", direct)])
         for text in [
             StatusText.text(model, terminal, isVerbose: true),
-            PeerTable(terminal, isVerbose: true).text(model.peers),
+            PeerListing(terminal, isVerbose: true).text(model.peers),
         ] {
             #expect(text.split(separator: "\n").allSatisfy { $0.count <= 80 }, "\(text)")
             #expect(text.contains(name))

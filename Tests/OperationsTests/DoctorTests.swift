@@ -8,7 +8,7 @@ import Testing
 @Suite("The doctor operation")
 struct DoctorTests {
     /// Returns the codes that `doctor` reports for a node that serves `routes`.
-    private func codes(from routes: Routes) async throws -> [String] {
+    private func codes(from routes: APIRoutes) async throws -> [String] {
         let path = NSTemporaryDirectory() + "doctor-\(UUID().uuidString.prefix(8))"
         defer { try? FileManager.default.removeItem(atPath: path) }
         let server = try await APIServer.bind(to: .unix(path: "\(path)/api.sock"))
@@ -25,11 +25,11 @@ struct DoctorTests {
     @Test("A node that lacks the route gets the same findings, and a note to restart it")
     func earlierRelease() async throws {
         try await withNode(names: .off) { node in
-            let current = try await codes(from: Routes(on: node.running))
+            let current = try await codes(from: APIRoutes(on: node.running))
             #expect(current.contains("no-peers") && current.contains("dns-off"), "\(current)")
             #expect(!current.contains("node-outdated"))
             let earlier = try await codes(
-                from: Routes(TestNode.operations.map { Endpoint($0, on: node.running) }))
+                from: APIRoutes(TestNode.operations.map { Endpoint($0, on: node.running) }))
             #expect(earlier.sorted() == (current + ["node-outdated"]).sorted())
         }
     }

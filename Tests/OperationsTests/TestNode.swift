@@ -28,7 +28,7 @@ struct TestNode {
 
     /// Sends a request to the API.
     func ask(_ method: String, _ target: String, _ body: String = "") async -> APIResponse {
-        await Routes(on: running).respond(
+        await APIRoutes(on: running).respond(
             to: APIRequest(method: method, target: target, body: Array(body.utf8)))
     }
 }

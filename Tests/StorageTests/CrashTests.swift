@@ -81,11 +81,11 @@ struct CrashTests {
                 log = Log()
                 Self.storeThree(disk, log)
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 let register = try Self.openRegister(disk)
                 let seen = Self.number(in: register)
-                #expect(seen >= log.acknowledged && seen <= log.attempted, "\(story)")
-                if seen > 0 { #expect(register.value == value(seen), "\(story)") }
+                #expect(seen >= log.acknowledged && seen <= log.attempted, "\(crashPoint)")
+                if seen > 0 { #expect(register.value == value(seen), "\(crashPoint)") }
             })
     }
 
@@ -101,11 +101,11 @@ struct CrashTests {
                 log = Log()
                 Self.storeThree(disk, log)
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 guard known.insert([disk.fingerprint, UInt64(log.acknowledged)]).inserted else {
                     return
                 }
-                disks.append((disk, log.acknowledged, story))
+                disks.append((disk, log.acknowledged, crashPoint))
             })
         for (disk, acknowledged, first) in disks {
             let second = Log()
@@ -118,9 +118,9 @@ struct CrashTests {
                 },
                 from: { disk.afterKill() },
                 survivals: [.none, .all, .some(seed: 1), .some(seed: 2)],
-                examine: { disk, story in
+                examine: { disk, crashPoint in
                     let seen = Self.number(in: try Self.openRegister(disk))
-                    #expect(seen >= second.acknowledged, "\(first), then \(story)")
+                    #expect(seen >= second.acknowledged, "\(first), then \(crashPoint)")
                 })
         }
     }
@@ -161,17 +161,17 @@ struct CrashTests {
                     acknowledged = start + 3
                 }
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 let (ledger, recovery) = try Self.openLedger(disk)
                 let count = recovery.records.count
-                #expect(count >= acknowledged, "\(story)")
-                #expect(recovery.records == Array(all.prefix(count)), "\(story)")
+                #expect(count >= acknowledged, "\(crashPoint)")
+                #expect(recovery.records == Array(all.prefix(count)), "\(crashPoint)")
                 // Records that were read may have been acted on, so they must be durable.
                 let reread = try Self.openLedger(disk.afterPowerCut(.none)).recovery
-                #expect(reread.records == recovery.records, "\(story)")
+                #expect(reread.records == recovery.records, "\(crashPoint)")
                 try ledger.append([value(100)])
                 let again = try Self.openLedger(disk.afterPowerCut(.none)).recovery
-                #expect(again.records == recovery.records + [value(100)], "\(story)")
+                #expect(again.records == recovery.records + [value(100)], "\(crashPoint)")
                 #expect(again.truncatedBytes == 0)
             })
     }
@@ -193,9 +193,9 @@ struct CrashTests {
                 try? Self.openLedger(disk).file.append(old)
                 return disk.afterPowerCut(.none)
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 let found = try Self.openLedger(disk).recovery.records
-                #expect(found == new || (found == old && !isDone), "\(story)")
+                #expect(found == new || (found == old && !isDone), "\(crashPoint)")
             })
     }
 
@@ -236,9 +236,9 @@ struct CrashTests {
                     acknowledged = next
                 }
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 let found = try file(disk).load().map { Int($0.payload[0]) } ?? 0
-                #expect(found >= acknowledged && found <= attempted, "\(story)")
+                #expect(found >= acknowledged && found <= attempted, "\(crashPoint)")
             })
     }
 
@@ -257,17 +257,17 @@ struct CrashTests {
                     signingSeed: SecretBytes(seed), tunnelSecret: SecretBytes(tunnel))
                 isMade = (try? IdentityFile.create(secrets, in: directory)) != nil
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 let directory = try StateDirectory(location, fileSystem: disk)
                 let found = try IdentityFile.load(in: directory)
-                #expect(found != nil || !isMade, "\(story)")
+                #expect(found != nil || !isMade, "\(crashPoint)")
                 if let found {
-                    #expect(found.signingSeed.exposedCopy() == seed.bytes, "\(story)")
-                    #expect(found.tunnelSecret.exposedCopy() == tunnel.bytes, "\(story)")
+                    #expect(found.signingSeed.exposedCopy() == seed.bytes, "\(crashPoint)")
+                    #expect(found.tunnelSecret.exposedCopy() == tunnel.bytes, "\(crashPoint)")
                     // An identity that was loaded once must be durable.
                     let next = try StateDirectory(
                         location, fileSystem: disk.afterPowerCut(.none))
-                    #expect(try IdentityFile.load(in: next) != nil, "\(story)")
+                    #expect(try IdentityFile.load(in: next) != nil, "\(crashPoint)")
                 }
             })
     }

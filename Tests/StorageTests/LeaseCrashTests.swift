@@ -71,13 +71,13 @@ struct LeaseCrashTests {
                 guard var voterRun = try? VoterRun(disk) else { return }
                 observed = (try? voterRun.elect(1)) ?? 0
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 var voterRun = try VoterRun(disk)
                 let second = try voterRun.elect(2) ?? 0
-                #expect(second > observed, "\(story)")
+                #expect(second > observed, "\(crashPoint)")
                 var next = try VoterRun(disk.afterPowerCut(.none))
                 let third = try next.elect(3) ?? 0
-                #expect(third > second, "\(story), and again")
+                #expect(third > second, "\(crashPoint), and again")
             })
     }
 
@@ -94,10 +94,10 @@ struct LeaseCrashTests {
             },
             from: { before.afterPowerCut(.none) },
             survivals: [.none, .all, .some(seed: 1), .some(seed: 2), .some(seed: 3)],
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 var voterRun = try VoterRun(disk)
-                let second = try #require(try voterRun.elect(3, generation: 2), "\(story)")
-                #expect(second > old && second >> 31 == 1, "\(story)")
+                let second = try #require(try voterRun.elect(3, generation: 2), "\(crashPoint)")
+                #expect(second > old && second >> 31 == 1, "\(crashPoint)")
             })
     }
 

@@ -72,15 +72,15 @@ struct TornWriteTests {
                 if (try? register.store(value(2))) != nil { acknowledged = 2 }
             },
             from: { known.afterPowerCut(.none) },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 disks += 1
                 let register = try Self.openRegister(disk)
                 let seen = register.value.map { Int($0[0]) } ?? 0
-                #expect(seen >= acknowledged && register.value == value(seen), "\(story)")
+                #expect(seen >= acknowledged && register.value == value(seen), "\(crashPoint)")
                 // The next start must read the same value.
                 guard disks % 16 == 0 else { return }
                 let again = try Self.openRegister(disk.afterPowerCut(.none))
-                #expect(again.value == value(seen), "\(story)")
+                #expect(again.value == value(seen), "\(crashPoint)")
             })
         print("\(disks) torn registers")
         #expect(disks > 4 * 2 * (4096 + 256))
@@ -109,16 +109,16 @@ struct TornWriteTests {
                 isDone = (try? ledger.append(new)) != nil
             },
             from: { known.afterPowerCut(.none) },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 disks += 1
                 let (ledger, recovery) = try Self.openLedger(disk)
                 let count = recovery.records.count
-                #expect(count >= (isDone ? 4 : 1), "\(story)")
-                #expect(recovery.records == Array((old + new).prefix(count)), "\(story)")
+                #expect(count >= (isDone ? 4 : 1), "\(crashPoint)")
+                #expect(recovery.records == Array((old + new).prefix(count)), "\(crashPoint)")
                 guard disks % 16 == 0 else { return }
                 try ledger.append([[9]])
                 let again = try Self.openLedger(disk.afterPowerCut(.none)).recovery
-                #expect(again.records == recovery.records + [[9]], "\(story)")
+                #expect(again.records == recovery.records + [[9]], "\(crashPoint)")
             })
         print("\(disks) torn ledgers")
         #expect(disks > 4000)

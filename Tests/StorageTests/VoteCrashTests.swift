@@ -150,7 +150,7 @@ struct VoteCrashTests {
                 before = ResponseLog()
                 try? Self.runProposers(disk, from: 1, &before)
             },
-            examine: { disk, story in
+            examine: { disk, crashPoint in
                 disks += 1
                 var observed = before
                 do {
@@ -161,7 +161,7 @@ struct VoteCrashTests {
                     refused += 1
                 }
                 votes += observed.votes
-                #expect(observed.problems.isEmpty, "\(story): \(observed.problems)")
+                #expect(observed.problems.isEmpty, "\(crashPoint): \(observed.problems)")
             })
         print("\(disks) disks, \(refused) refused, \(votes) answers")
         #expect(disks > 500)

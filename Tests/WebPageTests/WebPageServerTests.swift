@@ -13,7 +13,7 @@ struct WebPageServerTests {
     ) {
         let ip = host.flatMap { IPAddress("127.0.0.\($0)") }
         let url = try await server.createLogin(
-            .full, at: ip.map { SocketAddress(ip: $0, port: port) }, api: Routes([]))
+            .full, at: ip.map { SocketAddress(ip: $0, port: port) }, api: APIRoutes([]))
         let parts = try #require(url.wholeMatch(of: #/http://(127\.[\d.:]+)/\#login=(\S{32})/#))
         return (try #require(APIAddress(String(parts.1))), String(parts.2))
     }

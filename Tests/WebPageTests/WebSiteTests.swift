@@ -15,7 +15,7 @@ final class TestSite: Sendable {
     private let state = State()
 
     init() {
-        let api = Routes([
+        let api = APIRoutes([
             Endpoint("GET /v1/status") { _ in APIResponse(EmptyAnswer()) },
             Endpoint("POST /v1/guests") { [state] _ in
                 state.writes.withLock { $0 += 1 }
@@ -66,7 +66,7 @@ struct WebSiteTests {
     @Test("An unused login and an idle session expire")
     func unusedGrantsExpire() async throws {
         let (code, token) = (test.site.createLogin(.full), try await test.logIn())
-        test.advance(max(SessionTable.loginLifetime, SessionTable.idleLifetime))
+        test.advance(max(BrowserSessions.loginLifetime, BrowserSessions.idleLifetime))
         #expect(await test.redeem(code) == nil)
         #expect(await test.send(token: token).status == 401)
     }
@@ -103,13 +103,13 @@ struct WebSiteTests {
     func sessionsAreBounded() async throws {
         let (full, unused) = (try await test.logIn(), test.site.createLogin(.full))
         var tokens: [String] = []
-        for _ in 0..<2 * SessionTable.limit {
+        for _ in 0..<2 * BrowserSessions.limit {
             test.advance(.seconds(1))
             tokens.append(try await test.logIn(.readOnly))
         }
         for (index, token) in tokens.enumerated() {
             #expect(
-                await test.send(token: token).status == (index < SessionTable.limit ? 401 : 200))
+                await test.send(token: token).status == (index < BrowserSessions.limit ? 401 : 200))
         }
         #expect(await test.send(token: full).status == 200)
         #expect(await test.redeem(unused) != nil)
@@ -158,7 +158,7 @@ struct WebSiteTests {
     @Test("A table is in use until its last login or session has expired")
     func tableInUse() {
         let start = BootInstant(nanoseconds: 0)
-        var table = SessionTable()
+        var table = BrowserSessions()
         table.addLogin("code", access: .full, at: start)
         #expect(table.isInUse(at: start + .seconds(599)))
         #expect(!table.isInUse(at: start + .seconds(600)))

@@ -15,7 +15,7 @@ extension ClusterExecutor {
         executor.execute(.setAside(generation: generation ?? 0, reason: "this machine is a copy"))
         defer { executor.shutDown() }
         for await report in reports {
-            if report == .asideSet { return }
+            if report == .dataSetAside { return }
             if case .failed(let reason) = report { throw HostFailure(reason) }
         }
         throw HostFailure("interrupted")

@@ -139,7 +139,7 @@ struct APIListener: Sendable {
 /// Runs the API as a service that shuts down with the others.
 struct APIService: Service {
     let listener: APIListener
-    let routes: Routes
+    let routes: APIRoutes
 
     func run() async throws {
         defer { listener.removeSocket() }

@@ -95,7 +95,7 @@ package struct AssembledNode: Sendable {
             SettingsController($0, service, launched: config, logger: logger)
         }
         node.settings = self.settings
-        let routes = Routes(on: node)
+        let routes = APIRoutes(on: node)
         services.append(CallService(node, logger: logger))
         if let settings = self.settings {
             services.append(SettingsService(controller: settings, runtime: service.runtime))

@@ -191,7 +191,7 @@ extension RootHelper {
     private func wait<Value: Sendable>(
         _ body: @escaping @Sendable () async throws -> Value
     ) throws -> Value {
-        let outcome = Outcome<Value>()
+        let outcome = PendingResult<Value>()
         Task {
             do {
                 let value = try await body()
@@ -206,7 +206,7 @@ extension RootHelper {
     }
 }
 
-private final class Outcome<Value: Sendable>: Sendable {
+private final class PendingResult<Value: Sendable>: Sendable {
     let result: Mutex<Result<Value, any Error>> = Mutex(.failure(HelperFailure.rejected))
     let arrival = DispatchSemaphore(value: 0)
 }

@@ -167,9 +167,9 @@ package struct DNSRoute: Hashable, Sendable {
 
 /// The DNS clients that are allowed in addition to this machine and the mesh.
 package struct AllowedDNSClients: Hashable, Sendable {
-    let clients: [DNSClient]
+    let clients: [DNSClientRule]
 
-    init(_ clients: [DNSClient]) {
+    init(_ clients: [DNSClientRule]) {
         self.clients = clients
     }
 
@@ -180,7 +180,7 @@ package struct AllowedDNSClients: Hashable, Sendable {
     package static let usual = AllowedDNSClients([.containers])
 }
 
-enum DNSClient: Hashable, Sendable {
+enum DNSClientRule: Hashable, Sendable {
     case none
     case containers
     case network(IPPrefix)

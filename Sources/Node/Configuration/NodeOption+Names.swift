@@ -39,7 +39,7 @@ extension NodeOption {
         "Allow DNS queries from these clients, in addition to this machine and the mesh: "
             + "a subnet, containers (on this machine) or none. Can be repeated. "
             + "(default: containers)",
-        takes: "a subnet such as 192.168.7.0/24, containers or none", DNSClient.init
+        takes: "a subnet such as 192.168.7.0/24, containers or none", DNSClientRule.init
     ) { $0.dnsClients = AllowedDNSClients($1) }
     .settable(by: .policy)
 

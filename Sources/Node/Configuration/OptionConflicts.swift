@@ -179,7 +179,7 @@ struct OptionConflicts {
         }
     }
 
-    private mutating func checkNames(_ clients: [DNSClient]) {
+    private mutating func checkNames(_ clients: [DNSClientRule]) {
         if clients.contains(.none), clients.count > 1 {
             addError(
                 .dnsClient, "none cannot be combined with other values",

@@ -67,8 +67,8 @@ extension Node {
     }
 
     /// The state that address and DNS decisions depend on.
-    var mesh: MeshView {
-        MeshView(members: members, cluster: cluster, guests: guests, services: services)
+    var mesh: RecordInputs {
+        RecordInputs(members: members, cluster: cluster, guests: guests, services: services)
     }
 
     // MARK: - Startup and timers

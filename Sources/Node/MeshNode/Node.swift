@@ -178,7 +178,7 @@ package struct Node {
             routes.forwardable = families
         case .host(let report):
             cluster.stepCoordinator(.report(report), &context)
-            if report == .asideSet {
+            if report == .dataSetAside {
                 records.resetClaimPriority(mesh, &context)
                 cluster.stepFounding(.datastoreFenced, &context)
             }

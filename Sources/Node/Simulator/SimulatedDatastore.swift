@@ -117,7 +117,7 @@ package struct SimulatedDatastores {
             (self[node].pause, self[node].hasOutdatedToken) = (nil, false)
             data = .none
             isRunning = false
-            return .asideSet
+            return .dataSetAside
         case .makeRequest(let identity):
             return .requestMade(identity.node.bytes.bytes)
         case .admit(let admission):

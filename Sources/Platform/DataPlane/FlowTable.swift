@@ -2,7 +2,7 @@ import Glibc
 
 /// Consecutive packets of one TCP connection or UDP flow, coalesced for a single write to the
 /// interface.
-struct Flow: BitwiseCopyable {
+struct CoalescedFlow: BitwiseCopyable {
     /// The first packet, whose headers become those of the coalesced packet.
     var head: UnsafeMutablePointer<UInt8>
     var isIPv6: Bool
@@ -32,7 +32,7 @@ struct FlowTable: ~Copyable {
     /// segments (UDP_MAX_SEGMENTS, 64 before Linux 6.9).
     static let vectorsPerFlow = 65
 
-    let flows: UnsafeMutablePointer<Flow>
+    let flows: UnsafeMutablePointer<CoalescedFlow>
     private let vectors: UnsafeMutablePointer<iovec>
     private let headers: UnsafeMutablePointer<UInt8>
     private(set) var count = 0
@@ -85,7 +85,7 @@ struct FlowTable: ~Copyable {
 
     /// Adds a flow with one packet. The table must not be full.
     @inline(__always)
-    mutating func append(_ flow: Flow) {
+    mutating func append(_ flow: CoalescedFlow) {
         (flows + count).initialize(to: flow)
         let vectors = vectors(count)
         vectors[0] = iovec(iov_base: header(count), iov_len: VirtioHeader.count)

@@ -67,7 +67,7 @@ extension PacketWorker {
         if flows.count == FlowTable.capacity { writeFlows() }
         let isPushed = flags & TransportProtocol.push != 0
         flows.append(
-            Flow(
+            CoalescedFlow(
                 head: packet, isIPv6: isIPv6, isTCP: isTCP, transport: transport,
                 headerCount: header, segmentSize: payload, total: count,
                 nextSequence: isTCP
@@ -190,7 +190,7 @@ extension PacketWorker {
     /// Rewrites the first packet's headers for the coalesced packet.
     @inline(__always)
     private func finish(
-        _ flow: UnsafeMutablePointer<Flow>, _ header: UnsafeMutablePointer<UInt8>
+        _ flow: UnsafeMutablePointer<CoalescedFlow>, _ header: UnsafeMutablePointer<UInt8>
     ) {
         let head = flow.pointee.head
         let transport = flow.pointee.transport
@@ -214,7 +214,7 @@ extension PacketWorker {
 
     /// Sets the length fields in the first packet's headers for a packet of `total` bytes.
     @inline(__always)
-    func writeLengths(_ flow: UnsafeMutablePointer<Flow>, total: Int) {
+    func writeLengths(_ flow: UnsafeMutablePointer<CoalescedFlow>, total: Int) {
         let head = flow.pointee.head
         let transport = flow.pointee.transport
         if flow.pointee.isIPv6 {

@@ -27,7 +27,7 @@ extension PacketWorker {
 
     /// Restores the first packet's original headers. Only the last packet of a flow can have PSH
     /// set.
-    private func restoreHead(_ flow: UnsafeMutablePointer<Flow>) {
+    private func restoreHead(_ flow: UnsafeMutablePointer<CoalescedFlow>) {
         let head = flow.pointee.head
         let transport = flow.pointee.transport
         let isTCP = flow.pointee.isTCP

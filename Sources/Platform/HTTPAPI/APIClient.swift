@@ -163,7 +163,8 @@ package struct APIClient: Sendable {
         if let bearer { headers.add(name: "authorization", value: "Bearer \(bearer)") }
         let head = HTTPRequestHead(
             version: .http1_1, method: HTTPMethod(rawValue: request.method),
-            uri: (machine.map { Routes.machinePrefix + percentEncode($0) } ?? "") + request.target,
+            uri: (machine.map { APIRoutes.machinePrefix + percentEncode($0) } ?? "")
+                + request.target,
             headers: headers)
         return [.head(head), .body(.byteBuffer(ByteBuffer(bytes: request.body))), .end(nil)]
     }

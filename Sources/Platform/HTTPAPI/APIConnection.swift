@@ -48,7 +48,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
             head = received
             body = []
         case .body(let buffer):
-            let limit = Routes.bodyLimit(for: head?.uri ?? "")
+            let limit = APIRoutes.bodyLimit(for: head?.uri ?? "")
             guard body.count + buffer.readableBytes <= limit else {
                 let failure = APIError(
                     .invalid, "the request body is larger than \(limit) bytes",

@@ -123,7 +123,7 @@ package struct APIServer: Sendable {
     }
 
     /// Serves until the task is cancelled, then closes.
-    package func run(_ routes: Routes) async throws {
+    package func run(_ routes: APIRoutes) async throws {
         try await serve { await answer($0, routes) }
     }
 
@@ -155,7 +155,7 @@ package struct APIServer: Sendable {
         try await group.shutdownGracefully()
     }
 
-    private func answer(_ exchange: APIExchange, _ routes: Routes) async -> APIResponse {
+    private func answer(_ exchange: APIExchange, _ routes: APIRoutes) async -> APIResponse {
         let user: UInt32? =
             if case .unix = address { await exchange.connection.channel.peerUser() } else { nil }
         let request = exchange.request

@@ -78,7 +78,7 @@ extension ResolvedPolicy {
     /// Rejects everything that it does not understand: a skipped field could be a restriction.
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         guard bytes.count <= PolicyLimits.size else { throw .field("size") }
-        var input = PolicyReader(reader: ByteReader(bytes))
+        var input = PolicyDecoder(reader: ByteReader(bytes))
         guard try input.reader.readByte() == Self.layoutVersion else {
             throw .field("layout version")
         }
@@ -235,7 +235,7 @@ private struct PolicyWriter {
     }
 }
 
-private struct PolicyReader {
+private struct PolicyDecoder {
     var reader: ByteReader
     var names: [String] = []
     var keys: [Bytes32] = []

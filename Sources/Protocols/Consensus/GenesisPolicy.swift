@@ -99,7 +99,7 @@ package struct GenesisPolicy: Hashable, Sendable {
 }
 
 /// A validation error in a policy, with a suggested fix.
-package struct PolicyProblem: Error, Hashable, Sendable, CustomStringConvertible {
+package struct GenesisPolicyProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// The affected option of `token new`.
     package let option: String
     package let text: String
@@ -109,10 +109,10 @@ package struct PolicyProblem: Error, Hashable, Sendable, CustomStringConvertible
 
 extension GenesisPolicy {
     /// All validation errors; empty if the policy is valid.
-    package var problems: [PolicyProblem] {
-        var found: [PolicyProblem] = []
+    package var problems: [GenesisPolicyProblem] {
+        var found: [GenesisPolicyProblem] = []
         func refuse(_ option: String, _ text: String) {
-            found.append(PolicyProblem(option: option, text: text))
+            found.append(GenesisPolicyProblem(option: option, text: text))
         }
         let limit = Self.voterLimitMaximum
         let countIsUsable = (1...limit).contains(voterLimit)

@@ -157,7 +157,7 @@ extension DHTNode {
 /// A read-only node sets `ro` in its queries and sends no responses. After a while it starts to
 /// respond on probation, or immediately if an interface has a public address or the observed one. A
 /// query from an address that this node never contacted proves that it is reachable.
-struct Reachability: Sendable {
+struct InboundReachability: Sendable {
     private var phase: Phase
     private var known: [IPAddress: BootInstant] = [:]
     private(set) var local: Set<IPAddress> = []

@@ -24,7 +24,7 @@ package struct DHTNode: Sendable {
     var pacer: QueryPacer
     var votes = AddressVotes()
     var externalAddress: [IPFamily: SocketAddress] = [:]
-    var reachability: Reachability
+    var reachability: InboundReachability
     var roundTrip = RoundTripEstimate()
     var storageSupport = StorageSupportTracker()
     var sizes: [IPFamily: SizeEstimate] = [:]
@@ -55,7 +55,7 @@ package struct DHTNode: Sendable {
         tokens = WriteTokens(at: now, random: &random)
         limiter = QueryLimiter(rules: rules)
         pacer = QueryPacer(rules: rules)
-        reachability = Reachability(rules: rules, at: now)
+        reachability = InboundReachability(rules: rules, at: now)
         upkeep = DHTMaintenance(at: now)
     }
 

@@ -24,7 +24,7 @@ package actor WebPageServer {
     ///
     /// - Parameter requested: `nil` for a free port on loopback.
     /// - Parameter api: the routes that the session may call.
-    package func createLogin(_ access: WebAccess, at requested: SocketAddress?, api: Routes)
+    package func createLogin(_ access: WebAccess, at requested: SocketAddress?, api: APIRoutes)
         async throws(APIError) -> String
     {
         let listener: Listener
@@ -53,7 +53,7 @@ package actor WebPageServer {
         await closeAll()
     }
 
-    private func listen(at requested: SocketAddress?, api: Routes) async throws(APIError)
+    private func listen(at requested: SocketAddress?, api: APIRoutes) async throws(APIError)
         -> Listener
     {
         let server = try await Self.bind(requested)

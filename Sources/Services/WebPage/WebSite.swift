@@ -35,12 +35,12 @@ package final class WebSite: Sendable {
         let access: WebAccess
     }
 
-    private let api: Routes
+    private let api: APIRoutes
     private let now: @Sendable () -> BootInstant
-    private let sessions = Mutex(SessionTable())
+    private let sessions = Mutex(BrowserSessions())
 
     /// - Parameter api: the routes that a session may call.
-    package init(api: Routes, now: @escaping @Sendable () -> BootInstant) {
+    package init(api: APIRoutes, now: @escaping @Sendable () -> BootInstant) {
         self.api = api
         self.now = now
     }

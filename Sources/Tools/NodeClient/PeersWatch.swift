@@ -6,10 +6,10 @@ import ProcessSupport
 /// Refreshes the peer list until interrupted.
 package struct PeersWatch {
     let client: APIClient
-    let table: PeerTable
+    let table: PeerListing
     let json: Bool
 
-    package init(client: APIClient, table: PeerTable, json: Bool) {
+    package init(client: APIClient, table: PeerListing, json: Bool) {
         self.client = client
         self.table = table
         self.json = json

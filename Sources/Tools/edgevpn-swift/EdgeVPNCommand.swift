@@ -57,7 +57,8 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Membership",
                 subcommands: [
                     InviteCommand.self, AdmitCommand.self, RevokeCommand.self, ForgetCommand.self,
-                    AuditCommand.self, AdminCommand.self, RotateCommand.self, WithdrawCommand.self,
+                    AuditCommand.self, AdminKeyCommand.self, RotateCommand.self,
+                    WithdrawCommand.self,
                 ]),
             CommandGroup(
                 name: "Cluster",

@@ -53,7 +53,7 @@ struct PeersCommand: AsyncParsableCommand {
             let nodes = try await client.trust().pending
             return try output.show(nodes) { pendingTable(nodes) }
         }
-        let table = PeerTable(.standardOutput, showsAll: all, isVerbose: verbose)
+        let table = PeerListing(.standardOutput, showsAll: all, isVerbose: verbose)
         if watch {
             return try await PeersWatch(client: client, table: table, json: output.json).run()
         }

@@ -46,7 +46,7 @@ struct Daemon {
         let server = try await APIServer.bind(to: .tcp(Listener.api.address))
         server.admit(bearer: Self.bearer)
         Self.keepRunning { try await service.run() }
-        Self.keepRunning { try await server.run(Routes(on: node)) }
+        Self.keepRunning { try await server.run(APIRoutes(on: node)) }
         // The node responds only once it is listening.
         _ = await runtime.status()
     }

@@ -26,10 +26,10 @@ import Testing
                     durations.append(try await boot.settle())
                     try boot.expectOneFounding()
                 } catch {
-                    let story = boot.story.joined(separator: "\n")
-                    throw LabFailure("boot \(seed): \(error)\n\(story)")
+                    let events = boot.events.joined(separator: "\n")
+                    throw LabFailure("boot \(seed): \(error)\n\(events)")
                 }
-                print("boot \(seed): \(boot.story.joined(separator: ", "))")
+                print("boot \(seed): \(boot.events.joined(separator: ", "))")
             }
         }
         report("one cluster after the last mishap of a first boot", durations)
@@ -39,7 +39,7 @@ import Testing
 /// One first boot with random faults.
 struct FaultyFirstBoot {
     let cluster: ClusterLab
-    private(set) var story: [String] = []
+    private(set) var events: [String] = []
     private var random: SplitMixGenerator
     /// The wall clock of each machine's daemon; K3s itself has the right time.
     private let clocks: [WrongClock?]
@@ -58,12 +58,12 @@ struct FaultyFirstBoot {
         }
         self.random = random
         let names = years.map { $0 == 0 ? "now" : $0 == 86_400 ? "1970" : "2038" }
-        story.append("clocks \(names.joined(separator: " "))")
+        events.append("clocks \(names.joined(separator: " "))")
     }
 
     mutating func play() async throws {
         let order = cluster.nodes.shuffled(using: &random)
-        story.append("order \(order.map(\.name).joined(separator: " "))")
+        events.append("order \(order.map(\.name).joined(separator: " "))")
         for node in order {
             try start(node)
             try await pause(upTo: 1_500)
@@ -92,7 +92,7 @@ struct FaultyFirstBoot {
     private mutating func split() async throws {
         let count = Int.random(in: 1...4, using: &random)
         let away = Array(cluster.nodes.shuffled(using: &random).prefix(count))
-        story.append("split \(away.map(\.name).joined(separator: " "))")
+        events.append("split \(away.map(\.name).joined(separator: " "))")
         try await cluster.split(away)
         try await pause(upTo: 15_000)
         try await cluster.heal(away)
@@ -100,7 +100,7 @@ struct FaultyFirstBoot {
 
     private mutating func killDaemon() async throws {
         guard let node = cluster.nodes.randomElement(using: &random) else { return }
-        story.append("kill the daemon of \(node.name)")
+        events.append("kill the daemon of \(node.name)")
         node.daemon?.send(SIGKILL)
         try await node.daemon?.end(within: .seconds(5))
         try await pause(upTo: 3_000)
@@ -109,7 +109,7 @@ struct FaultyFirstBoot {
 
     private mutating func killMachine() async throws {
         guard let node = cluster.nodes.randomElement(using: &random) else { return }
-        story.append("kill \(node.name)")
+        events.append("kill \(node.name)")
         node.killAllProcesses()
         try await node.daemon?.end(within: .seconds(5))
         try await pause(upTo: 3_000)
@@ -131,7 +131,7 @@ struct FaultyFirstBoot {
         let founders = cluster.nodes.filter {
             $0.log.contains("this node is bootstrapping the cluster")
         }
-        #expect(founders.count == 1, "\(founders.map(\.name)) founded: \(story)")
+        #expect(founders.count == 1, "\(founders.map(\.name)) founded: \(events)")
         var authorities: Set<String> = []
         for node in cluster.nodes {
             let names = try FileManager.default.contentsOfDirectory(atPath: node.k3sData)
@@ -142,6 +142,6 @@ struct FaultyFirstBoot {
             #expect(!node.log.contains("cannot be preloaded"), "the clock is not wrong")
             #expect(!node.text(of: node.dropIn).contains("cluster-init"), "\(node.name)")
         }
-        #expect(authorities.count == 1, "\(authorities.count) clusters: \(story)")
+        #expect(authorities.count == 1, "\(authorities.count) clusters: \(events)")
     }
 }

@@ -100,7 +100,7 @@ final class ClusterLab {
     }
 
     /// Returns each node's status, for failure messages.
-    func story(_ nodes: [ClusterNode]? = nil) async -> String {
+    func stateDescription(_ nodes: [ClusterNode]? = nil) async -> String {
         var lines: [String] = []
         for node in nodes ?? self.nodes {
             let status = try? await node.status()
@@ -134,7 +134,7 @@ final class ClusterLab {
                 return true
             }
         } catch {
-            throw LabFailure("\(error)\n\(await story())")
+            throw LabFailure("\(error)\n\(await stateDescription())")
         }
         return statuses
     }

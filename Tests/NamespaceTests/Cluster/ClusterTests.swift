@@ -15,14 +15,14 @@ import Testing
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"]
         ) { cluster in
-            let story = try await ClusterScenario(founding: cluster)
-            try await story.expectLogsReplay()
-            try await story.agentsUseTheDatastore()
-            try await story.expectNoSecretLeaks()
-            try await story.datastoreOutlivesTheDaemon()
-            try await story.killLeaderMachine()
-            try await story.killAllMachines()
-            try await story.wipeFounder()
+            let scenario = try await ClusterScenario(founding: cluster)
+            try await scenario.expectLogsReplay()
+            try await scenario.agentsUseTheDatastore()
+            try await scenario.expectNoSecretLeaks()
+            try await scenario.datastoreOutlivesTheDaemon()
+            try await scenario.killLeaderMachine()
+            try await scenario.killAllMachines()
+            try await scenario.wipeFounder()
         }
     }
 

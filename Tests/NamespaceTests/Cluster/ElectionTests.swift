@@ -25,7 +25,7 @@ import Testing
                 }
             } catch {
                 throw LabFailure(
-                    "\(error)\n\(try campaign.progress())\n\(await cluster.story())")
+                    "\(error)\n\(try campaign.progress())\n\(await cluster.stateDescription())")
             }
             let entries = try campaign.entries()
             for (earlier, later) in zip(entries, entries.dropFirst()) {
@@ -35,7 +35,7 @@ import Testing
             let numbers = Set(entries.map(\.number)).count
             #expect(numbers > campaign.changes)
             print("\(campaign.kills) kills, \(numbers) elections, \(entries.count) lines of work")
-            print(campaign.story.joined(separator: ", "))
+            print(campaign.events.joined(separator: ", "))
         }
     }
 
@@ -139,7 +139,7 @@ private struct ElectionFaultRun {
     private(set) var kills = 0
     /// The number of kills that forced a new election.
     private(set) var changes = 0
-    private(set) var story: [String] = []
+    private(set) var events: [String] = []
     private var random: SplitMixGenerator
     private var candidates: [String: LabProcess] = [:]
 
@@ -172,7 +172,7 @@ private struct ElectionFaultRun {
                 return true
             }
         } catch {
-            throw LabFailure("\(error)\n\(await cluster.story())")
+            throw LabFailure("\(error)\n\(await cluster.stateDescription())")
         }
         for node in cluster.nodes { candidates[node.name] = try node.leased("elect", script) }
     }
@@ -189,25 +189,25 @@ private struct ElectionFaultRun {
             away = Array(
                 cluster.nodes.shuffled(using: &random)
                     .prefix(Int.random(in: 1...2, using: &random)))
-            story.append("split \(away.map(\.name).joined(separator: " "))")
+            events.append("split \(away.map(\.name).joined(separator: " "))")
             try await cluster.split(away)
         }
         let begin = ContinuousClock.now
         var mayGoOn = false
         switch Int.random(in: 0..<3, using: &random) {
         case 0:
-            story.append("kill elect on \(node.name)")
+            events.append("kill elect on \(node.name)")
             candidates[node.name]?.send(SIGKILL)
             try await candidates[node.name]?.end(within: .seconds(5))
         case 1:
             // Without its daemon, the command stops its job before the lease expires, unless a
             // restarted daemon regains the lease first.
             mayGoOn = true
-            story.append("kill the daemon of \(node.name)")
+            events.append("kill the daemon of \(node.name)")
             node.daemon?.send(SIGKILL)
             try await node.daemon?.end(within: .seconds(5))
         default:
-            story.append("kill \(node.name)")
+            events.append("kill \(node.name)")
             node.killAllProcesses()
             try await node.daemon?.end(within: .seconds(5))
             try await candidates[node.name]?.end(within: .seconds(5))
@@ -243,7 +243,7 @@ private struct ElectionFaultRun {
     func progress() throws -> String {
         let work = try entries().suffix(3).map { "\($0.name) works under \($0.number)" }
         let lines = try entries().count
-        return (story + work + ["\(lines) lines of work"]).joined(separator: "\n")
+        return (events + work + ["\(lines) lines of work"]).joined(separator: "\n")
     }
 
     private func holder(after number: UInt64?) async throws -> Entry {

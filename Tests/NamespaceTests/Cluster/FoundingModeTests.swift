@@ -34,8 +34,8 @@ import Testing
             try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
 
             let node = cluster.nodes[1]
-            let story = try await node.ask(["cluster", "explain"])
-            #expect(story.output.contains("The decision is final"), "\(story.output)")
+            let explanation = try await node.ask(["cluster", "explain"])
+            #expect(explanation.output.contains("The decision is final"), "\(explanation.output)")
             let hasty = try await node.ask(["cluster", "reset", "--admin-key", cluster.adminKey])
             #expect(hasty.status == 3 && node.datastore() != nil, "\(hasty.output)")
             #expect(try await node.ask(["cluster", "takeover"]).status == 3)

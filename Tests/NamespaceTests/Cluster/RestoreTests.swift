@@ -104,8 +104,8 @@ import Testing
             #expect(far.status == 3 && far.output.contains("one minor version"), "\(far.output)")
             let before = nodes.map { $0.text(of: "\($0.directory)/bin/k3s") }
             let done = try await server.upgrade(to: next)
-            let story = await cluster.story()
-            #expect(done.status == 0, "\(done.output)\n\(story)")
+            let state = await cluster.stateDescription()
+            #expect(done.status == 0, "\(done.output)\n\(state)")
             let kubelets = try await server.kubectl([
                 "get", "nodes", "--no-headers", "-o",
                 "custom-columns=V:.status.nodeInfo.kubeletVersion",

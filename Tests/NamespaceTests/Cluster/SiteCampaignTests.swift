@@ -15,8 +15,8 @@ import Testing
     func wipedFounderRejoins() async throws {
         for number in 1...setting("SITE_WIPES", default: 1) {
             try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-                let story = try await ClusterScenario(founding: cluster)
-                try await story.wipeFounder()
+                let scenario = try await ClusterScenario(founding: cluster)
+                try await scenario.wipeFounder()
             }
             print("wipe \(number): the founder joined")
         }
@@ -25,11 +25,11 @@ import Testing
     @Test("The cluster keeps its members, addresses and roles across power cuts")
     func clusterSurvivesPowerCuts() async throws {
         try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-            let story = try await ClusterScenario(founding: cluster)
+            let scenario = try await ClusterScenario(founding: cluster)
             // This also writes the key that must survive each power cut.
-            try await story.killLeaderMachine()
+            try await scenario.killLeaderMachine()
             for number in 1...setting("SITE_POWER_CUTS", default: 2) {
-                try await story.killAllMachines()
+                try await scenario.killAllMachines()
                 print("power cut \(number): nothing changed")
             }
         }
@@ -38,9 +38,9 @@ import Testing
     @Test("The cluster survives repeated loss of the etcd leader")
     func clusterSurvivesLeaderLoss() async throws {
         try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-            let story = try await ClusterScenario(founding: cluster)
+            let scenario = try await ClusterScenario(founding: cluster)
             for number in 1...setting("SITE_LEADER_KILLS", default: 2) {
-                try await story.killLeaderMachine()
+                try await scenario.killLeaderMachine()
                 print("leader kill \(number): nothing changed")
             }
         }

@@ -14,18 +14,18 @@ import Testing
 @Suite("mDNS interoperability", .serialized, .needsLab) struct MulticastServiceTests {
     @Test("The node and Avahi discover each other across a link")
     func mutualDiscoveryWithAvahi() throws {
-        let story = try inNewNamespace {
+        let observed = try inNewNamespace {
             try ScenarioResult(isSameHost: false, theirAddress: "192.168.77.2")
         }
-        story.check(interface: "v1")
+        observed.check(interface: "v1")
     }
 
     @Test("The node shares port 5353 with Avahi on the same machine")
     func avahiOnTheSameMachineSharesThePort() throws {
-        let story = try inNewNamespace {
+        let observed = try inNewNamespace {
             try ScenarioResult(isSameHost: true, theirAddress: "192.168.77.1")
         }
-        story.check(interface: "v0")
+        observed.check(interface: "v0")
     }
 
     @Test("A legacy unicast mDNS query gets a response")

@@ -16,7 +16,7 @@ import Testing
 struct UpstreamLossTests {
     @Test("Queries survive two of three upstreams dying, and stale answers cover the third")
     func queriesSurviveUpstreamLoss() throws {
-        let story = try inNewNamespace { () throws -> ScenarioResult in
+        let observed = try inNewNamespace { () throws -> ScenarioResult in
             var upstreams: [RunningProgram] = []
             let locations = (2...4).map { SocketAddress(ip: .v4(0x7F00_0000 + $0), port: 5300) }
             for socketAddress in locations {
@@ -37,31 +37,31 @@ struct UpstreamLossTests {
             ) { print($0) }
             defer { server.stop() }
 
-            var story = ScenarioResult()
+            var observed = ScenarioResult()
             for number in 0..<60 {
                 // Kill the upstreams one after the other during the run.
                 if number == 10 { upstreams[0].terminate() }
                 if number == 30 { upstreams[1].terminate() }
                 let first = try ask("n\(number).example", at: own, timeout: 2_500)
                 if first?.answers.isEmpty ?? true {
-                    story.retried += 1
+                    observed.retried += 1
                     let second = try ask("n\(number).example", at: own, timeout: 5_000)
-                    if second?.answers.isEmpty ?? true { story.lost += 1 }
+                    if second?.answers.isEmpty ?? true { observed.lost += 1 }
                 }
             }
             upstreams[2].terminate()
             upstreams = []
             // Let the cached records expire.
             usleep(1_500_000)
-            story.stale = try ask("n59.example", at: own, timeout: 10_000)
-            story.unknown = try ask("never.example", at: own, timeout: 10_000)
-            return story
+            observed.stale = try ask("n59.example", at: own, timeout: 10_000)
+            observed.unknown = try ask("never.example", at: own, timeout: 10_000)
+            return observed
         }
-        #expect(story.lost == 0)
-        #expect(story.retried <= 2)
-        #expect(story.stale?.answers.map(\.ttl) == [30])
-        #expect(story.stale?.edns?.extendedError == EDNS.staleAnswer)
-        #expect(story.unknown?.code == .serverFailure)
+        #expect(observed.lost == 0)
+        #expect(observed.retried <= 2)
+        #expect(observed.stale?.answers.map(\.ttl) == [30])
+        #expect(observed.stale?.edns?.extendedError == EDNS.staleAnswer)
+        #expect(observed.unknown?.code == .serverFailure)
     }
 
     /// Sends corrupted queries and oversized garbage over both transports.

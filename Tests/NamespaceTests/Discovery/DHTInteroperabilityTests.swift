@@ -108,12 +108,12 @@ extension MeshTests {
                 do {
                     #expect(try await second.end(within: .seconds(600)) == 0, "\(second.output)")
                 } catch {
-                    var story = "the first said\n\(first.output)"
+                    var details = "the first said\n\(first.output)"
                     for machine in machines {
                         let dht = try await machine.status().dht
-                        story += "\(machine.name) keeps \(dht?.storedItems ?? -1) items\n"
+                        details += "\(machine.name) keeps \(dht?.storedItems ?? -1) items\n"
                     }
-                    throw LabFailure("\(error)\n\(story)")
+                    throw LabFailure("\(error)\n\(details)")
                 }
                 #expect(second.output.contains("two"), "\(second.output)")
                 #expect(second.output.contains("stays"), "\(second.output)")

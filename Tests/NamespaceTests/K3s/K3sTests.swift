@@ -13,17 +13,17 @@ import Testing
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"], kind: .k3s
         ) { cluster in
-            let story = try await K3sScenario(founding: cluster)
-            try await story.onlyDropInsWereWritten()
-            try await story.kubernetesKnowsEveryMachine()
-            try await story.expectNoSecretLeaks()
-            try await story.expectGateAllowsMembers()
-            try await story.kubeconfigWorksFromAnywhere()
-            try await story.apiIsReachedThroughTheMesh()
-            try await story.k3sOutlivesTheDaemon()
-            try await story.killAllMachines()
-            try await story.expectAgentFailover()
-            try await story.wipeFounderClusterData()
+            let scenario = try await K3sScenario(founding: cluster)
+            try await scenario.onlyDropInsWereWritten()
+            try await scenario.kubernetesKnowsEveryMachine()
+            try await scenario.expectNoSecretLeaks()
+            try await scenario.expectGateAllowsMembers()
+            try await scenario.kubeconfigWorksFromAnywhere()
+            try await scenario.apiIsReachedThroughTheMesh()
+            try await scenario.k3sOutlivesTheDaemon()
+            try await scenario.killAllMachines()
+            try await scenario.expectAgentFailover()
+            try await scenario.wipeFounderClusterData()
         }
     }
 

@@ -22,15 +22,15 @@ extension MeshTests {
                 ])
                 try await trio.anna.waitForDirectPath(to: "bert")
                 try await trio.bert.waitForDirectPath(to: "anna")
-                let story = try await echoes.succeed(within: .seconds(60))
-                let numbers = story.split(separator: "\n").compactMap { line in
+                let pings = try await echoes.succeed(within: .seconds(60))
+                let numbers = pings.split(separator: "\n").compactMap { line in
                     line.split(separator: " ").first { $0.hasPrefix("icmp_seq=") }
                         .flatMap { Int($0.dropFirst(9)) }
                 }
                 // Earlier pings were queued for the session and may have overflowed the queue.
                 let first = try #require(numbers.first)
                 let lost = Set(first...200).subtracting(numbers)
-                #expect(lost.isEmpty, "lost: \(lost.sorted()) \(story.suffix(300))")
+                #expect(lost.isEmpty, "lost: \(lost.sorted()) \(pings.suffix(300))")
             }
         }
 

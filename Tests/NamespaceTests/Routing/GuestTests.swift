@@ -38,10 +38,10 @@ extension MeshTests {
                 return [node.ipv4, node.ipv6].compactMap { $0 }
             }
 
-            func reaches(_ machine: MeshMachine, _ story: String) async throws {
+            func reaches(_ machine: MeshMachine, _ label: String) async throws {
                 for address in try await addresses(machine) {
                     try await eventually(
-                        "the phone reaches \(machine.name) at \(address)\n\(story)"
+                        "the phone reaches \(machine.name) at \(address)\n\(label)"
                     ) {
                         try await phone.pings(address)
                     }

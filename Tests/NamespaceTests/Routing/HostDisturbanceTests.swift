@@ -73,13 +73,13 @@ extension MeshTests {
                 var times: [Duration] = []
                 for (index, disturbance) in order.prefix(count) {
                     try await Self.apply(disturbance, to: &sites[index], lab)
-                    let story = "\(disturbance) on \(sites[index].machine.name)"
-                    times.append(try await Self.recovers(sites, story))
-                    try await eventually("the tables are back after \(story)", within: Self.limit) {
+                    let label = "\(disturbance) on \(sites[index].machine.name)"
+                    times.append(try await Self.recovers(sites, label))
+                    try await eventually("the tables are back after \(label)", within: Self.limit) {
                         try await sites[index].machine.host.shell("nft list tables").contains(
                             "edgevpn")
                     }
-                    #expect(try await Self.leaked(lab).contains("packets 0 "), "\(story)")
+                    #expect(try await Self.leaked(lab).contains("packets 0 "), "\(label)")
                 }
                 report("traffic flows again after a disturbance", times)
 
@@ -164,10 +164,10 @@ extension MeshTests {
         }
 
         /// Returns how long it took until all traffic flowed.
-        private static func recovers(_ sites: [Site], _ story: String) async throws -> Duration {
+        private static func recovers(_ sites: [Site], _ label: String) async throws -> Duration {
             let began = ContinuousClock.now
             do {
-                try await eventually(story, within: limit) {
+                try await eventually(label, within: limit) {
                     try await sites[0].machine.host.pings(all: targets)
                 }
             } catch {

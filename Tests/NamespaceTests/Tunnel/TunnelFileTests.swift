@@ -100,19 +100,19 @@ struct TunnelFileTests {
     func hooks() async throws {
         try await withLab { lab in
             let pair = try await Pair(lab)
-            let story = "\(lab.directory)/story"
+            let hookLog = "\(lab.directory)/hookLog"
             let process = try await pair.connect(
                 """
                 Table = off
-                PreUp = echo before %i >> \(story)
-                PostUp = ip -o link show %i >> \(story)
-                PreDown = ip -o link show %i | wc -l >> \(story)
-                PostDown = ip -o link show %i 2>/dev/null | wc -l >> \(story)
+                PreUp = echo before %i >> \(hookLog)
+                PostUp = ip -o link show %i >> \(hookLog)
+                PreDown = ip -o link show %i | wc -l >> \(hookLog)
+                PostDown = ip -o link show %i 2>/dev/null | wc -l >> \(hookLog)
                 """, "AllowedIPs = 10.9.0.0/24, 10.200.0.0/16\nEndpoint = 10.77.0.1:51820")
             #expect(try await !pair.left.ip("route").contains("10.200."))
             process.send(SIGTERM)
             #expect(try await process.end(within: waitLimit) == 0)
-            let lines = (Lab.contents(of: story) ?? "").split(separator: "\n")
+            let lines = (Lab.contents(of: hookLog) ?? "").split(separator: "\n")
             #expect(lines.count == 4, "\(lines)")
             #expect(lines.first == "before \(pair.names.left)")
             #expect(lines.dropFirst().first?.contains("\(pair.names.left):") == true)

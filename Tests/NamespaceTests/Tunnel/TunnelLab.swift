@@ -51,12 +51,12 @@ final class TunnelLab {
     func expectPing(from side: TunnelSide, within limit: Duration = waitLimit) async throws {
         let target = self[side.other].innerAddresses[0]
         let address = String(target.prefix { $0 != "/" })
-        try await eventually("\(side) reaches the other end\n\(story)", within: limit) {
+        try await eventually("\(side) reaches the other end\n\(stateDescription)", within: limit) {
             try await self[side].host.pings(address)
         }
     }
 
-    private var story: String {
+    private var stateDescription: String {
         [left, right].map { "\($0.host.name): \($0.process?.output ?? "")" }.joined(separator: "\n")
     }
 

@@ -86,7 +86,7 @@ final class DatastoreHost {
                 }
                 try moveDataAside(generation: generation, reason: reason)
                 removeFile(leftMarker)
-                report(.asideSet)
+                report(.dataSetAside)
             case .makeRequest(let identity): report(.requestMade(try driver.makeRequest(identity)))
             case .admit(let admission):
                 do throws(HostFailure) {

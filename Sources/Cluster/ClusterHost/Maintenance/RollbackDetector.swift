@@ -24,7 +24,7 @@ final class RollbackDetector: Sendable {
     func note(_ report: HostReport) {
         state.withLock { state in
             switch report {
-            case .startFailed(.dataLost, _), .asideSet: state = State()
+            case .startFailed(.dataLost, _), .dataSetAside: state = State()
             case .observed: if state.isFailing { state = State() }
             case .startFailed(_, let reason), .unobservable(let reason), .exited(let reason):
                 state.isFailing = true

@@ -18,7 +18,7 @@ package struct ExplainAccess: NodeOperation {
     package var arguments: Arguments { Arguments(path: path) }
 
     package func perform(on node: RunningNode) async throws(APIError) -> AccessExplanationModel {
-        let explainer = await node.runtime.read { AccessState($0) }.explainer
+        let explainer = await node.runtime.read { AccessSnapshot($0) }.explainer
         do throws(ConfigError) {
             let service = try AccessService(parsing: path.dropFirst(2).joined(separator: "/"))
             guard let explainer else {
@@ -40,7 +40,7 @@ package struct ExplainAccess: NodeOperation {
 extension RunningNode {
     /// Returns why this machine may not send echo requests to a member, or `nil` if it may.
     func pingDenial(to member: NodeID) async -> AccessExplanationModel? {
-        let state = await runtime.read { $0.accessEvaluator == nil ? nil : AccessState($0) }
+        let state = await runtime.read { $0.accessEvaluator == nil ? nil : AccessSnapshot($0) }
         guard let state, let explainer = state.explainer else { return nil }
         let explanation = explainer.explain(
             from: explainer.parties(of: .machine(state.roster.directory.local.id)),

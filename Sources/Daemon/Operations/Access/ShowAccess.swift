@@ -18,7 +18,7 @@ package struct ShowAccess: NodeOperation {
     package func perform(on node: RunningNode) async -> AccessModel {
         let (state, log, denials, outdated) = await node.runtime.read { node in
             (
-                AccessState(node), node.adminLog.state, node.recentDenials,
+                AccessSnapshot(node), node.adminLog.state, node.recentDenials,
                 Set(node.members.filter { $1.facts.release < .enforcesAccessPolicy }.keys)
             )
         }
@@ -59,7 +59,7 @@ package struct ShowAccess: NodeOperation {
 }
 
 /// A copy of what the node knows, so that queries do not occupy the control thread.
-struct AccessState: Sendable {
+struct AccessSnapshot: Sendable {
     let evaluator: AccessEvaluator?
     let roster: AccessRoster
 

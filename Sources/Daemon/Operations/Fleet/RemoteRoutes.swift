@@ -74,7 +74,7 @@ package enum RemoteRoutes {
     static func respond(to request: APIRequest, on node: RunningNode) async -> APIResponse {
         let types: [any NodeOperation.Type] = operations.flatMap(\.types)
         let endpoints = types.map { Endpoint($0, on: node) }
-        return await Routes(endpoints + Endpoint.metrics(of: node)).respond(to: request)
+        return await APIRoutes(endpoints + Endpoint.metrics(of: node)).respond(to: request)
     }
 }
 

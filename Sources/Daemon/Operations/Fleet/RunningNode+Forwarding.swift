@@ -14,7 +14,7 @@ extension RunningNode {
             if let refusal = RemoteRoutes.refusal(of: request, granted: .write, limit: .write) {
                 throw refusal
             }
-            let machine = try await runtime.read(MachineDirectory.init).machine(name)
+            let machine = try await runtime.read(MachineSelector.init).machine(name)
             guard request.matches(ChangeConfig.route) || request.matches(ReloadConfig.route) else {
                 return APIResponse(remote: try await call(machine, request), to: request)
             }

@@ -17,7 +17,7 @@ package struct SelectMachines: NodeOperation {
     package var arguments: Arguments { Arguments(path: [target]) }
 
     package func perform(on node: RunningNode) async throws(APIError) -> FleetModel {
-        let directory = await node.runtime.read(MachineDirectory.init)
+        let directory = await node.runtime.read(MachineSelector.init)
         let names = target.lowercased().split(separator: ",", omittingEmptySubsequences: false).map
         { $0.split(separator: " ").joined(separator: " ") }
         var selected: Set<NodeID> = []
@@ -62,13 +62,13 @@ package struct ListScrapeTargets: NodeOperation {
     package init(_ arguments: Arguments) { host = arguments.host ?? "localhost" }
 
     package func perform(on node: RunningNode) async -> [ScrapeTargetModel] {
-        let directory = await node.runtime.read(MachineDirectory.init)
+        let directory = await node.runtime.read(MachineSelector.init)
         return directory.models(of: directory.manageable).map {
             ScrapeTargetModel(
                 targets: [host],
                 labels: [
                     "instance": $0.hostname,
-                    "__metrics_path__": "\(Routes.machinePrefix)\($0.id)/metrics",
+                    "__metrics_path__": "\(APIRoutes.machinePrefix)\($0.id)/metrics",
                 ])
         }
     }
@@ -80,7 +80,7 @@ package struct ScrapeTargetModel: Codable, Hashable, Sendable {
 }
 
 /// The names of machines and groups. Any member can choose its hostname, so groups take precedence.
-struct MachineDirectory: Sendable {
+struct MachineSelector: Sendable {
     private(set) var groups: [String: Set<NodeID>]
     private(set) var manageable: Set<NodeID> = []
     private let own: NodeID

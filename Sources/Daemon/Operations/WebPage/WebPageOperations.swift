@@ -20,10 +20,10 @@ package struct CreateLogin: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(APIError) -> LoginModel {
         let access: WebAccess = readOnly == true ? .readOnly : .full
         let url = try await node.webPage.createLogin(
-            access, at: try listen.map(Self.address), api: Routes(forWebPageOn: node))
+            access, at: try listen.map(Self.address), api: APIRoutes(forWebPageOn: node))
         return LoginModel(
             url: url, readOnly: access == .readOnly,
-            expiresInSeconds: SessionTable.loginLifetime.components.seconds)
+            expiresInSeconds: BrowserSessions.loginLifetime.components.seconds)
     }
 
     /// A wildcard address would make no URL, and would expose plain HTTP on every network.

@@ -56,7 +56,7 @@ extension Records {
 
     /// Returns the owner of each claimed address: the lowest hash among the highest-ranked claims.
     private func addressOwners(
-        _ mesh: MeshView, at now: BootInstant
+        _ mesh: RecordInputs, at now: BootInstant
     ) -> [IPAddress: NodeID] {
         let shared = mesh.cluster.serviceAddress(in: plans.current)
         var claims: [IPAddress: [NodeID]] = [:]
@@ -83,7 +83,7 @@ extension Records {
     }
 
     private func rank(
-        of claimant: NodeID, at claimed: IPAddress, _ mesh: MeshView, now: BootInstant
+        of claimant: NodeID, at claimed: IPAddress, _ mesh: RecordInputs, now: BootInstant
     ) -> ClaimRank {
         let isOwn = claimant == node
         let member = mesh.members[claimant]
@@ -99,7 +99,7 @@ extension Records {
     /// Assigns each address to one claimant, and picks a new address if this node lost its own.
     ///
     /// - Returns: the members whose address changes.
-    mutating func resolveClaims(_ mesh: MeshView, _ context: inout StepContext)
+    mutating func resolveClaims(_ mesh: RecordInputs, _ context: inout StepContext)
         -> [(member: NodeID, address: AssignedAddress?)]
     {
         let now = context.now.boot
@@ -127,7 +127,7 @@ extension Records {
     // MARK: - This machine's address
 
     /// Keeps the address from the previous run, or claims a new one.
-    mutating func chooseAddress(isNew: Bool, _ mesh: MeshView, _ context: inout StepContext) {
+    mutating func chooseAddress(isNew: Bool, _ mesh: RecordInputs, _ context: inout StepContext) {
         address.isChosen = true
         let former = storedRecord
         address.priority = hasClusterData ? .used : min(former?.priority ?? .requested, .promised)
@@ -156,7 +156,7 @@ extension Records {
 
     /// Claims the static address, or else the first unclaimed candidate. Claims nothing while a
     /// local network conflicts with the address range.
-    private mutating func claimAddress(_ mesh: MeshView, _ context: inout StepContext) {
+    private mutating func claimAddress(_ mesh: RecordInputs, _ context: inout StepContext) {
         if let fixedIPv4 {
             address.ipv4 = isUsable(fixedIPv4) ? fixedIPv4 : nil
         } else {
@@ -170,7 +170,7 @@ extension Records {
     }
 
     /// Returns this node's first unclaimed candidate, starting at the current one.
-    private mutating func nextCandidate(_ mesh: MeshView, at now: BootInstant) -> IPAddress? {
+    private mutating func nextCandidate(_ mesh: RecordInputs, at now: BootInstant) -> IPAddress? {
         let found = freeCandidate(of: node, from: address.candidate, mesh, at: now)
         address.candidate = found?.index ?? 0
         return found?.address
@@ -182,7 +182,7 @@ extension Records {
     }
 
     /// Returns the first candidate of a guest or a machine that no other one has.
-    func freeAddress(for key: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
+    func freeAddress(for key: NodeID, _ mesh: RecordInputs, at now: BootInstant) -> IPAddress? {
         let found = freeCandidate(of: key, from: 0, mesh, at: now)?.address
         return found.flatMap { mesh.yieldingAddresses.contains($0) ? nil : $0 }
     }
@@ -190,7 +190,7 @@ extension Records {
     /// Returns the first candidate that no machine claims. Falls back to a guest's address if no
     /// other is left, because guests must not lock a machine out.
     private func freeCandidate(
-        of node: NodeID, from first: Int, _ mesh: MeshView, at now: BootInstant
+        of node: NodeID, from first: Int, _ mesh: RecordInputs, at now: BootInstant
     ) -> (index: Int, address: IPAddress)? {
         let taken = addressOwners(mesh, at: now)
         let reserved = Cluster.serviceAddress(in: plans.current)
@@ -207,7 +207,7 @@ extension Records {
     }
 
     /// Releases the current address and claims one again.
-    mutating func renewAddress(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func renewAddress(_ mesh: RecordInputs, _ context: inout StepContext) {
         let former = address.ipv4
         address.ipv4 = nil
         address.provenAt = nil
@@ -224,7 +224,7 @@ extension Records {
     }
 
     /// Claims an address when a network conflict clears, and releases an unused one when one appears.
-    mutating func reconsiderAddress(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func reconsiderAddress(_ mesh: RecordInputs, _ context: inout StepContext) {
         let isDue =
             address.ipv4.map { !isUsable($0, isKnownToPeers: !mesh.members.isEmpty) }
             ?? plans.conflicts.isEmpty
@@ -232,7 +232,7 @@ extension Records {
     }
 
     /// Moves to the next free candidate after losing the address to another member.
-    private mutating func yieldAddress(_ mesh: MeshView, _ context: inout StepContext) {
+    private mutating func yieldAddress(_ mesh: RecordInputs, _ context: inout StepContext) {
         guard let own = address.ipv4, fixedIPv4 == nil else { return }
         context.log(.notice, "address \(own) belongs to another node; choosing a new one")
         address.priority = .requested
@@ -247,7 +247,7 @@ extension Records {
 
     /// Ends the probation period. If another member still claims the address, that member has held
     /// it longer, so this node moves.
-    mutating func endAddressProbation(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func endAddressProbation(_ mesh: RecordInputs, _ context: inout StepContext) {
         // A restart also ends the probation, so two machines may both consider a claim settled.
         if mesh.cluster.coordinator.isAddressRejected, conflictingClaimant(in: mesh.members) != nil
         {
@@ -287,7 +287,7 @@ extension Records {
 
     /// Resets the priority because nothing depends on the address anymore, and makes the changes of
     /// address that the datastore has prevented.
-    mutating func resetClaimPriority(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func resetClaimPriority(_ mesh: RecordInputs, _ context: inout StepContext) {
         address.priority = .requested
         if let fixedIPv4, fixedIPv4 != address.ipv4,
             claimant(of: fixedIPv4, in: mesh.members) == nil

@@ -15,7 +15,7 @@ import NetAddress
 /// is present.
 extension Records {
     /// Returns the index of the range that the bootstrap selected, or `nil` if there is none yet.
-    private func agreedRange(_ mesh: MeshView) -> Int? {
+    private func agreedRange(_ mesh: RecordInputs) -> Int? {
         let founding = mesh.cluster.founding
         let index: Int?
         if founding.readyCAHash != nil {
@@ -30,7 +30,7 @@ extension Records {
     }
 
     /// Restores the address range of the previous run.
-    mutating func restoreAddressRange(_ mesh: MeshView) {
+    mutating func restoreAddressRange(_ mesh: RecordInputs) {
         let former = ledger.entry(bucket: MachineFacts.bucket, key: MachineFacts.key, owner: node)
         if let former, !former.isTombstone {
             facts.addressPlan = MachineFacts(decoding: former.value).addressPlan
@@ -41,7 +41,7 @@ extension Records {
     /// Selects the address range if this node owns the claim, and otherwise follows the selection.
     ///
     /// - Returns: ``isAddressable``, if it has changed.
-    mutating func updateAddressRange(_ mesh: MeshView, _ context: inout StepContext) -> Bool? {
+    mutating func updateAddressRange(_ mesh: RecordInputs, _ context: inout StepContext) -> Bool? {
         // There is no address to move yet.
         guard address.isChosen else { return nil }
         if mesh.cluster.founding.readyCAHash == nil, mesh.cluster.runsDatastore {
@@ -62,7 +62,7 @@ extension Records {
     private var unusablePlans: UInt8 { plans.unusable(fixed: fixedIPv4) }
 
     /// Publishes the ranges that this machine cannot use and, if it owns the claim, its selection.
-    private mutating func publishRangeFacts(_ mesh: MeshView, _ context: inout StepContext) {
+    private mutating func publishRangeFacts(_ mesh: RecordInputs, _ context: inout StepContext) {
         let founding = mesh.cluster.founding
         var present = facts
         present.unusablePlans = unusablePlans
@@ -75,7 +75,7 @@ extension Records {
     }
 
     /// Returns a range that suits every present machine, or `nil` if this machine can use none.
-    private func suitableRange(_ mesh: MeshView, at now: Now) -> Int? {
+    private func suitableRange(_ mesh: RecordInputs, at now: Now) -> Int? {
         let others = mesh.members.values.filter(\.isPresent).reduce(UInt8(0)) {
             $0 | $1.facts.unusablePlans
         }
@@ -85,7 +85,7 @@ extension Records {
     }
 
     /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
-    func addressProblem(_ mesh: MeshView) -> Diagnostic? {
+    func addressProblem(_ mesh: RecordInputs) -> Diagnostic? {
         guard lacksFreeAddress else {
             return rangeConflict(mesh).map {
                 Diagnostic(.addressRange, address.ipv4 == nil ? .problem : .note, $0)
@@ -102,7 +102,7 @@ extension Records {
                 "if \(absent == nil ? "a machine" : machine.name) is retired"))
     }
 
-    private func rangeConflict(_ mesh: MeshView) -> String? {
+    private func rangeConflict(_ mesh: RecordInputs) -> String? {
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }
             return "no IPv4 address in the mesh: \(fixed) is outside the mesh's address range "
@@ -131,7 +131,7 @@ extension Records {
             ?? "ip route delete \(network.block)\(device)"
     }
 
-    private func otherRemedy(_ mesh: MeshView) -> String {
+    private func otherRemedy(_ mesh: RecordInputs) -> String {
         if mesh.cluster.founding.readyCAHash != nil {
             return " (the mesh has a cluster, so its address range cannot change)"
         }

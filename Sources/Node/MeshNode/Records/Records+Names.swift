@@ -79,7 +79,7 @@ extension Records {
     }
 
     /// Rebuilds the table if its inputs changed.
-    mutating func updateNames(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func updateNames(_ mesh: RecordInputs, _ context: inout StepContext) {
         let allowedFrom = zoneContent.nextTableAt
         zoneContent.tableDue = context.now.boot < allowedFrom ? allowedFrom : nil
         guard zoneContent.tableDue == nil else { return }
@@ -160,13 +160,13 @@ extension Records {
     }
 
     /// Rebuilds the table if the datastore's servers changed.
-    mutating func updateControlPlane(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func updateControlPlane(_ mesh: RecordInputs, _ context: inout StepContext) {
         if zoneContent.controlPlane != controlPlane(mesh) { updateNames(mesh, &context) }
     }
 
     /// Returns the sorted addresses of the ready servers, or of all present servers if none is
     /// ready.
-    private func controlPlane(_ mesh: MeshView) -> [IPAddress] {
+    private func controlPlane(_ mesh: RecordInputs) -> [IPAddress] {
         let coordinator = mesh.cluster.coordinator
         let ready = coordinator.readyServers.compactMap { server in
             server == node ? address.ipv4 : mesh.members[server]?.address?.ipv4

@@ -5,7 +5,7 @@ import NetAddress
 /// Warnings about addresses and hostnames that several machines claim.
 extension Records {
     /// Reports an address that must change. In a cluster, that takes a new join.
-    func addressChangeProblem(_ mesh: MeshView, at now: BootInstant) -> Diagnostic? {
+    func addressChangeProblem(_ mesh: RecordInputs, at now: BootInstant) -> Diagnostic? {
         guard let ipv4 = address.ipv4 else { return nil }
         let rejoin = Remedy.Action.run(.clusterRejoin, on: .thisMachine)
         func set(_ address: IPAddress?) -> Remedy.Action {
@@ -44,7 +44,7 @@ extension Records {
     }
 
     /// All but one machine with the same hostname get a generated name.
-    func duplicateHostnameProblem(_ mesh: MeshView) -> Diagnostic? {
+    func duplicateHostnameProblem(_ mesh: RecordInputs) -> Diagnostic? {
         let (members, wanted) = (mesh.members, hostname.lowercased())
         let others = members.filter {
             $0.value.isPresent && $0.value.record?.hostname.lowercased() == wanted

@@ -103,7 +103,7 @@ package struct Records: Sendable {
 }
 
 /// The state outside the ledger that address and DNS decisions depend on.
-struct MeshView {
+struct RecordInputs {
     let members: [NodeID: Member]
     let cluster: Cluster
     let guests: Guests

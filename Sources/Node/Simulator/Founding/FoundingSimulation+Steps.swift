@@ -206,7 +206,7 @@ extension FoundingSimulation {
         _ report: HostReport, to machine: FoundingMachine, _ midStepCrash: MidStepCrash? = nil
     ) {
         step(machine, cluster: .report(report), midStepCrash)
-        if report == .asideSet { step(machine, founding: .datastoreFenced) }
+        if report == .dataSetAside { step(machine, founding: .datastoreFenced) }
     }
 
     /// Reports to a machine that these voters' certificates were verified.

@@ -122,7 +122,7 @@ package enum HostCommand: Codable, Hashable, Sendable {
     case release(ClusterIdentity)
     /// Stops the datastore. No report.
     case stop(reason: String)
-    /// Renames, but never deletes, the data of `generation`, and logs `reason`. Reports `asideSet`.
+    /// Renames, but never deletes, the data of `generation`, and logs `reason`. Reports `dataSetAside`.
     case setAside(generation: UInt32, reason: String = "")
     /// Creates a signing request, and a key if there is none. Reports `requestMade` or `failed`.
     case makeRequest(HostIdentity)
@@ -306,7 +306,7 @@ package enum HostReport: Codable, Hashable, Sendable {
     /// `facts` are the values to certify with READY.
     case founded(ClusterIdentity, facts: GenesisFacts = GenesisFacts())
     case foundingFailed(generation: UInt32, reason: String)
-    case asideSet
+    case dataSetAside
     case requestMade([UInt8])
     case admitted(joiner: NodeID, nonce: [UInt8], role: DatastoreRole, sealed: [UInt8])
     case postponed(joiner: NodeID, nonce: [UInt8], PostponeReason)

@@ -6,7 +6,7 @@ import ProcessSupport
 /// Carries the admin log in a file, to a node that no informed member can reach.
 extension APIClient {
     /// In base64, a request of this size stays below the API's limit.
-    private static let importSize: Int = Routes.adminLogBodyLimit / 2
+    private static let importSize: Int = APIRoutes.adminLogBodyLimit / 2
 
     /// Returns the number of entries.
     package func exportAdminLog(to file: String) async throws -> Int {

@@ -15,7 +15,7 @@ package enum StatusText {
             machine(status, isVerbose) + (isVerbose ? internals(status) : []) + features(status)
             + services(status.services ?? [], isVerbose) + cluster(status.cluster)
             + warnings(status)
-        let peers = PeerTable(layout, showsAll: isVerbose).summary(status.peers)
+        let peers = PeerListing(layout, showsAll: isVerbose).summary(status.peers)
         return (layout.labeled(rows) + (peers.isEmpty ? [] : [""] + peers)).joined(separator: "\n")
     }
 
@@ -32,7 +32,7 @@ package enum StatusText {
             ("ipv4", status.node.ipv4 ?? "not assigned"),
             ("ipv6", status.node.ipv6 ?? "unknown"),
             ("version", status.node.version),
-            ("peers", status.peers.isEmpty ? "none yet" : PeerTable.counts(status.peers)),
+            ("peers", status.peers.isEmpty ? "none yet" : PeerListing.counts(status.peers)),
             ("overhead", overhead(status.node)),
         ])
     }

@@ -9,7 +9,7 @@ extension HostReport {
         case .founded(let cluster, let facts): "founded \(cluster.text)\(facts.word)"
         case .foundingFailed(let generation, let reason):
             "founding-failed \(generation) \(quoted(reason))"
-        case .asideSet: "aside-set"
+        case .dataSetAside: "aside-set"
         case .requestMade(let request): "request-made \(word(request))"
         case .admitted(let joiner, let nonce, let role, let sealed):
             "admitted \(joiner) \(word(nonce)) \(role.rawValue) \(word(sealed))"
@@ -44,7 +44,7 @@ extension HostReport {
                 facts: GenesisFacts(certified: try words.lastBytes()))
         case "founding-failed":
             self = .foundingFailed(generation: try words.number(), reason: try words.text())
-        case "aside-set": self = .asideSet
+        case "aside-set": self = .dataSetAside
         case "request-made": self = .requestMade(try words.bytes())
         case "admitted":
             self = .admitted(

@@ -24,7 +24,7 @@ extension Lifecycle {
             stage = .inspecting
             notBefore = now.boot + ClusterTiming.foundingRetry
             actions.append(.foundingFailed(reason: reason))
-        case .asideSet:
+        case .dataSetAside:
             archivedInGeneration = mesh.founding.generation
             enter(.empty, at: now)
         case .requestMade(let bytes):
@@ -164,7 +164,7 @@ extension HostReport {
     /// Whether this report is a valid result of `command`.
     func answers(_ command: HostCommand) -> Bool {
         switch (command, self) {
-        case (.inspect, .inspected), (.setAside, .asideSet), (.makeRequest, .requestMade),
+        case (.inspect, .inspected), (.setAside, .dataSetAside), (.makeRequest, .requestMade),
             (.startJoined, .running), (.startJoined, .startFailed), (.startAgent, .running),
             (.startAgent, .startFailed), (.restartExisting, .running),
             (.restartExisting, .startFailed), (.probe, .observed), (.probe, .unobservable):

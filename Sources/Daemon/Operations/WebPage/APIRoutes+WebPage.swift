@@ -1,7 +1,7 @@
 import Configuration
 import HTTPAPI
 
-extension Routes {
+extension APIRoutes {
     /// The operations that the page calls. None submits a signed entry or creates another login, and
     /// the only secret is an invitation that the terminal has confirmed.
     private static let webPageOperations: [any NodeOperation.Type] = [
@@ -26,13 +26,13 @@ extension Routes {
 
     /// The part of the API that a session of the web page may call.
     init(forWebPageOn node: RunningNode) {
-        self.init(Routes.webPageOperations.map { Endpoint($0, on: node) })
+        self.init(APIRoutes.webPageOperations.map { Endpoint($0, on: node) })
         let remote = [
             ChangeConfig.route, ListLogs.route, RunDoctor.route, ShowConfig.route, ShowStatus.route,
         ]
         forward = { machine, request in
             guard remote.contains(where: request.matches) else {
-                return await Routes([]).respond(to: request)
+                return await APIRoutes([]).respond(to: request)
             }
             return await node.forward(to: machine, request)
         }

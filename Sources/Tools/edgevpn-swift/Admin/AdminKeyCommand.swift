@@ -2,7 +2,7 @@ import Administration
 import ArgumentParser
 import ProcessSupport
 
-struct AdminCommand: AsyncParsableCommand {
+struct AdminKeyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "admin", abstract: "Manage admin keys, and export or import the admin log.",
         discussion: """

@@ -82,7 +82,7 @@ package struct Endpoint: Sendable {
 }
 
 /// Dispatches a request to an endpoint by path, then by method.
-package struct Routes: Sendable {
+package struct APIRoutes: Sendable {
     /// A ledger value has at most 4 KiB; base64 and JSON escapes fit well into this.
     package static let bodyLimit = 65_536
     /// Holds the largest entry of the admin log, 512 KiB, in base64.
@@ -146,7 +146,7 @@ package struct Routes: Sendable {
         guard let match = found.first(where: { $0.endpoint.route.method == request.method }) else {
             throw APIError(
                 .invalid, "the method \(request.method) is not allowed for this path",
-                fix: "use \(Routes.choice(of: found.map(\.endpoint.route.method)))")
+                fix: "use \(APIRoutes.choice(of: found.map(\.endpoint.route.method)))")
         }
         var arguments = Arguments(
             path: match.arguments, query: String(request.target.dropFirst(path.count + 1)),

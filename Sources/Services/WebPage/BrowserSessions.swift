@@ -10,7 +10,7 @@ package enum WebAccess: String, Codable, Hashable, Sendable, CaseIterable {
 /// The unused logins and the sessions of one listener.
 ///
 /// Secrets are stored as hashes, so that the duration of a lookup reveals nothing about them.
-package struct SessionTable: Sendable {
+package struct BrowserSessions: Sendable {
     /// Enough to set up port forwarding, or to open the URL on another device.
     package static let loginLifetime: Duration = .seconds(600)
     /// Browsers run the timers of a background tab at least once a minute.
@@ -26,7 +26,7 @@ package struct SessionTable: Sendable {
         var lastUse: BootInstant
 
         func isValid(at now: BootInstant) -> Bool {
-            now < end && now < lastUse + SessionTable.idleLifetime
+            now < end && now < lastUse + BrowserSessions.idleLifetime
         }
     }
 

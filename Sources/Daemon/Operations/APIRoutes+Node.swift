@@ -1,6 +1,6 @@
 import HTTPAPI
 
-extension Routes {
+extension APIRoutes {
     /// Every operation that a node serves.
     package static let nodeOperations: [any NodeOperation.Type] = [
         AddGuest.self,
@@ -64,7 +64,7 @@ extension Routes {
 
     /// The API of `node`: its operations and its metrics.
     package init(on node: RunningNode) {
-        let operations = Routes.nodeOperations + EdgevpnAPI.operations
+        let operations = APIRoutes.nodeOperations + EdgevpnAPI.operations
         self.init(operations.map { Endpoint($0, on: node) } + Endpoint.metrics(of: node))
         forward = node.forward
     }

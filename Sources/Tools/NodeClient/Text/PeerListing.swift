@@ -2,7 +2,7 @@ import Operations
 import ProcessSupport
 
 /// The tables of peers in `peers` and `status`. Online peers come first, sorted by name.
-package struct PeerTable {
+package struct PeerListing {
     private typealias Cell = TextLayout.Cell
 
     private let layout: TextLayout
