@@ -4,7 +4,9 @@ import Testing
 import Transport
 
 /// A socket pair replaces the interface, and the test acts as the remote machine.
-@Suite("Userspace TCP stack", .serialized)
+///
+/// A process has only one stack, and the tests of the library need it, so these run in children.
+@Suite("Userspace TCP stack")
 struct UserStackTests {
     private static let own = IPAddress.v4(0x0A00_0001)
     private static let other = IPAddress.v4(0x0A00_0002)
@@ -95,7 +97,11 @@ struct UserStackTests {
     }
 
     @Test("Closing a stream before both FINs sends a reset")
-    func earlyCloseSendsReset() throws {
+    func earlyCloseSendsReset() async {
+        await #expect(processExitsWith: .success) { try UserStackTests.checkEarlyClose() }
+    }
+
+    private static func checkEarlyClose() throws {
         let link = try Link()
         #expect(link.stack.listen(on: 7000))
         link.give(try link.open(7000, from: Self.other, 1))
@@ -104,7 +110,11 @@ struct UserStackTests {
     }
 
     @Test("Half-open connections are bounded, and a flood evicts only its own")
-    func halfOpenConnectionsAreBounded() throws {
+    func halfOpenConnectionsAreBounded() async {
+        await #expect(processExitsWith: .success) { try UserStackTests.checkHalfOpenLimits() }
+    }
+
+    private static func checkHalfOpenLimits() throws {
         let link = try Link()
         #expect(link.stack.listen(on: 7001))
         let patient = try link.open(7001, from: .v4(0x0A00_0003), 1)
@@ -126,7 +136,11 @@ struct UserStackTests {
     }
 
     @Test("Closed connections whose FIN is never acknowledged are bounded")
-    func closingConnectionsAreBounded() throws {
+    func closingConnectionsAreBounded() async {
+        await #expect(processExitsWith: .success) { try UserStackTests.checkClosingLimit() }
+    }
+
+    private static func checkClosingLimit() throws {
         let link = try Link()
         #expect(link.stack.listen(on: 7002))
         for source in 1001...UInt16(UserspaceTCPStack.closingLimit + 1010) {
@@ -144,7 +158,11 @@ struct UserStackTests {
     }
 
     @Test("A stream connects, exchanges data and closes")
-    func streamConnectsTransfersAndCloses() throws {
+    func streamConnectsTransfersAndCloses() async {
+        await #expect(processExitsWith: .success) { try UserStackTests.checkTransfer() }
+    }
+
+    private static func checkTransfer() throws {
         let link = try Link()
         let (stack, give) = (link.stack, link.give)
 

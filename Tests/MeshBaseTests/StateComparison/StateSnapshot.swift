@@ -20,7 +20,7 @@ package struct StateSnapshot: Equatable, @unchecked Sendable {
 /// The counters, clocks, caches and rate limits that rejected input may change.
 private let ignoredProperties: Set<String> = [
     "Attempt.spoofedReplies", "LeaseManager.latest", "LedgerState.cachedRoot",
-    "Node.context", "Node.inputs", "Node.overhead",
+    "Node.context", "Node.derivedAt", "Node.inputs", "Node.overhead",
     "PathFinder.lastTimeout", "Resolver.counters", "TunnelDevice.load",
 ]
 
