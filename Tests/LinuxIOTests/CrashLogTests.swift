@@ -9,6 +9,10 @@ import Testing
     depth < 0 ? 0 : recurseWithoutEnd(depth + 1) ^ recurseWithoutEnd(depth + 2)
 }
 
+@inline(never) private func callFunction(at address: Int) -> Int {
+    unsafeBitCast(address, to: (@convention(c) () -> Int).self)() + 1
+}
+
 private func crashOnWorkerThread(_ body: @escaping @Sendable () -> Int) throws {
     CrashLog.install()
     try WorkerThread(name: "evpn-\"test\"") { exit(Int32(truncatingIfNeeded: body())) }.join()
@@ -48,6 +52,17 @@ struct CrashLogTests {
             .parse(record["time"] ?? "")
         #expect(abs(time.timeIntervalSinceNow) < 3_600)
         #expect(try symbolize(record["message"] ?? "").output.contains("recurseWithoutEnd"))
+    }
+
+    @Test("A call through a bad pointer resolves to its caller")
+    func badCallResolvesToItsCaller() async throws {
+        let result = await #expect(
+            processExitsWith: .signal(SIGSEGV), observing: [\.standardErrorContent]
+        ) {
+            try crashOnWorkerThread { callFunction(at: Int.random(in: 1...9) * 16) }
+        }
+        let log = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
+        #expect(try symbolize(log).output.contains("callFunction"), "\(log)")
     }
 
     private func symbolize(_ log: String) throws -> (status: Int32, output: String) {

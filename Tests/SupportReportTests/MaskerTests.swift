@@ -29,6 +29,16 @@ struct MaskerTests {
         #expect(masker.mask(text) == expected)
     }
 
+    @Test("A crash's location survives redaction and masking, and the text around it does not")
+    func crashLocationIsKept() {
+        let key = String(repeating: "5c1e", count: 10)
+        let location = "SIGILL in thread evpn-control, build ID \(key), backtrace +0x9f31c4"
+        var masker = Masker(names: ["build", "thread"])
+        #expect(
+            masker.mask(Redactor().redact("build: \(location) \(key)"))
+                == "<name1>: \(location) \(Redactor.mark)")
+    }
+
     @Test("Values that identify nothing are kept")
     func keptValues() {
         let text = "127.0.0.1:53 0.0.0.0/0 ::/0 ::1 ff02::fb 12:30:45.100Z v1.32.4 config.yaml mesh"

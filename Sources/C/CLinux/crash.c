@@ -20,6 +20,7 @@
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <time.h>
+#include <ucontext.h>
 #include <unistd.h>
 #include <unwind.h>
 
@@ -159,11 +160,12 @@ static int add_file(struct dl_phdr_info *info, size_t size, void *unused) {
     return file_count == FILE_LIMIT;
 }
 
-static _Unwind_Reason_Code add_frame(struct _Unwind_Context *context, void *unused) {
+static _Unwind_Reason_Code add_frame(struct _Unwind_Context *context, void *state) {
+    bool *is_past_handler = state;
     int was_interrupted = 0;
     uintptr_t address = _Unwind_GetIPInfo(context, &was_interrupted);
-    // The frames before the interrupted one are the handler's own.
-    if (frame_count == 0 && !was_interrupted) return _URC_NO_REASON;
+    if (was_interrupted) *is_past_handler = true;
+    if (!*is_past_handler) return _URC_NO_REASON;
     if (address == 0 && !was_interrupted) return _URC_END_OF_STACK;
     // After a call that never returns, the return address is already in the next function.
     frames[frame_count++] = was_interrupted ? address : address - 1;
@@ -229,13 +231,32 @@ static void report(void) {
     }
 }
 
-static void handle_fatal_signal(int number) {
+// After a call through a bad pointer, there is no code to unwind. Continues from the caller, whose
+// address the call has just saved.
+static void return_from_bad_call(const siginfo_t *info, mcontext_t *machine) {
+#if defined(__x86_64__)
+    uintptr_t address = machine->gregs[REG_RIP];
+#else
+    uintptr_t address = machine->pc;
+#endif
+    if (info->si_signo != SIGSEGV || info->si_code <= 0 || (uintptr_t)info->si_addr != address) return;
+    frames[frame_count++] = address;
+#if defined(__x86_64__)
+    machine->gregs[REG_RIP] = *(greg_t *)machine->gregs[REG_RSP] - 1;
+    machine->gregs[REG_RSP] += sizeof(greg_t);
+#else
+    machine->pc = machine->regs[30] - 1;
+#endif
+}
+
+static void handle_fatal_signal(int number, siginfo_t *info, void *context) {
     static bool is_reported;
     pid_t thread = (pid_t)syscall(SYS_gettid), first = 0;
     if (atomic_compare_exchange_strong(&crashed_thread, &first, thread)) {
         crash_signal = number;
         // On a damaged stack the unwinder faults, and the nested call reports the frames so far.
-        _Unwind_Backtrace(add_frame, NULL);
+        return_from_bad_call(info, &((ucontext_t *)context)->uc_mcontext);
+        _Unwind_Backtrace(add_frame, &(bool){false});
     } else if (first != thread) {
         // The first thread ends the process when it has reported.
         poll(NULL, 0, 2 * LOG_TIMEOUT);
@@ -254,7 +275,8 @@ static void handle_fatal_signal(int number) {
 void clinux_log_crashes(void) {
     if (file_count == 0) dl_iterate_phdr(add_file, NULL);
     clinux_begin_crash_logging();
-    struct sigaction action = {.sa_handler = handle_fatal_signal, .sa_flags = SA_NODEFER | SA_ONSTACK};
+    struct sigaction action = {
+        .sa_sigaction = handle_fatal_signal, .sa_flags = SA_SIGINFO | SA_NODEFER | SA_ONSTACK};
     for (size_t index = 0; index < COUNT(fatal_signals); index++) {
         sigaction(fatal_signals[index].number, &action, NULL);
     }

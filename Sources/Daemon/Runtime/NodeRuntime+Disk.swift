@@ -1,3 +1,4 @@
+import Glibc
 import LinuxIO
 import MeshNode
 import Storage
@@ -8,6 +9,8 @@ extension NodeRuntime {
     /// Logs when writes start to fail, and when they recover.
     func logDiskStatus() {
         let problem = store.problem
+        // The root helper has exited, which stops the node with its own message.
+        if case .system(let error)? = problem, error.code == EPIPE { return }
         guard hasLoggedDiskFull != (problem != nil) else { return }
         hasLoggedDiskFull = problem != nil
         if let problem {

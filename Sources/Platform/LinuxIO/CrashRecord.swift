@@ -30,6 +30,8 @@ package struct CrashRecord: Hashable, Sendable {
         let found = contents(of: file)
         var cleared = found
         cleared.replaceSubrange(..<recordSize, with: repeatElement(0, count: recordSize))
+        // A crash of this release resets the last byte, and one of an earlier release does not.
+        cleared[cleared.count - 1] = 1
         // Allocate the space now, because the disk may be full at the time of a crash.
         guard pwrite(file, cleared, cleared.count, 0) >= recordSize else {
             throw SystemCallError("write the crash record", closing: file)
@@ -56,7 +58,7 @@ package struct CrashRecord: Hashable, Sendable {
     }
 
     private static func location(in contents: [UInt8]) -> String? {
-        let text = contents.dropFirst(recordSize).prefix { $0 != 0 }
+        let text = contents.dropFirst(recordSize).dropLast().prefix { $0 != 0 }
         return text.isEmpty ? nil : String(decoding: text, as: UTF8.self).printable
     }
 
@@ -66,7 +68,7 @@ package struct CrashRecord: Hashable, Sendable {
         isStart = bytes[4] != 0
         let count = min(Int(bytes[5]), Int(CLINUX_TRAP_ENTRIES))
         entries = (0..<count).compactMap { Bytes32(bytes.dropFirst(6 + 32 * $0).prefix(32)) }
-        location = Self.location(in: bytes)
+        location = bytes.last == 0 ? Self.location(in: bytes) : nil
     }
 
     /// Marks the calling thread as the one that handles external input.

@@ -57,9 +57,8 @@ struct HostSources {
     var sections: [(title: String, text: String)] {
         var sections = logs
         if let stateDirectory {
-            if let crash = Self.lastCrash(in: stateDirectory) {
-                sections.append(("Last crash", crash))
-            }
+            let crash = Self.lastCrash(in: stateDirectory)
+            sections.append(("Last crash", crash ?? "none is recorded in \(stateDirectory)"))
             sections.append(("State directory", Self.output(of: ["ls", "-ln", stateDirectory])))
         }
         sections += Self.commands.map { ($0.joined(separator: " "), Self.output(of: $0)) }

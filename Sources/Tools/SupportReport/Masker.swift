@@ -34,8 +34,10 @@ package struct Masker {
         }
         names.subtract(Self.commonNames)
         // Addresses come first, because a name such as `db` can also be a part of one.
-        return text.replacingRuns(of: Self.addressCharacters) { maskAddresses(in: $0) }
-            .replacingRuns(of: Self.domainCharacters) { maskNames(in: $0) }
+        return text.replacingAroundCrashLocations { part in
+            part.replacingRuns(of: Self.addressCharacters) { maskAddresses(in: $0) }
+                .replacingRuns(of: Self.domainCharacters) { maskNames(in: $0) }
+        }
     }
 
     private mutating func number(of value: String, in group: String) -> Int {

@@ -32,8 +32,6 @@ package struct Redactor {
     private var learned: Set<String> = []
     /// A Kubernetes bootstrap token.
     private let bootstrapToken = #/[a-z0-9]{6}\.[a-z0-9]{16}/#
-    /// In the message of a crash. It looks like a key, and is needed to find the symbol file.
-    private let buildID = #/, build ID [0-9a-f]{40}, backtrace/#
 
     /// - Parameter nodeIDs: public IDs, which look like keys. They are shortened instead of removed.
     package init(nodeIDs: Set<String> = []) {
@@ -82,15 +80,11 @@ package struct Redactor {
         var isInKey = false
         return text.lines.map { line in
             let startsKey = line.contains("-----BEGIN") && line.contains("PRIVATE KEY")
-            if isInKey || startsKey {
-                isInKey = !line.contains("-----END")
-                return Self.mark
+            guard isInKey || startsKey else {
+                return line.replacingAroundCrashLocations(with: redact(line:))
             }
-            guard line.contains("build ID"), let kept = line.firstRange(of: buildID) else {
-                return redact(line: line)
-            }
-            return redact(line: String(line[..<kept.lowerBound])) + line[kept]
-                + redact(line: String(line[kept.upperBound...]))
+            isInKey = !line.contains("-----END")
+            return Self.mark
         }.joined(separator: "\n")
     }
 

@@ -28,6 +28,19 @@ extension String {
         return String(decoding: result + rest, as: UTF8.self)
     }
 
+    /// Replaces everything except what `.scripts/symbolize` reads in the message of a crash, where
+    /// the build ID looks like a key and any word can equal a hostname.
+    func replacingAroundCrashLocations(with replace: (String) -> String) -> String {
+        guard contains(", build ID ") else { return replace(self) }
+        let location = #/SIG[A-Z]{3,4} in thread [\w.-]{0,15}, build ID [0-9a-f]{40}, backtrace/#
+        var (result, rest) = ("", self[...])
+        while let kept = rest.firstRange(of: location) {
+            result += replace(String(rest[..<kept.lowerBound])) + rest[kept]
+            rest = rest[kept.upperBound...]
+        }
+        return result + replace(String(rest))
+    }
+
     /// The lines between line feeds, including empty ones.
     var lines: [String] {
         utf8.split(separator: 10, omittingEmptySubsequences: false)
