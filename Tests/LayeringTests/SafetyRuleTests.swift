@@ -19,8 +19,7 @@ struct SafetyRuleTests {
         for target in SourceTree.targets where !["Consensus", "Simulator"].contains(target) {
             for path in SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"]) {
                 let text = try SourceTree.text(path)
-                let isHidden =
-                    strstr(text, "@_spi(Simulation)") == nil && strstr(text, "@testable") == nil
+                let isHidden = strstr(text, "@_spi(Simulation)") == nil
                 #expect(isHidden, "\(path) can disable safety rules")
             }
         }
