@@ -502,7 +502,9 @@ let package = Package(
                 "ClusterHost", "ClusterPlan", "HostNetwork", "LinuxIO", "Runtime", "Sandbox",
                 "Storage", "CSandbox", "YAML",
             ]),
-        tests("LayeringTests", []),
+        // All test targets are linked into one executable, so one of them can bring this in.
+        .target(name: "CTestWidth", path: "Tests/LayeringTests/CTestWidth"),
+        tests("LayeringTests", ["CTestWidth"], exclude: ["CTestWidth"]),
     ]
 )
 

@@ -6,12 +6,13 @@ import MeshBase
 import MeshNode
 import NetAddress
 import Operations
+import Prerequisites
 import Simulator
 import Testing
 
 @Test(
     "The plan of a random command is exactly what then changes on the nodes",
-    arguments: UInt64(1)...16)
+    .needsReleaseBuild, arguments: UInt64(1)...16)
 func planEqualsOutcome(seed: UInt64) throws {
     var mesh = RandomAdministration(seed: seed)
     var changes = 0

@@ -5,7 +5,7 @@ import MeshBase
 import Prerequisites
 import Testing
 
-@Suite("K3s upgrade", .needsDatastorePrograms)
+@Suite("K3s upgrade", .needsDatastorePrograms, .needsRoot)
 struct K3sUpgradeTests {
     private let scratch = ScratchDirectory()
     private let upgrade: K3sUpgrade

@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("Commands that messages suggest")
+@Suite("Commands that messages suggest", .needsReleaseBuild)
 struct AdviceTests {
     @Test("Every backticked command in a message has valid subcommands and options")
     func commandsParse() throws {

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 @Suite("Exit codes")
@@ -81,7 +82,8 @@ struct ExitCodeTests {
 struct ProcessSecretTests {
     /// The program blocks on reading its configuration from a pipe, while the test inspects its
     /// arguments and environment in /proc.
-    @Test("A running process's token is not visible in /proc", arguments: [true, false])
+    @Test(
+        "A running process's token is not visible in /proc", .needsRoot, arguments: [true, false])
     func tokenIsHiddenFromProc(_ asArgument: Bool) throws {
         try Program.withDirectory { directory in
             let pipe = "\(directory)/config"

@@ -1,4 +1,5 @@
 import Foundation
+import Prerequisites
 import Testing
 
 @Suite("Help, aliases and version")
@@ -97,7 +98,8 @@ struct HelpTests {
         #expect(try Program.run(["--version"]).output == "0.4.0 (protocol release 7)\n")
     }
 
-    @Test("The manual page has a section for every command, and the bare version")
+    @Test(
+        "The manual page has a section for every command, and the bare version", .needsReleaseBuild)
     func manualPage() throws {
         try Program.withDirectory { root in
             let installed = try Program.run(["install", "--root", root, "--as-package"])

@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("install and uninstall with --root")
+@Suite("install and uninstall with --root", .needsReleaseBuild)
 struct InstallTests {
     /// Creates a root with systemd in `directory`, and a token file next to it.
     private func makeRoot(_ directory: String) throws -> (root: String, token: String) {

@@ -1,7 +1,8 @@
 import Foundation
+import Prerequisites
 import Testing
 
-@Suite("edgevpn-swift simulate")
+@Suite("edgevpn-swift simulate", .needsReleaseBuild)
 struct SimulateCommandTests {
     @Test("Replaying a seed's log reproduces its output")
     func logReplayReproducesOutput() throws {

@@ -4,12 +4,15 @@ import Glibc
 import LinuxIO
 import MeshBase
 import NetAddress
+import Prerequisites
 import Testing
 import WireGuard
 
 /// Floods, allocations, threads and session lifetime.
 extension PlaneTests {
-    @Test("During a flood, memory stays bounded, drops are counted and traffic still passes")
+    @Test(
+        "During a flood, memory stays bounded, drops are counted and traffic still passes",
+        .needsReleaseBuild)
     func flood() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()

@@ -1,9 +1,10 @@
 import AdminLogFuzzing
 import FuzzInput
+import Prerequisites
 import Testing
 
 /// Replays the saved fuzzing corpus. A failure traps and ends the test run.
-@Suite("Admin log fuzz corpus")
+@Suite("Admin log fuzz corpus", .needsReleaseBuild)
 struct AdminLogCorpusTests {
     @Test("Admin log invariants hold for the corpus and its mutations")
     func corpus() throws {

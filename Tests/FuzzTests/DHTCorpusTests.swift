@@ -1,10 +1,11 @@
 import DHTFuzzing
 import FuzzInput
+import Prerequisites
 import Testing
 
 /// Replays datagrams from other DHT implementations and fuzzer findings. A failure traps and ends
 /// the test run.
-@Suite("DHT fuzz corpus")
+@Suite("DHT fuzz corpus", .needsReleaseBuild)
 struct DHTCorpusTests {
     @Test("DHT invariants hold for the corpus and its mutations")
     func dhtCorpusKeepsInvariants() throws {

@@ -6,11 +6,12 @@ import NamesFuzzing
 import PacketsFuzzing
 import PairingFuzzing
 import PathsFuzzing
+import Prerequisites
 import Testing
 
 /// Replays the inputs from long fuzzing runs. A failure traps and ends the test run. The `daemon`
 /// target is replayed in the namespace tests.
-@Suite("Inputs from long fuzzing runs")
+@Suite("Inputs from long fuzzing runs", .needsReleaseBuild)
 struct FoundInputsTests {
     private static let parts: [String: @Sendable ([UInt8]) -> Void] = [
         "names": fuzzNames, "multicast": fuzzMulticast, "paths": fuzzPaths,

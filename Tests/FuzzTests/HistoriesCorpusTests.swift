@@ -1,9 +1,10 @@
 import FuzzInput
 import MembersFuzzing
+import Prerequisites
 import Testing
 
 /// Replays the saved fuzzing corpus. A failure traps and ends the test run.
-@Suite("Member history fuzz corpus")
+@Suite("Member history fuzz corpus", .needsReleaseBuild)
 struct HistoriesCorpusTests {
     @Test("No sequence of member actions in the corpus crashes a node")
     func memberHistoriesNeverCrashNode() throws {

@@ -1,9 +1,10 @@
 import FuzzInput
 import MembersFuzzing
+import Prerequisites
 import Testing
 
 /// Replays the saved fuzzing corpus. A failure traps and ends the test run.
-@Suite("Member input fuzz corpus")
+@Suite("Member input fuzz corpus", .needsReleaseBuild)
 struct MembersCorpusTests {
     @Test("Member input invariants hold for the corpus and its mutations")
     func memberCorpusKeepsInvariants() throws {

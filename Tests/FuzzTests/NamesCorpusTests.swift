@@ -1,9 +1,10 @@
 import FuzzInput
 import NamesFuzzing
+import Prerequisites
 import Testing
 
 /// Replays the saved fuzzing corpus. A failure traps and ends the test run.
-@Suite("DNS fuzz corpus")
+@Suite("DNS fuzz corpus", .needsReleaseBuild)
 struct NamesCorpusTests {
     @Test("DNS invariants hold for the corpus and its mutations")
     func dnsCorpusKeepsInvariants() throws {

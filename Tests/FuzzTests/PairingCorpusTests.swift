@@ -1,9 +1,10 @@
 import FuzzInput
 import PairingFuzzing
+import Prerequisites
 import Testing
 
 /// Replays the saved fuzzing corpus. A failure traps and ends the test run.
-@Suite("Pairing fuzz corpus")
+@Suite("Pairing fuzz corpus", .needsReleaseBuild)
 struct PairingCorpusTests {
     @Test("Pairing invariants hold for the corpus and its mutations")
     func pairingCorpusKeepsInvariants() throws {

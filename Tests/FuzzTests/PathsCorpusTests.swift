@@ -1,9 +1,10 @@
 import FuzzInput
 import PathsFuzzing
+import Prerequisites
 import Testing
 
 /// Replays the saved fuzzing corpus. A failure traps and ends the test run.
-@Suite("Path discovery fuzz corpus")
+@Suite("Path discovery fuzz corpus", .needsReleaseBuild)
 struct PathsCorpusTests {
     @Test("Path discovery invariants hold for the corpus and its mutations")
     func pathCorpusKeepsInvariants() throws {

@@ -1,5 +1,6 @@
 import Cryptography
 import MeshBase
+import Prerequisites
 import Storage
 import Testing
 
@@ -40,7 +41,7 @@ private func value(_ number: Int) -> [UInt8] {
     [UInt8](repeating: UInt8(number), count: 1500 + number)
 }
 
-@Suite("Crashes at every step")
+@Suite("Crashes at every step", .needsReleaseBuild)
 struct CrashTests {
     static let registerKind = FileKind(tag: "Test", version: 1)
 

@@ -1,12 +1,13 @@
 import Consensus
 import MeshBase
+import Prerequisites
 import Simulator
 import Storage
 import Testing
 
 /// A sole lease voter suffers an I/O error or a power loss at every write, sync and rename. It must
 /// never issue the same lease number twice.
-@Suite("A lease voter that crashes at every step")
+@Suite("A lease voter that crashes at every step", .needsReleaseBuild)
 struct LeaseCrashTests {
     private struct VoterRun {
         static let node = FoundingSimulation.node(0)

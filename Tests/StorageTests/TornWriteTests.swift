@@ -1,3 +1,4 @@
+import Prerequisites
 import Storage
 import Testing
 
@@ -10,7 +11,7 @@ private func value(_ number: Int) -> [UInt8] {
 
 /// Simulates a power loss during one write. Tries every prefix and every subset of its sectors,
 /// each with the file's old and new length.
-@Suite("Torn writes")
+@Suite("Torn writes", .needsReleaseBuild)
 struct TornWriteTests {
     /// Returns every outcome of one interrupted write.
     static func tears(of disk: CrashingDisk) -> [CrashingDisk.Survival] {
@@ -127,7 +128,7 @@ struct TornWriteTests {
 
 /// The disk silently mishandles one operation. The file must be recovered or rejected, and must
 /// never return an older value or another file's bytes.
-@Suite("Silent disk faults")
+@Suite("Silent disk faults", .needsReleaseBuild)
 struct LyingDiskTests {
     private static func openRegister(_ disk: CrashingDisk) throws(StorageError) -> RegisterFile {
         let directory = try StateDirectory(location, fileSystem: disk)

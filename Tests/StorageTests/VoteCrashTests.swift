@@ -1,5 +1,6 @@
 import Consensus
 import MeshBase
+import Prerequisites
 import Simulator
 import Storage
 import Testing
@@ -7,7 +8,7 @@ import Testing
 /// A voter responds to two competing proposers while it suffers an I/O error or a power loss at
 /// every write, sync and rename. Its responses across all restarts must be those of a voter that
 /// never lost state.
-@Suite("A voter that crashes at every step")
+@Suite("A voter that crashes at every step", .needsReleaseBuild)
 struct VoteCrashTests {
     /// Checks the voter's responses in the order in which they were sent.
     struct ResponseLog {
