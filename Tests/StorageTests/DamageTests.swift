@@ -1,5 +1,6 @@
 import Cryptography
 import MeshBase
+import Prerequisites
 import Storage
 import Testing
 
@@ -187,7 +188,9 @@ struct DamageTests {
     }
 
     /// In a full ledger, the live entries take 3.3 MiB, and each new entry replaces an old one.
-    @Test("A ledger is compacted rarely, even when it is full", arguments: [10, 800])
+    @Test(
+        "A ledger is compacted rarely, even when it is full", .needsReleaseBuild,
+        arguments: [10, 800])
     func ledgerCompactsRarely(alive: Int) throws {
         let disk = CrashingDisk()
         let directory = try StateDirectory(location, fileSystem: disk)

@@ -203,7 +203,8 @@ package func withoutPassword(_ text: String) -> String {
     guard let end = bytes.lastIndex(of: UInt8(ascii: "@")) else { return text }
     let start = bytes[..<end].firstRange(of: "://".utf8)?.upperBound ?? bytes.startIndex
     guard let colon = bytes[start..<end].firstIndex(of: UInt8(ascii: ":")) else { return text }
-    return String(decoding: Array(bytes[...colon]) + "***".utf8 + bytes[end...], as: UTF8.self)
+    return String(decoding: bytes[...colon], as: UTF8.self) + "***"
+        + String(decoding: bytes[end...], as: UTF8.self)
 }
 
 /// Quotes user input for a message, truncated to one line and without control characters or tokens.
