@@ -31,9 +31,13 @@ package struct Rollout: Sendable {
     private static func plan(_ change: OptionChange?, through client: APIClient) async throws
         -> ConfigPlanModel
     {
-        do {
+        do throws(APIClientError) {
             return try await client.ask(PlanConfig(change: change))
-        } catch APIClientError.answered(RemoteRoutes.localOnly) {
+        } catch {
+            // Swift 6.2 crashes on this comparison in the pattern of a catch clause.
+            guard case .answered(let problem) = error, problem == RemoteRoutes.localOnly else {
+                throw error
+            }
             guard change?.add == nil, change?.remove == nil else {
                 throw APIClientError.answered(
                     APIError(
