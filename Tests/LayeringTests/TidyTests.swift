@@ -47,6 +47,8 @@ struct TidyTests {
         ]
         let names = try FileManager.default.contentsOfDirectory(atPath: SourceTree.root.path)
         for name in names.sorted() where !name.hasPrefix(".") {
+            // In a debug build, Swift 6.3 writes a few macro expansions here, under garbled names.
+            if name.utf8.contains(where: { $0 < 0x20 }) { continue }
             #expect(allowed.contains(name), "\(name) does not belong at the top level")
         }
     }
