@@ -503,8 +503,8 @@ let package = Package(
                 "Storage", "CSandbox", "YAML",
             ]),
         // All test targets are linked into one executable, so one of them can bring this in.
-        .target(name: "CTestWidth", path: "Tests/LayeringTests/CTestWidth"),
-        tests("LayeringTests", ["CTestWidth"], exclude: ["CTestWidth"]),
+        .target(name: "CTestProcess", path: "Tests/LayeringTests/CTestProcess"),
+        tests("LayeringTests", ["CTestProcess"], exclude: ["CTestProcess"]),
     ]
 )
 

@@ -1,0 +1,1 @@
+// SwiftPM requires a header. This target has only constructors.

@@ -1,1 +1,0 @@
-// SwiftPM requires a header. This target has only a constructor.
