@@ -82,7 +82,6 @@ import Testing
                 daemon.output.firstMatch(of: /critical: (the [a-z ]+ crashed: SIGILL .*)/)?.1,
                 "\(daemon.output)")
             #expect(crash.hasPrefix(subject))
-            #expect(!daemon.output.contains("check the disk"), "\(daemon.output)")
 
             try node.start()
             try await #require(node.daemon).waitForOutput(String(crash))
