@@ -265,7 +265,7 @@ let package = Package(
             "Tools/Administration",
             [
                 "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
-                "AccessPolicy", "LinuxIO", "NetAddress", "PolicyFile",
+                "AccessPolicy", "ClusterHost", "ClusterPlan", "LinuxIO", "NetAddress", "PolicyFile",
                 "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
             ]),
         module(

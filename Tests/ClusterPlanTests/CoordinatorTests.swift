@@ -57,7 +57,11 @@ struct CoordinatorTests {
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 3, agents: 0) })
         let chosen = mesh.history.compactMap { entry in
-            if case .found(let identity, _, _) = entry.command { identity.routesPods } else { nil }
+            if case .found(let identity, _, _, _) = entry.command {
+                identity.routesPods
+            } else {
+                nil
+            }
         }
         #expect(chosen == [expected])
     }

@@ -96,7 +96,7 @@ package struct AssembledNode: Sendable {
         }
         node.settings = self.settings
         let routes = APIRoutes(on: node)
-        services.append(CallService(node, logger: logger))
+        services += [CallService(node, logger: logger), BackupKeeper(node, logger: logger)]
         if let settings = self.settings {
             services.append(SettingsService(controller: settings, runtime: service.runtime))
         }

@@ -37,6 +37,8 @@ package struct RunningNode: Sendable {
     package var sandbox: SandboxModel?
     /// Shared by concurrent requests for a diagnosis, so that their probes cannot pile up.
     let doctorRun = SingleFlight<DoctorReport>()
+    /// The backup that this server is writing.
+    let backupRun = SingleFlight<Result<BackupModel, APIError>>()
     let adminActions = AdminActionQueue()
     let kubectlCredentials = KubectlCredentialCache()
     /// `nil` unless the datastore is Kubernetes.

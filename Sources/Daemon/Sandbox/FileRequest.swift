@@ -1,3 +1,4 @@
+import ClusterPlan
 import Storage
 
 /// The calls of ``FileSystem`` that take a path. The others work on the descriptor that `open` returns.
@@ -35,6 +36,7 @@ package struct StateFilePolicy: Sendable {
     private let ancestors: [String]
     private let visible: [String]
     private var marker: String { "\(directory)/\(Self.copyMarker)" }
+    private var backups: String { "\(directory)/\(BackupPaths.directory)" }
 
     /// - Parameter dataPaths: the datastore's paths, of which the node checks only that they exist.
     package init(directory: String, dataPaths: [String]) {
@@ -53,18 +55,28 @@ package struct StateFilePolicy: Sendable {
 
     package func allows(_ request: FileRequest) -> Bool {
         switch request {
-        case .status(let path): path.isOne(of: writablePaths + ancestors + visible + [marker])
+        case .status(let path):
+            path.isOne(of: writablePaths + ancestors + visible + [marker, backups])
         case .makeDirectory(let path, let mode):
-            mode == 0o700 && path.isOne(of: [directory, marker])
+            mode == 0o700 && path.isOne(of: [directory, marker, backups])
                 || mode == 0o755 && path.isOne(of: ancestors)
         case .restrict(let path, let mode): path.isOne(of: [directory]) && mode == 0o700
-        case .names(let path), .isDurable(let path): path.isOne(of: [directory])
-        case .synchronizeDirectory(let path): path.isOne(of: [directory] + ancestors)
-        case .open(let path, _): path.isOne(of: writablePaths)
+        case .names(let path): path.isOne(of: [directory, backups])
+        case .isDurable(let path): path.isOne(of: [directory])
+        case .synchronizeDirectory(let path): path.isOne(of: [directory, backups] + ancestors)
+        case .open(let path, _): path.isOne(of: writablePaths) || isBackup(path)
         case .rename(let source, let target):
             source.isOne(of: writablePaths) && target.isOne(of: writablePaths)
-        case .remove(let path): path.isOne(of: writablePaths) || isTemporary(path)
+                || isBackup(source) && isBackup(target)
+        case .remove(let path): path.isOne(of: writablePaths) || isTemporary(path) || isBackup(path)
         }
+    }
+
+    /// Backups are encrypted, so the network process may read and serve them.
+    private func isBackup(_ path: String) -> Bool {
+        let prefix = "\(backups)/".utf8
+        return path.utf8.starts(with: prefix)
+            && BackupPaths.isName(path.utf8.dropFirst(prefix.count))
     }
 
     /// A start removes every temporary file, including those of other releases.

@@ -26,6 +26,7 @@ private let liveOptions: [NodeOption: @Sendable (inout DaemonOptions, DaemonOpti
     .birthdayPunching: { $0.guessesPorts = $1.guessesPorts },
     .metered: { $0.isMetered = $1.isMetered },
     .site: { $0.site = $1.site },
+    .keepBackups: { $0.keptBackups = $1.keptBackups },
     .logLevel: { $0.logLevel = $1.logLevel },
     .trustedNetwork: { $0.trustedNetworks = $1.trustedNetworks },
     .clusterPorts: { $0.clusterPorts = $1.clusterPorts },

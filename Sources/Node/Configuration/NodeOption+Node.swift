@@ -62,6 +62,15 @@ extension NodeOption {
     ) { $0.site = $1 }
     .settable(by: .policy)
 
+    package static let keepBackups = NodeOption(
+        "keep-backups", "count",
+        "Fetch an encrypted backup of the cluster every 12 hours, and keep this many in the state "
+            + "directory. The machine needs the grant backup. (default: 0, which fetches none)",
+        takes: "a number from 0 to 1000",
+        { Int($0).flatMap { (0...1_000).contains($0) ? $0 : nil } }
+    ) { $0.keptBackups = $1 }
+    .settable(by: .policy)
+
     package static let ephemeral = NodeOption.flag(
         "ephemeral",
         "Let the other nodes forget this node shortly after it stops. Use this for CI jobs and "

@@ -159,7 +159,7 @@ extension NodeOption: CaseIterable {
         routeMasquerade, routeDNS,
         offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, aes, packetCipher, cluster, role,
-        site,
+        site, keepBackups,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
         sandbox, logLevel, logFormat,
     ]

@@ -43,6 +43,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var clusterRole = RolePreference.auto
     /// The machine's site; `nil` infers it.
     package var site: String?
+    /// How many backups of the cluster this machine keeps; 0 if it fetches none.
+    package var keptBackups: Int = 0
     /// How much traffic this machine relays for members that have no direct path.
     package var relay = RelayBudget.usual
     /// Whether this machine pays for its traffic, and minimizes its overhead.

@@ -14,7 +14,7 @@ extension PolicyReader {
             } else {
                 fail(
                     word.location, "\(shown(word.text)) cannot be granted",
-                    "use read, write or kubectl")
+                    "use read, write, kubectl or backup")
             }
         }
         return PolicyGrant(

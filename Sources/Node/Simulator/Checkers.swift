@@ -49,21 +49,23 @@ extension Simulation {
 
     /// I1, I5: all nodes that know a founder agree on it.
     private func checkFounderAgreement() {
-        var founders: Set<NodeID> = []
+        var founders: [UInt32: Set<NodeID>] = [:]
         for machine in machines {
             guard let view = machine.withNode({ $0.cluster.founding.view }) else { continue }
-            if view.phase == .ready, let owner = view.owner { founders.insert(owner) }
+            if view.phase == .ready, let owner = view.owner {
+                founders[datastores.era(of: view.generation), default: []].insert(owner)
+            }
             if let alarm = view.alarm, !options.expectsAlarm, view.policyRivals.isEmpty {
                 report("\(machine.name) raises an alarm: \(alarm)")
             }
         }
-        if founders.count > 1 {
-            report("nodes disagree on the founder: \(founders.sorted())")
+        for rivals in founders.values where rivals.count > 1 {
+            report("nodes disagree on the founder: \(rivals.sorted())")
         }
     }
 
     /// I2, I3, I7: at most one cluster is certified, and datastores of different bootstraps never
-    /// run at once.
+    /// run at once. After an appointment, an earlier cluster runs until its machines learn of it.
     func checkDatastores() {
         for violation in datastores.violations { report(violation) }
         let released = datastores.released
@@ -72,6 +74,10 @@ extension Simulation {
         var uncertified = 0
         for machine in machines where machine.host.isRunning {
             switch machine.disk.datastore {
+            case .founding(let cluster) where datastores.isSuperseded(cluster),
+                .server(let cluster) where datastores.isSuperseded(cluster),
+                .agent(let cluster) where datastores.isSuperseded(cluster):
+                continue
             case .none, .retired, .foreign:
                 report("\(machine.name) runs a datastore without data")
             case .founding(let cluster):
@@ -99,7 +105,7 @@ extension Simulation {
     func checkHostCommand(_ command: HostCommand, of machine: SimulatedMachine) {
         guard let view = machine.withNode({ $0.cluster.founding.view }) else { return }
         switch command {
-        case .found(_, let generation, let deadline):
+        case .found(_, let generation, let deadline, _):
             if view.claimCertificate == nil || !view.isOwner || view.generation != generation {
                 report("\(machine.name) bootstraps without a certified claim")
             }
@@ -115,7 +121,8 @@ extension Simulation {
             if view.ready?.caHash != admission.cluster.caHash {
                 report("\(machine.name) admits a machine without READY")
             }
-        case .inspect, .extendDeadline, .stop, .setAside, .makeRequest, .startJoined, .startAgent,
+        case .inspect, .extendDeadline, .stop, .setAside, .adopt, .makeRequest, .startJoined,
+            .startAgent,
             .restartExisting, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
             .acceptSecret:
             break

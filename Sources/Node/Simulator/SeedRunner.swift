@@ -25,7 +25,6 @@ package struct SimulationOutcome: Hashable, Sendable {
     package var isWhole = false
     /// Set if two groups that could not know of each other each bootstrapped a cluster.
     package var separateFoundings: String?
-    package var knownFailure: KnownFailure?
 }
 
 /// Runs one simulation for each seed in a range.
@@ -44,8 +43,7 @@ package enum SeedRunner {
         case .nodes:
             let run = DeploymentRun(Deployment(seed: seed))
             return SimulationOutcome(
-                seed: seed, violation: run.failure?.text, events: run.simulation.steps,
-                knownFailure: run.knownFailure)
+                seed: seed, violation: run.failure?.text, events: run.simulation.steps)
         }
     }
 

@@ -51,8 +51,9 @@ package struct SimulatedDatastores {
     /// The invariants that host commands have violated.
     private(set) var violations: [String] = []
 
-    /// Counts the restores, each of which may lose writes.
-    private(set) var restores: Int = 0
+    private var restores: Int = 0
+    /// Counts the operations that may lose writes.
+    var losses: Int { restores + appointedGenerations.count }
     private var installations: [NodeID: Installation] = [:]
 
     subscript(node: NodeID) -> Installation {
@@ -60,9 +61,23 @@ package struct SimulatedDatastores {
         set { installations[node] = newValue }
     }
 
-    /// The clusters released by a certified outcome. More than one is a split brain.
+    /// The generations whose founder the operator has appointed.
+    var appointedGenerations: [UInt32] = []
+    /// The CA of the cluster that was released last, of which the operator may have a backup.
+    private(set) var backupCA: Bytes32?
+
+    /// The appointed generation from which `generation` descends, or 0.
+    func era(of generation: UInt32) -> UInt32 {
+        appointedGenerations.filter { $0 <= generation }.max() ?? 0
+    }
+
+    func isSuperseded(_ cluster: ClusterIdentity) -> Bool {
+        era(of: cluster.generation) != era(of: .max)
+    }
+
+    /// The clusters released by a certified outcome since the last appointment. More than one is a split brain.
     var released: [ClusterIdentity] {
-        clusters.filter(\.value.isReleased).keys.sorted {
+        clusters.filter { $1.isReleased && !isSuperseded($0) }.keys.sorted {
             ($0.generation, $0.caHash) < ($1.generation, $1.caHash)
         }
     }
@@ -86,9 +101,10 @@ package struct SimulatedDatastores {
             return .exited(reason: "removed from the cluster")
         case .inspect:
             return .inspected(data)
-        case .found(let identity, let generation, _):
+        case .found(let identity, let generation, _, let source):
             return found(
-                identity, generation: generation, of: node, data: &data, isRunning: &isRunning,
+                identity, generation: generation, ca: source == .backup ? backupCA : nil, of: node,
+                data: &data, isRunning: &isRunning,
                 random: &random)
         case .extendDeadline, .shareSecret, .acceptSecret:
             return nil
@@ -97,13 +113,14 @@ package struct SimulatedDatastores {
         case .release(let cluster):
             guard case .founding(cluster) = data else { return nil }
             clusters[cluster]?.isReleased = true
-            data = .server(cluster)
+            (data, backupCA) = (.server(cluster), cluster.caHash)
             return nil
         case .stop:
             isRunning = false
             return nil
         case .setAside:
             if case .server(let cluster) = data, clusters[cluster]?.isReleased == true,
+                !isSuperseded(cluster),
                 !isOutdated(node), !isRemoved(node, from: data)
             {
                 violations.append("\(node.short) moves the certified cluster's data to a backup")
@@ -111,13 +128,15 @@ package struct SimulatedDatastores {
             for cluster in clusters.keys {
                 clusters[cluster]?.outdated.removeAll { $0.id == node.bytes.prefix64 }
             }
-            if case .agent(let cluster) = data, rejectsServers(cluster) {
+            if case .agent(let cluster) = data, !isSuperseded(cluster), rejectsServers(cluster) {
                 violations.append("\(node.short) stops being an agent, although no server can join")
             }
             (self[node].pause, self[node].hasOutdatedToken) = (nil, false)
             data = .none
             isRunning = false
             return .dataSetAside
+        case .adopt:
+            return .failed(reason: "no simulated machine has a foreign datastore")
         case .makeRequest(let identity):
             return .requestMade(identity.node.bytes.bytes)
         case .admit(let admission):
@@ -193,7 +212,7 @@ package struct SimulatedDatastores {
     }
 
     private mutating func found(
-        _ identity: HostIdentity, generation: UInt32, of node: NodeID,
+        _ identity: HostIdentity, generation: UInt32, ca: Bytes32?, of node: NodeID,
         data: inout LocalDatastore, isRunning: inout Bool, random: inout SeededGenerator
     ) -> HostReport {
         switch data {
@@ -205,7 +224,7 @@ package struct SimulatedDatastores {
         case .none:
             break
         }
-        let cluster = ClusterIdentity(generation: generation, caHash: random.bytes32())
+        let cluster = ClusterIdentity(generation: generation, caHash: ca ?? random.bytes32())
         var founded = Cluster(founder: node)
         founded.members.append(member(identity))
         clusters[cluster] = founded

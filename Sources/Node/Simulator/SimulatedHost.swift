@@ -45,7 +45,8 @@ struct SimulatedHost {
         case .startJoined: .milliseconds(1_200)
         case .admit: .milliseconds(700)
         case .startAgent, .restartExisting: .milliseconds(300)
-        case .inspect, .extendDeadline, .release, .stop, .setAside, .makeRequest, .probe, .evict,
+        case .inspect, .extendDeadline, .release, .stop, .setAside, .adopt, .makeRequest, .probe,
+            .evict,
             .expel, .retire, .moveLeader, .shareSecret, .acceptSecret:
             .milliseconds(20)
         }
@@ -55,7 +56,7 @@ struct SimulatedHost {
     static func failure(of command: HostCommand) -> HostReport? {
         let reason = "simulated failure"
         switch command {
-        case .found(_, let generation, _):
+        case .found(_, let generation, _, _):
             return .foundingFailed(generation: generation, reason: reason)
         case .startJoined, .startAgent, .restartExisting:
             return .startFailed(.transient, reason: reason)
@@ -63,7 +64,8 @@ struct SimulatedHost {
             return .postponed(
                 joiner: admission.joiner.node, nonce: admission.nonce, .unhealthy)
         case .probe: return .unobservable(reason: reason)
-        case .makeRequest, .evict, .expel, .retire, .moveLeader: return .failed(reason: reason)
+        case .adopt, .makeRequest, .evict, .expel, .retire, .moveLeader:
+            return .failed(reason: reason)
         case .inspect, .extendDeadline, .release, .stop, .setAside, .shareSecret, .acceptSecret:
             return nil
         }
@@ -83,7 +85,7 @@ extension Simulation {
     private func interrupt(_ machine: SimulatedMachine) {
         for command in machine.host.takeUnfinished() {
             switch command {
-            case .found(_, let generation, _):
+            case .found(_, let generation, _, _):
                 // The interrupted start may already have written data to disk.
                 if chance(0.5) {
                     _ = perform(command, on: machine)
@@ -93,7 +95,8 @@ extension Simulation {
                     .foundingFailed(generation: generation, reason: "interrupted"), on: machine)
             case .startJoined, .startAgent, .restartExisting:
                 schedule(.startFailed(.transient, reason: "interrupted"), on: machine)
-            case .admit, .inspect, .makeRequest, .probe, .evict, .expel, .retire, .moveLeader:
+            case .admit, .adopt, .inspect, .makeRequest, .probe, .evict, .expel, .retire,
+                .moveLeader:
                 schedule(.failed(reason: "interrupted"), on: machine)
             case .release, .setAside, .stop, .extendDeadline, .shareSecret, .acceptSecret:
                 if let report = perform(command, on: machine) { schedule(report, on: machine) }
@@ -132,7 +135,7 @@ extension Simulation {
 
     private func perform(_ command: HostCommand, on machine: SimulatedMachine) -> HostReport? {
         guard let node = machine.id else { return nil }
-        if case .found(_, let generation, let deadline) = command {
+        if case .found(_, let generation, let deadline, _) = command {
             machine.host.deadline = max(machine.host.deadline, deadline)
             guard machine.clock.local(now) < deadline else {
                 return .foundingFailed(generation: generation, reason: "the deadline passed")

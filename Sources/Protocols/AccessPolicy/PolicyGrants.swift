@@ -10,9 +10,15 @@ package struct MachineAccess: OptionSet, Hashable, Sendable {
     package static let write = MachineAccess(rawValue: 3)
     /// Obtain a Kubernetes client certificate.
     package static let kubectl = MachineAccess(rawValue: 4)
+    /// Fetch encrypted backups of the cluster.
+    package static let backup = MachineAccess(rawValue: 8)
 
     package init?(name: String) {
-        guard let access = ["read": Self.read, "write": .write, "kubectl": .kubectl][name] else {
+        guard
+            let access = [
+                "read": Self.read, "write": .write, "kubectl": .kubectl, "backup": .backup,
+            ][name]
+        else {
             return nil
         }
         self = access
@@ -20,7 +26,7 @@ package struct MachineAccess: OptionSet, Hashable, Sendable {
 
     package var names: [String] {
         (contains(.write) ? ["write"] : contains(.read) ? ["read"] : [])
-            + (contains(.kubectl) ? ["kubectl"] : [])
+            + (contains(.kubectl) ? ["kubectl"] : []) + (contains(.backup) ? ["backup"] : [])
     }
 }
 

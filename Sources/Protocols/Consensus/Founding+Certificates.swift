@@ -44,7 +44,7 @@ extension Founding {
             return
         }
         let signed = statement.signedBytes(
-            meshID: configuration.meshID, policyHash: policyHash)
+            meshID: configuration.meshID, policyHash: voteContext)
         guard votes.allSatisfy({ signer.verify($0.signature, signed, by: $0.voter) }) else {
             actions.append(.dropped(.badVote))
             return
@@ -70,7 +70,7 @@ extension Founding {
             return record.claim.value == statement.value ? .stale : nil
         case .outcome:
             let isEarlier = statement.generation < record.generation
-            if isEarlier, statement.value.isAbandoned || record.reset != nil { return .stale }
+            if isEarlier, statement.value.isAbandoned || record.beganByOrder { return .stale }
             return record.outcome.value == statement.value ? .stale : nil
         }
     }
@@ -126,7 +126,7 @@ extension Founding {
         record.claim = WriteOnceRegister()
         record.outcome = WriteOnceRegister()
         record.abandonment = proof
-        record.reset = nil
+        (record.reset, record.appointment) = (nil, nil)
         proposal = nil
         proposalDue = nil
         hold = nil
@@ -147,8 +147,8 @@ extension Founding {
         {
             return "two certified outcomes for generation \(generation)"
         }
-        // A reset voids whatever was decided before it.
-        if record.reset != nil, generation < record.generation { return nil }
+        // An order voids whatever was decided before it.
+        if record.beganByOrder, generation < record.generation { return nil }
         if statement.value.isReady, generation < record.generation {
             return "generation \(generation) is certified as both abandoned and ready"
         }

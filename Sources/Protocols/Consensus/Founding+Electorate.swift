@@ -88,6 +88,7 @@ extension Founding {
     var canBecomeVoter: Bool {
         policy != nil && !configuration.isVoter && configuration.isDurable && !record.hasLostVotes
             && !record.hasContradiction && recordProblem == nil && !isReady
+            && record.appointment == nil
     }
 
     /// Whether a node has its turn before this one. The founder takes a server slot, so machines
@@ -112,17 +113,17 @@ extension Founding {
     }
 
     /// The quorum, given the voters that this node knows.
-    var quorum: Int { quorum(knowing: record.voters.count) }
+    var quorum: Int { quorum(knowing: voters.count) }
 
     func quorum(knowing known: Int) -> Int {
-        guard let policy else { return .max }
+        guard let policy = votingPolicy else { return .max }
         let count = rules.countsKnownVoters ? policy.quorum(knowing: known) : policy.quorum
         return count + rules.quorumOffset
     }
 
     /// The number of votes in a valid certificate. The proposer enforces any larger quorum.
     var certificateQuorum: Int {
-        (policy?.quorum ?? .max) + (policy == nil ? 0 : rules.quorumOffset)
+        (votingPolicy?.quorum ?? .max) + (policy == nil ? 0 : rules.quorumOffset)
     }
 
     /// The cutoff for counting a node as present: three probe intervals ago, to tolerate loss.

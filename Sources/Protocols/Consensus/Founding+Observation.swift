@@ -13,8 +13,10 @@ extension Founding {
         _ voter: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
     ) {
-        guard policy != nil, !isVoter(voter) else { return }
-        if hasTooManyVoters {
+        guard policy != nil, !record.voters.contains(voter), !excessVoters.contains(voter) else {
+            return
+        }
+        if hasTooManyVoters || record.voters.count > Self.knownVoterLimit {
             if excessVoters.count < Self.excessVoterLimit { excessVoters.insert(voter) }
             return
         }
@@ -131,7 +133,7 @@ extension Founding {
     }
 
     private func isFresh(_ report: PeerReport, at now: BootInstant) -> Bool {
-        report.status.votes && now - report.at <= timing.statusLifetime
+        report.status.votes && record.appointment == nil && now - report.at <= timing.statusLifetime
     }
 
     /// Fresh reports of voters, ascending by node.

@@ -34,7 +34,8 @@ extension Founding {
 
     /// The nodes that may bootstrap a cluster under another policy, ascending.
     var policyRivals: [NodeID] {
-        isReady ? [] : rivalSeenAt.filter { latest - $0.value < timing.absence }.keys.sorted()
+        isReady || record.appointment != nil
+            ? [] : rivalSeenAt.filter { latest - $0.value < timing.absence }.keys.sorted()
     }
 
     /// Handles an authenticated message with another policy.
@@ -57,7 +58,8 @@ extension Founding {
             send(.status(ownStatus), to: peer, into: &actions)
         }
         if status?.knowsOutcome == true, !isReady { voterSelection.clusterReportedAt = now }
-        guard !isReady, status.map({ $0.votes || $0.mayFound }) ?? true else {
+        guard !isReady, record.appointment == nil, status.map({ $0.votes || $0.mayFound }) ?? true
+        else {
             rivalSeenAt[peer] = nil
             return false
         }
@@ -79,7 +81,8 @@ extension Founding {
     ) {
         let statement = certificate.statement
         guard configuration.hasLocalPolicy, recordProblem == nil, statement.value.isReady,
-            statement.generation >= record.generation, record.outcome.value != statement.value
+            statement.generation >= record.generation + (record.appointment == nil ? 0 : 1),
+            record.outcome.value != statement.value
         else { return }
         // A certificate has exactly a quorum of votes, which leaves two values of T.
         let other = (1...GenesisPolicy.voterLimitMaximum)

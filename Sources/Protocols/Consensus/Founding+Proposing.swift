@@ -13,7 +13,7 @@ extension Founding {
 
     /// Why this node cannot be the founder, regardless of other nodes.
     var foundingProblem: String? {
-        guard let policy else { return votingProblem }
+        guard let policy = votingPolicy else { return votingProblem }
         if !configuration.mayFound { return "this node is not allowed to bootstrap a cluster" }
         if !isAllowedFounder(node) {
             return "the access policy does not list this machine under cluster.servers"
@@ -38,7 +38,8 @@ extension Founding {
     /// Why this node does not propose itself now; `nil` when it should.
     func claimObstacle(at now: BootInstant) -> String? {
         if let problem = votingProblem ?? foundingProblem ?? alarm { return problem }
-        guard let policy else { return nil }
+        // An appointed founder has no other voter to wait for.
+        guard let policy, record.appointment == nil else { return nil }
         if !policy.foundsFromTokenAlone, !operatorWantsInit {
             return "the bootstrap policy requires you to run `edgevpn-swift cluster init` on one "
                 + "machine"
@@ -133,7 +134,9 @@ extension Founding {
         for value: RegisterValue, at now: BootInstant, random: inout SeededGenerator
     ) -> Duration {
         let jitter = random.duration(in: .zero ... .milliseconds(200))
-        guard value.register == .claim, !operatorWantsInit else { return jitter }
+        guard value.register == .claim, !operatorWantsInit, record.appointment == nil else {
+            return jitter
+        }
         let rank = freshReports(at: now).count {
             $0.status.mayFound && isAhead($0.status, weight: rendezvousWeight(of: $0.node))
         }
@@ -171,7 +174,7 @@ extension Founding {
         proposal = ActiveProposal(
             proposer: Proposer(
                 generation: record.generation, ballot: ballot, wanted: wanted,
-                voters: record.voters),
+                voters: voters),
             resendAt: now + timing.resendInterval, endsAt: now + timing.attempt)
         highestRound = ballot.round
         // Persisting its own promise ensures that this node never reuses the ballot.
@@ -201,7 +204,7 @@ extension Founding {
     ) {
         guard var active = proposal else { return }
         let isComplete = active.proposer.promised(
-            by: voter, accepted: accepted, known: known + record.voters.map(\.shortKey),
+            by: voter, accepted: accepted, known: known + voters.map(\.shortKey),
             rules: rules
         ) { quorum(knowing: $0) }
         if isComplete {
@@ -273,7 +276,7 @@ extension Founding {
             notePromise(by: peer, accepted: accepted, known: known ?? [], at: now, into: &actions)
         case .accepted(_, _, let valueHash, let signature):
             let signed = proposer.statement.signedBytes(
-                meshID: configuration.meshID, policyHash: policyHash)
+                meshID: configuration.meshID, policyHash: voteContext)
             guard valueHash == proposer.value.hash, signer.verify(signature, signed, by: peer)
             else {
                 actions.append(.dropped(.badVote))

@@ -36,9 +36,9 @@ extension Founding {
 
     /// A takeover is impossible if q = T, because the owner itself would have to agree.
     var takeoverProblem: String? {
-        guard let policy, policy.quorum < policy.voterLimit else {
+        guard let policy = votingPolicy, policy.quorum < policy.voterLimit else {
             return
-                "all \(policy?.voterLimit ?? 0) voters must agree, including the founder; if the "
+                "all \(votingPolicy?.voterLimit ?? 0) voters must agree, including the founder; if the "
                 + "founder is lost, reset the bootstrap with the admin key"
         }
         return nil

@@ -6,7 +6,7 @@ extension Founding {
         let (phase, reason) = standing
         return FoundingView(
             phase: phase, generation: generation, owner: owner, isOwner: owner == node,
-            votersSeen: record.voters.sorted(), voters: voterViews,
+            votersSeen: voters.sorted(), voters: voterViews,
             answering: answering(at: latest), present: presentMachines(at: latest),
             quorum: policy == nil ? 0 : quorum, reason: reason, startDeadline: startDeadline,
             claimCertificate: record.claim.certificate,
@@ -34,7 +34,7 @@ extension Founding {
     package var readyFacts: [UInt8] { record.outcome.value?.ready?.facts ?? [] }
 
     private var voterViews: [FoundingView.VoterView] {
-        record.voters.sorted().map { voter in
+        voters.sorted().map { voter in
             if voter == node {
                 return FoundingView.VoterView(
                     node: node, answers: canVote, mayFound: ownStatus.mayFound,
@@ -88,14 +88,14 @@ extension Founding {
             let hopes = configuration.mayFound && !isOtherDesignated && isAllowedFounder(node)
             return (hopes ? .refused : .waiting, problem + "; waiting for a founder")
         }
-        if let policy, !policy.foundsFromTokenAlone, !operatorWantsInit {
+        if let policy = votingPolicy, !policy.foundsFromTokenAlone, !operatorWantsInit {
             return (.refused, claimObstacle(at: latest) ?? "")
         }
         return (.waiting, claimObstacle(at: latest) ?? "waiting for this node's turn to propose")
     }
 
     private var isOtherDesignated: Bool {
-        if case .designated(let only) = policy?.mode { only != node } else { false }
+        if case .designated(let only) = votingPolicy?.mode { only != node } else { false }
     }
 
     private var ownerPhaseAndReason: (FoundingView.Phase, String) {
@@ -181,6 +181,9 @@ extension Founding {
         fingerprint.mix(wasFenced)
         fingerprint.mix(lastFailure ?? "")
         // Mixed in only when set, so that logs from earlier releases still match.
+        for order in [leaseAppointment, endorsement].compactMap(\.self) {
+            fingerprint.mix(order.encoded)
+        }
         if lacksAddress { fingerprint.mix(lacksAddress) }
         if let allowedFounders {
             fingerprint.mix(allowedFounders.count)

@@ -201,7 +201,7 @@ extension Founding {
     func isAllowed(_ value: RegisterValue) -> Bool {
         switch value {
         case .claim(let claim):
-            if case .designated(let only) = policy?.mode { claim.owner == only } else { true }
+            if case .designated(let only) = votingPolicy?.mode { claim.owner == only } else { true }
         case .outcome(.ready(let owner, _, _)): owner == claimOwner
         case .outcome(.abandoned): claimOwner != nil
         }
@@ -215,7 +215,7 @@ extension Founding {
 
     func vote(for statement: VoteStatement) -> [UInt8] {
         signer.sign(
-            statement.signedBytes(meshID: configuration.meshID, policyHash: policyHash))
+            statement.signedBytes(meshID: configuration.meshID, policyHash: voteContext))
     }
 
     mutating func saveVote(into actions: inout [FoundingAction]) {

@@ -49,6 +49,11 @@ package struct Founding: Sendable {
     var voterSelection: VoterSelection
     /// Not persisted here; reloaded from the ledger after each start.
     var choice: SplitBrainChoice?
+    /// The newest appointments of these duties, which are also reloaded from the ledger.
+    package internal(set) var leaseAppointment: Appointment?
+    package internal(set) var endorsement: Appointment?
+    /// Whether the ledger has a second order for this generation.
+    package internal(set) var hasRivalOrder: Bool = false
 
     // Voting
     /// This voter rejects `abandoned` until then, because it granted a hold.
@@ -176,7 +181,7 @@ package struct Founding: Sendable {
     var isReady: Bool { record.outcome.value?.isReady ?? false }
 
     var hasTooManyVoters: Bool {
-        guard let policy else { return false }
+        guard let policy, record.appointment == nil else { return false }
         let limit = rules.rejectsExcessVoters ? policy.identityLimit : Self.knownVoterLimit
         return record.voters.count > limit
     }
@@ -195,7 +200,7 @@ package struct Founding: Sendable {
             return "the bootstrap record is damaged: this node has lost its votes and cannot vote "
                 + "again with this identity"
         }
-        if record.hasContradiction, case .designated = policy?.mode {
+        if record.hasContradiction, record.appointment == nil, case .designated = policy?.mode {
             return "split brain: copies of the founder's disk bootstrapped a cluster each"
         }
         if record.hasContradiction {
@@ -204,6 +209,10 @@ package struct Founding: Sendable {
         if let choice, !isReady, isChosen {
             return "an operator chose to keep the cluster of \(choice.founder.short); waiting for "
                 + "its bootstrap certificate"
+        }
+        if let appointed = record.appointment?.node {
+            return appointed == node
+                ? appointmentProblem : "node \(appointed.short) was appointed as the founder"
         }
         if hasTooManyVoters, let policy {
             return "\(record.voters.count) machines voted, but the token is for "
@@ -247,7 +256,8 @@ package struct Founding: Sendable {
     func isReachable(_ node: NodeID) -> Bool { reachableSet.contains(node) }
 
     func isVoter(_ node: NodeID) -> Bool {
-        record.voters.contains(node) || excessVoters.contains(node)
+        record.appointment.map { $0.node == node }
+            ?? (record.voters.contains(node) || excessVoters.contains(node))
     }
 
     /// When to call ``timeout(at:random:into:)`` next; `nil` when only input can change anything.

@@ -5,7 +5,7 @@ package enum FoundingInput: Hashable, Sendable {
     case message([UInt8], from: NodeID)
     /// A certificate that was found in the ledger.
     case certificate([UInt8])
-    /// A reset that was found in the ledger.
+    /// A reset, a choice or an appointment that was found in the ledger.
     case reset([UInt8])
     case voterSeen(NodeID)
     /// The voter's promises include its list of known voters.

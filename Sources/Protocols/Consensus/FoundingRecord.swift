@@ -6,17 +6,18 @@ import MeshBase
 /// (``FoundingConfiguration/hasLostVotes``): a voter that lost its votes must not vote again.
 ///
 ///     size       field
-///     1          layout version, 2; 1 had no reset
+///     1          layout version, 2; 1 had no reset; 3 until an appointed founder is certified
 ///     1 + n      mesh ID
 ///     32         node
 ///     32         policy hash
 ///     4          generation
-///     1          flags: 1 votes lost, 2 contradiction seen; others are reserved
+///     1          flags: 1 votes lost, 2 contradiction seen, 4 appointed; others are reserved
 ///     4          generation whose datastore was started here, 0 = none
 ///     n          claim register, then outcome register
 ///     2 + n      certificate of the previous generation's `abandoned`
 ///     0 or 68    since version 2, after its length (2): the reset that began this generation
 ///     1          count of voter identities, then 32 bytes each, in order of discovery
+///     2 + n      with flag 4: the appointment that began a generation
 ///     n          fields of later releases, preserved unchanged
 ///
 /// A release that adds fields that a voter must not ignore increases the layout version. An earlier
@@ -39,6 +40,8 @@ package struct FoundingRecord: Hashable, Sendable {
     package internal(set) var abandonment: DecisionCertificate?
     /// The reset that began this generation, if any.
     package internal(set) var reset: FoundingReset?
+    /// The appointment that began this generation, if any.
+    var appointment: Appointment?
     /// Voter identities in order of discovery, at most T + f + 1.
     package internal(set) var voters: [NodeID] = []
 
@@ -47,11 +50,17 @@ package struct FoundingRecord: Hashable, Sendable {
     private var unknownFields: [UInt8] = []
 
     /// Whether a later release wrote the record, in which case this release must not vote.
-    static func isOfLaterRelease(_ bytes: [UInt8]) -> Bool { bytes.first ?? 0 > layoutVersion }
+    static func isOfLaterRelease(_ bytes: [UInt8]) -> Bool { bytes.first ?? 0 > appointedLayout }
 
     /// T + f + 1 for the largest policy.
     static let voterLimit = 129
     private static let layoutVersion: UInt8 = 2
+    /// Keeps an earlier release from electing a second founder. After `ready` it has nothing to
+    /// decide, and can run the cluster.
+    private static let appointedLayout: UInt8 = 3
+
+    /// Whether the owner key began this generation, which voids all earlier decisions.
+    var beganByOrder: Bool { reset != nil || appointment != nil }
 
     init(meshID: [UInt8], node: NodeID, policyHash: Bytes32) {
         self.meshID = meshID
@@ -66,12 +75,15 @@ package struct FoundingRecord: Hashable, Sendable {
 
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 1_024)
-        writer.write(Self.layoutVersion)
+        let isDeciding = appointment != nil && outcome.certificate == nil
+        writer.write(isDeciding ? Self.appointedLayout : Self.layoutVersion)
         writer.write(short: meshID)
         writer.write(node)
         writer.write(policyHash)
         writer.write(generation)
-        writer.write(unknownFlags | (hasLostVotes ? 1 : 0) | (hasContradiction ? 2 : 0))
+        writer.write(
+            unknownFlags | (hasLostVotes ? 1 : 0) | (hasContradiction ? 2 : 0)
+                | (appointment == nil ? 0 : 4))
         writer.write(startedGeneration)
         claim.encode(into: &writer)
         outcome.encode(into: &writer)
@@ -79,6 +91,7 @@ package struct FoundingRecord: Hashable, Sendable {
         writer.write(long: reset?.encoded ?? [])
         writer.write(UInt8(voters.count))
         for voter in voters { writer.write(voter) }
+        if let appointment { writer.write(long: appointment.encoded) }
         writer.write(raw: unknownFields)
         return writer.bytes
     }
@@ -86,7 +99,7 @@ package struct FoundingRecord: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         let version = try reader.readByte()
-        guard (1...Self.layoutVersion).contains(version) else { throw .field("layout version") }
+        guard (1...Self.appointedLayout).contains(version) else { throw .field("layout version") }
         meshID = try reader.readShortBytes()
         node = try reader.readNodeID()
         policyHash = try reader.readBytes32()
@@ -95,7 +108,7 @@ package struct FoundingRecord: Hashable, Sendable {
             throw .field("generation")
         }
         let flags = try reader.readByte()
-        unknownFlags = flags & ~3
+        unknownFlags = flags & ~7
         hasLostVotes = flags & 1 != 0
         hasContradiction = flags & 2 != 0
         startedGeneration = try reader.readUInt32()
@@ -110,6 +123,12 @@ package struct FoundingRecord: Hashable, Sendable {
         let count = Int(try reader.readByte())
         guard count <= Self.voterLimit else { throw .field("voter count") }
         for _ in 0..<count { voters.append(try reader.readNodeID()) }
+        if flags & 4 != 0 {
+            let stored = try Appointment(
+                decoding: try reader.readLongBytes(limit: Appointment.encodedRange.upperBound))
+            // An earlier release preserves the field when it begins another generation.
+            if stored.generation == generation { appointment = stored }
+        }
         unknownFields = reader.readRest()
     }
 }

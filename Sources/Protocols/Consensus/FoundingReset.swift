@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// A reset or a choice: a statement about the bootstrap that is signed with the admin key.
+/// A reset, a choice or an appointment: a statement about the bootstrap that is signed with the admin key.
 protocol AdminOrder {
     static var label: String { get }
     /// The encoding without the signature.
@@ -74,9 +74,7 @@ package struct FoundingReset: AdminOrder, Hashable, Sendable {
 }
 
 extension Founding {
-    /// Applies a reset from outside the protocol: from the ledger or from an operator.
-    ///
-    /// - Parameter encoded: the output of ``FoundingReset/encoded``.
+    /// Applies a reset, a choice or an appointment from the ledger.
     package mutating func resetFound(
         _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
@@ -88,6 +86,8 @@ extension Founding {
         do throws(DecodingFailure) {
             if encoded.count == SplitBrainChoice.encodedCount {
                 receiveChoice(try SplitBrainChoice(decoding: encoded), at: now, into: &actions)
+            } else if Appointment.encodedRange.contains(encoded.count) {
+                receiveAppointment(try Appointment(decoding: encoded), at: now, into: &actions)
             } else {
                 receiveReset(try FoundingReset(decoding: encoded), at: now, into: &actions)
             }
@@ -98,7 +98,7 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// `cluster reset`: applies a reset, or throws an error that explains why it was rejected.
+    /// Applies an operator's reset, choice or appointment, or throws an error that explains why it was rejected.
     package mutating func operatorReset(
         _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
@@ -108,6 +108,10 @@ extension Founding {
         }
         if let recordProblem { throw FoundingCommandError(recordProblem) }
         if let choice = try? SplitBrainChoice(decoding: encoded) {
+            guard !hasRivalOrder, record.appointment == nil else {
+                throw FoundingCommandError(
+                    "a choice cannot end a generation that has an appointed founder")
+            }
             guard isValid(choice) else {
                 throw FoundingCommandError(
                     "the choice is not signed with this mesh's admin key, or is for another "
@@ -115,6 +119,18 @@ extension Founding {
                 )
             }
             receiveChoice(choice, at: now, into: &actions)
+            advance(at: now, random: &random, into: &actions)
+            return
+        }
+        if let order = try? Appointment(decoding: encoded) {
+            guard isSignedByAdminKey(order) else {
+                throw FoundingCommandError(
+                    "the appointment is not signed with this mesh's owner key")
+            }
+            guard !order.duty.isFounder || order.generation > record.generation else {
+                throw FoundingCommandError("generation \(order.generation) has already started")
+            }
+            receiveAppointment(order, at: now, into: &actions)
             advance(at: now, random: &random, into: &actions)
             return
         }
@@ -148,14 +164,16 @@ extension Founding {
     }
 
     private func isSigned(_ order: some AdminOrder, by key: NodeID) -> Bool {
-        let bytes = order.signedBytes(meshID: configuration.meshID, policyHash: policyHash)
+        let bytes = order.signedBytes(
+            meshID: configuration.meshID, policyHash: order is Appointment ? .zero : policyHash)
         return signer.verify(order.signature, bytes, by: key)
     }
 
     mutating func receiveReset(
         _ reset: FoundingReset, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
-        guard reset.generation > record.generation else {
+        let mayBeRival = reset.generation == record.generation && record.appointment != nil
+        guard reset.generation > record.generation || mayBeRival else {
             actions.append(.dropped(.stale))
             return
         }
@@ -163,13 +181,8 @@ extension Founding {
             actions.append(.dropped(.badVote))
             return
         }
-        if start != nil { stopDatastore(reason: "the bootstrap was reset", into: &actions) }
-        enter(generation: reset.generation, proof: nil, at: now)
-        record.reset = reset
-        // A reset is the operator intervention that a contradiction requires.
-        record.hasContradiction = false
-        tally.removeAll(before: record.generation)
-        save(into: &actions)
+        guard !isRival(reset.generation, into: &actions) else { return }
+        begin(reset.generation, at: now, into: &actions) { $0.reset = reset }
         actions.append(.reset(reset))
         fenceIfDue(at: now, into: &actions)
     }

@@ -140,6 +140,8 @@ package enum FoundingAction: Hashable, Sendable {
     case reset(FoundingReset)
     /// An operator chose between two clusters; publish the choice and republish the certificates.
     case choice(SplitBrainChoice)
+    /// The owner made an appointment; publish it and read the published certificates again.
+    case appointed(Appointment)
     /// A vote comes from a node whose membership certificate is unknown. Look it up and call
     /// ``Founding/voterSeen(_:at:random:into:)``.
     case voterUnknown(NodeID)

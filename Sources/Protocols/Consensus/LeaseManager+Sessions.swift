@@ -44,6 +44,17 @@ struct Session: Hashable, Sendable {
     /// When the session is released, unless its client polls again.
     var endsAt: BootInstant { max(wantedUntil, reportedDeadline ?? .zero) }
 
+    /// The session in a new generation, whose voters know nothing of its number.
+    func withoutNumber(at now: BootInstant) -> Session {
+        var session = self
+        switch phase {
+        case .acquiring, .gathering: session.abandonNumber(retryAt: now)
+        case .held, .releasing: session.phase = .lost
+        case .waiting, .lost: break
+        }
+        return session
+    }
+
     /// Gives up a number under which no work has begun, to wait for another one.
     mutating func abandonNumber(retryAt: BootInstant) {
         (phase, number, nextStep) = (.waiting, 0, retryAt)

@@ -6,7 +6,7 @@ struct VoterPreferences: Hashable, Sendable {
     var candidates: [NodeID] = []
     /// When each absent voter became unreachable.
     var absent: [NodeID: BootInstant] = [:]
-    /// Voters that are alive but are no longer servers.
+    /// Voters that are no longer servers.
     var demoted: [NodeID] = []
     var nextTry = BootInstant.zero
     /// When to next query a server for voter changes.
@@ -54,7 +54,9 @@ extension LeaseManager {
             return (members + [newcomer]).sorted()
         }
         let gone = members.first { member in
-            voterPreferences.absent[member].map { now >= $0 + timing.absence } ?? false
+            voterPreferences.absent[member].map {
+                now >= $0 + timing.absence || voterPreferences.demoted.contains(member)
+            } ?? false
         }
         // While a voter is absent, the majority may need a demoted one.
         let demoted = voterPreferences.absent.isEmpty ? voterPreferences.demoted : []

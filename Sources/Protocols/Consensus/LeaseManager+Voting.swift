@@ -151,7 +151,8 @@ extension LeaseManager {
         guard rules.honorsHolds else { return false }
         if let hold = holds[name], hold.until > now, state.number > hold.number { return true }
         let known = record?.slots[name]?.accepted?.state.number ?? 0
-        return now < startBarrier && state.number > known && state.number > firstState.number + 1
+        // Only the very first number can have no earlier holder.
+        return now < startBarrier && state.number > known && state.number > 1
     }
 
     private mutating func grant(

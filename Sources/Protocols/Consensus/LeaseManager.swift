@@ -20,7 +20,8 @@ package struct LeaseManager: Sendable {
     var chain: VoterChain?
     /// Whether a later release wrote the stored state, which must then not be overwritten.
     private let hasNewerStoredState: Bool
-    let startBarrier: BootInstant
+    /// This voter grants no new number until then, because it cannot know the holds granted before.
+    private(set) var startBarrier: BootInstant
     var latest: BootInstant
 
     // Voting
@@ -82,6 +83,8 @@ package struct LeaseManager: Sendable {
     var epoch: UInt32 { chain?.epoch ?? 0 }
     var quorum: Int { chain?.quorum ?? .max }
     package var voters: [NodeID] { chain?.members ?? [] }
+    /// 0 until a cluster is ready.
+    package var generation: UInt32 { chain?.generation ?? 0 }
     package var voterEpoch: UInt32 { epoch }
 
     func hasQuorum(without excluded: Set<NodeID>) -> Bool {
@@ -89,19 +92,26 @@ package struct LeaseManager: Sendable {
     }
 
     /// Starts a generation once its cluster is ready, with the founder as the first voter.
+    ///
+    /// - Parameter isAppointed: whether the owner key began the generation without a wait, so that
+    ///   a holder of the previous one may still be running.
     package mutating func founded(
-        generation: UInt32, founder: NodeID, at now: BootInstant, random: inout SeededGenerator,
+        generation: UInt32, founder: NodeID, isAppointed: Bool = false, at now: BootInstant,
+        random: inout SeededGenerator,
         into actions: inout [LeaseAction]
     ) {
-        guard chain?.generation ?? 0 < generation else { return }
+        // On a full disk, the record can be ahead of the stored chain.
+        guard self.generation < generation, record?.generation ?? 0 <= generation else { return }
         chain = VoterChain(generation: generation, founder: founder)
         // If only the voter list was lost, this generation's votes remain valid.
         if record?.generation != generation { record = LeaseRecord(generation: generation) }
         holds = [:]
         rounds = [:]
         unsettled = []
+        sessions = sessions.mapValues { $0.map { $0.withoutNumber(at: now) } }
         // These voters are new, so no hold has been granted under them.
         votersSince = now
+        if isAppointed { startBarrier = now + timing.hold * 2 }
         // The order matters: see `init`.
         persist(into: &actions)
         persistVoters(into: &actions)

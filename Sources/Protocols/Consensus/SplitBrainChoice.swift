@@ -66,7 +66,8 @@ extension Founding {
 
     /// Whether the choice is signed with the admin key and is for this generation.
     func isValid(_ choice: SplitBrainChoice) -> Bool {
-        choice.generation == record.generation && isSignedByAdminKey(choice)
+        choice.generation == record.generation && record.appointment == nil
+            && isSignedByAdminKey(choice)
     }
 
     /// Applies the operator's choice. A node of the discarded cluster drops its certificates, keeps

@@ -91,11 +91,15 @@ package struct AdminSession {
         let after = mesh.applying(entries, withdrawing: request.withdrawal)
         let plan = AdminPlan(from: mesh, to: after, at: now)
         if plan.newOwner == nil, plan.keys.removed.isEmpty { try requireRoom(for: entries) }
-        let risks = request.risks(of: plan, from: mesh, to: after)
+        let handover = try await voterHandover(
+            excluding: request.forgotten.union(plan.machines.filter(\.isExcluded).map(\.id)))
+        let risks =
+            request.risks(of: plan, from: mesh, to: after) + (handover.map { [$0.risk] } ?? [])
         guard !prompt.isDryRun else { return AdminOutcome(dryRunOf: plan, risks: risks) }
         let wasAsked = try prompt.approve(plan.lines, risks: risks, question: request.question)
         if wasAsked { try await requireUnchanged(plan, request, at: now) }
 
+        if let hash = handover?.hash { try await client.endorse(hash, signedWith: key) }
         try await submit(request, saveKeys: saveKeys)
         var outcome = AdminOutcome(request.summary)
         outcome.plan = plan

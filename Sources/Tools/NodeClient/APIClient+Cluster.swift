@@ -1,3 +1,4 @@
+import Glibc
 import HTTPAPI
 import Operations
 import ProcessSupport
@@ -28,6 +29,27 @@ extension APIClient {
                         + "\(status.cluster.reason ?? "no server responds")",
                     fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause, or "
                         + "`edgevpn-swift cluster rejoin` to cancel the leave")
+            }
+            try await Task.sleep(for: .milliseconds(500))
+            status = try await ask(ShowCluster())
+        }
+        return try await waitForLeaseHandover(status)
+    }
+
+    /// The other lease voters may need this node's vote to replace it, so it must not stop before.
+    private func waitForLeaseHandover(_ left: ClusterStatusModel) async throws -> ClusterStatusModel
+    {
+        let (own, end) = (
+            try await ask(ShowStatus()).node.id, ContinuousClock.now + Self.removeLimit
+        )
+        var status = left
+        while status.cluster.leaseVoters?.contains(own) == true {
+            guard ContinuousClock.now < end else {
+                writeLine(
+                    "warning: this machine is still a lease voter; before you stop its node, check "
+                        + "that `edgevpn-swift cluster status` no longer lists it",
+                    to: STDERR_FILENO)
+                break
             }
             try await Task.sleep(for: .milliseconds(500))
             status = try await ask(ShowCluster())

@@ -48,8 +48,6 @@ package struct SeedBatch {
             for outcome in outcomes {
                 if let violation = outcome.violation {
                     printError("seed \(outcome.seed): \(violation)")
-                } else if let known = outcome.knownFailure {
-                    printError("seed \(outcome.seed): ends in the known failure \(known)")
                 }
             }
             let line = done.add(outcomes)

@@ -26,8 +26,7 @@ extension SimulationReport {
     init(_ run: DeploymentRun) {
         headline = "seed \(run.deployment.seed): \(run.deployment.machines.count) complete nodes"
         lines = run.simulation.trace
-        standing =
-            run.deployment.summary + (run.knownFailure.map { ["known failure: \($0)"] } ?? [])
+        standing = run.deployment.summary
         events = run.simulation.steps
         violation = run.failure?.text
     }

@@ -10,6 +10,7 @@ final class SettableOptions: ParsableArguments {
     @Option(.address) var address: Setting?
     @Option(.hostname) var hostname: Setting?
     @Option(.site) var site: Setting?
+    @Option(.keepBackups) var keepBackups: Setting?
     @Option(.listen) var listen: Setting?
     @Option(.peer) var peer: [Setting] = []
     @Option(.dht) var dht: Setting?

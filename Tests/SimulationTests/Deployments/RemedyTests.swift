@@ -81,7 +81,7 @@ struct RemedyTests {
     @Test("The advice repairs the deployment", arguments: repairs.keys.sorted())
     func adviceRepairs(advice: String) throws {
         let run = DeploymentRun(try #require(Self.repairs[advice]), through: .events)
-        #expect(run.failure == nil && run.knownFailure == nil, "\(run.report)")
+        #expect(run.failure == nil, "\(run.report)")
         #expect(run.remedies.contains { Remedy($0).text.contains(advice) }, "\(run.remedies)")
     }
 
@@ -150,7 +150,7 @@ struct RemedyTests {
         let run = DeploymentRun(
             Self.site(Self.three + [.agent], token, [.init(kind, 0, 1), .init(.reinstall, 3)]),
             through: .events)
-        #expect(run.failure == nil && run.knownFailure == nil, "\(run.report)")
+        #expect(run.failure == nil, "\(run.report)")
     }
 
     @Test("Two agents that have joined with the same address get different ones")
@@ -186,12 +186,6 @@ struct RemedyTests {
             Self.site([.agent] + Self.three, .founder, [.init(.forget, 1)]), through: .calm)
         #expect(
             run.failure == nil && run.simulation.node(of: 0)?.members.count == 2, "\(run.report)")
-    }
-
-    @Test("The loss of the only server is a known failure")
-    func knownFailure() {
-        let run = DeploymentRun(Self.site([.server, .agent], .founder, [.init(.reinstall, 0)]))
-        #expect(run.knownFailure == .allServersLost, "\(run.report)")
     }
 
     @Test(

@@ -62,11 +62,12 @@ extension Remedy.Command {
         switch self {
         case .clusterRestore: "this discards the writes that only the other servers have"
         case .clusterRestoreSnapshot: "this discards the writes since the snapshot"
+        case .clusterRebuild: "this discards the writes since the backup"
         case .clusterKeep: "this discards the other cluster"
         case .clusterReset: "this discards any existing cluster"
         case .clusterRejoin: "this replaces its data with a copy from the other servers"
         case .doctor, .set, .admit, .forget, .clusterInit, .clusterTakeover, .clusterRemove,
-            .clusterMove:
+            .clusterMove, .clusterAppoint:
             nil
         }
     }
@@ -81,8 +82,11 @@ extension Remedy.Command {
         case .clusterTakeover: "`edgevpn-swift cluster takeover`"
         case .clusterRejoin: "`edgevpn-swift cluster rejoin`"
         case .clusterRestoreSnapshot: "`edgevpn-swift cluster restore SNAPSHOT`"
-        case .clusterReset(evenIfReady: false): "`edgevpn-swift cluster reset`"
-        case .clusterReset(evenIfReady: true): "`edgevpn-swift cluster reset --even-if-ready`"
+        case .clusterRebuild: "`edgevpn-swift cluster restore BACKUP` with the owner key"
+        case .clusterAppoint: "`edgevpn-swift cluster appoint` with the owner key"
+        case .clusterReset(let evenIfReady, let founder):
+            "`edgevpn-swift cluster reset" + (evenIfReady ? " --even-if-ready" : "")
+                + (founder.map { " --founder \($0.name)" } ?? "") + "`"
         case .clusterKeep(let founder): "`edgevpn-swift cluster keep \(founder.name)`"
         case .clusterRemove(let name): "`edgevpn-swift cluster remove \(name)`"
         case .clusterRestore(let lost):

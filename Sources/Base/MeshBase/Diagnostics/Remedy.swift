@@ -29,7 +29,8 @@ package struct Remedy: Hashable, Sendable {
         case admit(NodeID)
         case forget(Machine)
         case clusterInit, clusterTakeover, clusterRejoin, clusterRestoreSnapshot
-        case clusterReset(evenIfReady: Bool)
+        case clusterAppoint, clusterRebuild
+        case clusterReset(evenIfReady: Bool, founder: Machine? = nil)
         case clusterKeep(founder: Machine)
         /// The value is the machine's name in the datastore.
         case clusterRemove(String)

@@ -1,4 +1,5 @@
 import ClusterPlan
+import Cryptography
 import FoundationEssentials
 import MeshBase
 import NetAddress
@@ -73,6 +74,16 @@ package struct DatastoreAccess: Sendable {
     }
 
     // MARK: - See DatastoreRestore and K3sUpgrade
+
+    package func appendBackupSection(fileKey: SecretBytes) throws(HostFailure) {
+        try send(.appendBackupSection(fileKey: fileKey.exposedCopy()))
+    }
+
+    package func prepareSeed(from source: SeedSource, keeps: Bool) throws(HostFailure) {
+        try send(.prepareSeed(source, keeps: keeps))
+    }
+
+    package func planAdoption() throws(HostFailure) -> AdoptionPlan { try query(.planAdoption) }
 
     /// Runs a step of a restore or an upgrade on a thread of its own.
     package func perform(_ task: MaintenanceTask) async -> MaintenanceResult {

@@ -1,4 +1,5 @@
 import ClusterPlan
+import Cryptography
 import MeshBase
 import NetAddress
 
@@ -33,6 +34,10 @@ package enum DatastoreRequest: Codable, Sendable {
     case reset(snapshot: String?, number: UInt32)
     case commit
 
+    case appendBackupSection(fileKey: [UInt8])
+    case prepareSeed(SeedSource, keeps: Bool)
+    case planAdoption
+
     case installedVersion
     case kubeletStatus
     case upgradeProof(number: UInt64, hash: Bytes32, path: String, owner: NodeID)
@@ -51,7 +56,12 @@ package enum DatastoreRequest: Codable, Sendable {
         case .checkRestore(let path, _), .reset(let path, _): isSafeArgument(path ?? "")
         case .upgradeProof(_, _, let path, _), .checkUpgrade(let path, _), .upgrade(let path, _):
             isSafeArgument(path)
-        case .yieldLeadership, .saveSnapshot, .listSnapshots: true
+        case .appendBackupSection(let key): key.count == SecretBytes.count
+        case .prepareSeed(.backup(let path, let key), _):
+            isSafeArgument(path) && key.count == SecretBytes.count
+        case .prepareSeed(.snapshot(let path, let secrets), _):
+            isSafeArgument(path) && isSafeArgument(secrets ?? "")
+        case .yieldLeadership, .saveSnapshot, .listSnapshots, .planAdoption: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
             .commit, .installedVersion, .kubeletStatus:
@@ -63,13 +73,13 @@ package enum DatastoreRequest: Codable, Sendable {
 extension HostCommand {
     fileprivate var isValid: Bool {
         switch self {
-        case .found(let identity, _, _), .makeRequest(let identity): identity.isValid
+        case .found(let identity, _, _, _), .makeRequest(let identity): identity.isValid
         case .admit(let admission): admission.joiner.isValid
         case .startJoined(let grant), .startAgent(let grant): grant.identity.isValid
         case .probe(_, let site): site.map(SiteFact.isValidName) ?? true
         // Another program may have added the member, under any name.
         case .expel(let identity, _, _): isSafeArgument(identity.name)
-        case .inspect, .extendDeadline, .release, .stop, .setAside, .restartExisting,
+        case .inspect, .extendDeadline, .release, .stop, .setAside, .adopt, .restartExisting,
             .evict, .retire, .moveLeader, .shareSecret, .acceptSecret:
             true
         }

@@ -1,7 +1,8 @@
-import LinuxIO
 import ClusterPlan
+import Cryptography
 import FoundationEssentials
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// Performs ``DatastoreRequest``s in a process that has root.
@@ -86,6 +87,11 @@ package struct DatastoreServer: Sendable {
                 try restorable().reset(to: path, number: number)
             }
         case .commit: try restorable().commit()
+        case .appendBackupSection(let key):
+            try restorable().appendBackupSection(
+                fileKey: SecretBytes(copying: key), etcd: snapshotStore().etcd)
+        case .prepareSeed(let source, let keeps): try prepareSeed(from: source, keeps: keeps)
+        case .planAdoption: return try K3sTakeover(k3s: k3sSettings(), directory: directory).plan()
         case .installedVersion: return try upgrade().installed()
         case .kubeletStatus: return try upgrade().kubeletStatus()
         case .upgradeProof(let number, let hash, let path, let owner):
@@ -98,6 +104,17 @@ package struct DatastoreServer: Sendable {
         case .upgrade(let path, let hash): return try upgrade().replace(with: path, hash: hash)
         }
         return true
+    }
+
+    private func prepareSeed(from source: SeedSource, keeps: Bool) throws(HostFailure) {
+        // A backup is read once, and each part is verified with its key.
+        guard case .snapshot(let file, let secrets) = source else {
+            return try restorable().prepareSeed(from: source, keeps: keeps)
+        }
+        try withOpenFile(file) { opened throws(HostFailure) in
+            try restorable().prepareSeed(
+                from: .snapshot(path: opened ?? file, secrets: secrets), keeps: keeps)
+        }
     }
 
     /// Opens and checks a file. `body` gets a path that leads to that very file, also in a child.

@@ -27,6 +27,16 @@ struct Certificate: Hashable {
         return timegm(&time)
     }
 
+    var commonName: String? {
+        var name = [CChar](repeating: 0, count: 320)
+        let count = object.use {
+            X509_NAME_get_text_by_NID(X509_get_subject_name($0), NID_commonName, &name, 320)
+        }
+        guard count > 0 else { return nil }
+        return String(
+            decoding: name.prefix(Int(count)).map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    }
+
     var isCA: Bool { object.use { X509_get_extension_flags($0) & UInt32(EXFLAG_CA) != 0 } }
 
     var subjectKeyID: [UInt8]? { object.use { bytes(of: X509_get0_subject_key_id($0)) } }

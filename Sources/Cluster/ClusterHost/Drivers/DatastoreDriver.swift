@@ -58,6 +58,13 @@ protocol DatastoreStorage: AnyObject {
     ///
     /// - Parameter identity: the identity of this machine, the founder.
     func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure)
+    /// Replaces whatever an earlier attempt has left with the data and the secrets of a backup, as a
+    /// single-server cluster. ``prepareFounding(_:_:)`` follows.
+    func load(_ seed: BackupSeed, _ record: HostRecord) throws(HostFailure)
+    /// The same with the data that ``takeover`` has moved.
+    func loadAdoptedData(_ record: HostRecord) throws(HostFailure)
+    /// `nil` unless the datastore can be adopted.
+    var takeover: K3sTakeover? { get }
     /// Called once READY is certified or this machine has joined. From then on, a start with an
     /// empty data directory must not bootstrap a new cluster.
     func settle(_ record: HostRecord) throws(HostFailure)
@@ -196,6 +203,15 @@ extension DatastoreDriver {
         MembershipPlan.combine(nodes, with: members)
     }
 
+    func load(_ seed: BackupSeed, _ record: HostRecord) throws(HostFailure) {
+        throw HostFailure("\(name) cannot be rebuilt from a backup")
+    }
+
+    func loadAdoptedData(_ record: HostRecord) throws(HostFailure) {
+        throw HostFailure("only K3s can be adopted")
+    }
+
+    var takeover: K3sTakeover? { nil }
     func agentLossReason(_ record: HostRecord) -> String? { nil }
     func refusal(of joiner: HostIdentity) -> JoinRejectionReason? { nil }
     func removal(_ record: HostRecord) -> String? { nil }

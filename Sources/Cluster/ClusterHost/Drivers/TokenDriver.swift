@@ -122,6 +122,12 @@ extension TokenDriver {
         if !node.isLeaving {
             let role = node.isServer ? "server" : "agent"
             log("removing the \(role) \(node.name) and its credentials from \(name): \(reason)")
+            do throws(HostFailure) {
+                if node.isRegistered { try kubernetes(.server)?.saveMetadata(of: node.objectName) }
+            } catch {
+                // A revoked or dead server must go even so.
+                log("cannot save the labels and taints of \(node.name): \(error)")
+            }
         }
         try remove(node, record)
         for rest in try nodes(record)

@@ -48,11 +48,27 @@ final class EtcdDriver: DatastoreDriver {
     func createCA(_ record: HostRecord) throws(HostFailure) -> Bytes32? {
         let authority = try CertificateAuthority(
             name: "\(settings.clusterToken) cluster g\(record.cluster.generation)")
+        try install(authority, record)
+        return sha256(authority.der)
+    }
+
+    func load(_ seed: BackupSeed, _ record: HostRecord) throws(HostFailure) {
+        if seed.has("ca.key") {
+            try install(
+                try CertificateAuthority(
+                    certificate: try certificateDER(try readText(seed.file("ca.crt"))),
+                    key: try readFile(seed.file("ca.key"))), record)
+        }
+        try EtcdRestore(directory: paths.directory).createData(from: seed.snapshot, record)
+    }
+
+    private func install(_ authority: CertificateAuthority, _ record: HostRecord)
+        throws(HostFailure)
+    {
         let certificate = try authority.issue(for: record.identity, ownKey: try hostKey())
         try store(authority)
         try writeFile(paths.certificate, Array(certificatePEM(certificate).utf8))
         try writeConfiguration(record)
-        return sha256(authority.der)
     }
 
     /// ``createCA(_:)`` has written everything.

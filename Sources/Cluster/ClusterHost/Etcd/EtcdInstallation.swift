@@ -7,6 +7,11 @@ protocol EtcdInstallation: Sendable {
     /// What a restore replaces, relative to the data directory; empty for all of it.
     var replacedPart: String { get }
     var caKeyFile: String { get }
+    /// See ``DatastoreRestore``.
+    var backupFiles: [String: String] { get }
+    var version: K3sVersion? { get }
+    func backupFiles(among secrets: String?) throws(HostFailure) -> [String: String]
+    func check(_ seed: BackupSeed) throws(HostFailure)
 
     func isReady(_ record: HostRecord) -> Bool
     /// - Throws: if the snapshot is damaged, or belongs to a cluster that this one cannot replace.
@@ -25,6 +30,17 @@ struct StandaloneEtcd: EtcdInstallation {
     var dataDirectory: String { paths.data }
     var replacedPart: String { "" }
     var caKeyFile: String { paths.caKey }
+    var backupFiles: [String: String] { ["ca.crt": paths.caCertificate, "ca.key": paths.caKey] }
+    var version: K3sVersion? { nil }
+
+    /// The data does not depend on the CA, so a cluster from a plain snapshot gets a new one.
+    func backupFiles(among secrets: String?) -> [String: String] { [:] }
+
+    func check(_ seed: BackupSeed) throws(HostFailure) {
+        _ = try SnapshotFile(path: seed.snapshot).verify(searchingFor: [])
+        // Fails if a program is missing.
+        _ = try EtcdWorkspace(directory: seed.path, locate: locateProgram)
+    }
 
     func isReady(_ record: HostRecord) -> Bool {
         (try? EtcdClient(paths.tlsFiles, interrupt: -1).agents(at: [record.address])) != nil

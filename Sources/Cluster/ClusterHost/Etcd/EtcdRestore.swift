@@ -66,6 +66,27 @@ package struct EtcdRestore: DatastoreRestore {
             "\(directory) needs 128 MiB and twice the size of \(database) free; free some space")
     }
 
+    // MARK: - Backups
+
+    package var backupFiles: [String: String] { etcd.backupFiles }
+    package var version: K3sVersion? { etcd.version }
+
+    package func backupFiles(among secrets: String?) throws(HostFailure) -> [String: String] {
+        try etcd.backupFiles(among: secrets)
+    }
+
+    package func check(_ seed: BackupSeed) throws(HostFailure) { try etcd.check(seed) }
+
+    /// Creates the data of a founder, in place of what an interrupted attempt has left.
+    func createData(from snapshot: String, _ record: HostRecord) throws(HostFailure) {
+        try makeDirectories(data.parentPath)
+        try inWorkspace { workspace throws(HostFailure) in
+            try load(snapshot, in: workspace, record, number: 0)
+            removeTree(data)
+            try move(workspace.data + etcd.replacedPart, to: data)
+        }
+    }
+
     // MARK: - Reset
 
     package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
@@ -100,7 +121,7 @@ package struct EtcdRestore: DatastoreRestore {
         record.memberID = 0
         record.endpoints = [record.address]
         try record.store(in: directory)
-        removeScratch(resetDirectory)
+        removeTree(resetDirectory)
     }
 
     /// Puts back the data that an uncommitted reset replaced.
@@ -120,9 +141,9 @@ package struct EtcdRestore: DatastoreRestore {
     {
         try etcd.withWorkspace(at: data.parentPath + "/restore-work") {
             workspace throws(HostFailure) in
-            removeScratch(workspace.directory)
+            removeTree(workspace.directory)
             try makeDirectory(workspace.directory)
-            defer { removeScratch(workspace.directory) }
+            defer { removeTree(workspace.directory) }
             try body(workspace)
         }
     }
@@ -145,7 +166,7 @@ package struct EtcdRestore: DatastoreRestore {
         try makeDirectory(workspace.data)
         try copyRecursively(etcd.dataDirectory + "/member", to: workspace.data)
         try workspace.query(["snapshot", "save", "current.db"], dropsOtherMembers: true)
-        removeScratch(workspace.data)
+        removeTree(workspace.data)
         try workspace.restore("current.db", as: record, number: number)
     }
 }

@@ -49,7 +49,7 @@ struct EtcdWorkspace: Sendable {
             restoreProgram, "snapshot", "restore", snapshot, "--data-dir=data",
             "--name=\(member.name)", "--initial-cluster=\(member.name)=\(peer)",
             "--initial-advertise-peer-urls=\(peer)",
-            "--initial-cluster-token=\(member.cluster.caHash)-restore-\(number)",
+            "--initial-cluster-token=\(member.cluster.caHash)-g\(member.cluster.generation)-restore-\(number)",
         ]
         try require(
             run(command + restoreOptions, log: "restore.log"), log: "restore.log",

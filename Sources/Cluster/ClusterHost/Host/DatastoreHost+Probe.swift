@@ -26,6 +26,7 @@ extension DatastoreHost {
             if record.role == .agent { try driver.checkAgent(record, among: nodes) }
             try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
             try driver.connectPods(of: nodes, record)
+            restoreNodeMetadata(among: nodes, record)
             labelZone(site, among: nodes, record)
             configureCoreDNS(among: nodes, record)
             let voters = nodes.filter { $0.isVoter && $0.isStarted }
@@ -95,5 +96,8 @@ extension Observation {
             clients: agents.filter { $0.nodeID == nil }.map {
                 DatastoreClient(name: $0.name, ipv4: $0.ipv4)
             })
+        for node in nodes where node.adoptedName != nil {
+            adoptedNames[node.objectName] = node.name
+        }
     }
 }

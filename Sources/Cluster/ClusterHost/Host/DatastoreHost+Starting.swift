@@ -10,6 +10,7 @@ extension DatastoreHost {
     var isForeign: Bool { !fileExists(paths.record) && driver.isForeign }
 
     func inspect() throws(HostFailure) -> LocalDatastore {
+        if driver.takeover?.isUnderWay == true { try adopt(isFounder: false) }
         let units = [driver.unit(.server), driver.unit(.agent)]
         if isForeign {
             try service.uninstallStartGates(of: units)
@@ -42,7 +43,10 @@ extension DatastoreHost {
     // MARK: - Bootstrap
 
     /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
-    func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant)
+    func found(
+        _ identity: HostIdentity, generation: UInt32, from source: FoundingSource,
+        deadline: BootInstant
+    )
         throws(HostFailure)
     {
         if driver.caDependsOnClock,
@@ -54,6 +58,7 @@ extension DatastoreHost {
         guard bootTime < deadline else { throw HostFailure("the deadline has passed") }
         if !service.isRunning {
             try hooks.before(.server, isFounder: true)
+            try loadData(from: source, record)
             try driver.prepareFounding(record, identity)
             // Keep the hash from an earlier attempt, which may already have been proposed.
             if record.settings == nil {
@@ -65,6 +70,7 @@ extension DatastoreHost {
         }
         try driver.completeStart(record, until: deadline)
         service.extend(to: try waitUntilReady(record, until: deadline))
+        try removeFormerNodes(from: source, record)
         let cluster = ClusterIdentity(
             generation: generation, caHash: try computeCAHash(record))
         if record.cluster != cluster {

@@ -11,7 +11,8 @@ extension DatastoreHost {
             "annotations": [ZoneLabel.annotation: .string(site)],
         ]
         do throws(HostFailure) {
-            try driver.kubernetes(record.role)?.patch(.nodes, node.name, ["metadata": metadata])
+            try driver.kubernetes(record.role)?.patch(
+                .nodes, node.objectName, ["metadata": metadata])
             hasZoneLabelFailed = false
         } catch {
             if !hasZoneLabelFailed { log("cannot set the label \(ZoneLabel.key): \(error)") }

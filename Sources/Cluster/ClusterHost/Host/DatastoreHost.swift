@@ -30,6 +30,8 @@ final class DatastoreHost {
     private var lastPostponement: String = ""
     /// The servers and agents at the last successful probe.
     var lastNodes: [DatastoreNode] = []
+    /// The IDs of the Nodes for which no saved labels are waiting.
+    var nodesWithMetadata: Set<UInt64> = []
 
     init(
         settings: ClusterExecutor.Settings, mailbox: CommandMailbox,
@@ -68,9 +70,9 @@ final class DatastoreHost {
             switch command {
             case .inspect:
                 report(.inspected(fileExists(leftMarker) ? .retired : try inspect()))
-            case .found(let identity, let generation, let deadline):
+            case .found(let identity, let generation, let deadline, let source):
                 do throws(HostFailure) {
-                    try found(identity, generation: generation, deadline: deadline)
+                    try found(identity, generation: generation, from: source, deadline: deadline)
                 } catch {
                     service.stop()
                     report(.foundingFailed(generation: generation, reason: error.description))
@@ -86,6 +88,9 @@ final class DatastoreHost {
                 }
                 try moveDataAside(generation: generation, reason: reason)
                 removeFile(leftMarker)
+                report(.dataSetAside)
+            case .adopt(let isFounder):
+                try adopt(isFounder: isFounder)
                 report(.dataSetAside)
             case .makeRequest(let identity): report(.requestMade(try driver.makeRequest(identity)))
             case .admit(let admission):
@@ -142,6 +147,7 @@ final class DatastoreHost {
             guard record.cluster == cluster else {
                 throw HostFailure("the cluster on this machine is not the certified cluster")
             }
+            seed.remove()
             record.phase = .server
             try driver.settle(record)
             try store(record)

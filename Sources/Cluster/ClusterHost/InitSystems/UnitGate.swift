@@ -22,6 +22,9 @@ package enum UnitGate {
     ) -> Verdict {
         let paths = HostPaths(directory: directory)
         let holdsWAL = fileExists(k3s.writeAheadLog)
+        if K3sTakeover(k3s: k3s, directory: directory).isUnderWay {
+            return .refused("the node is taking over the K3s on this machine")
+        }
         guard fileExists(paths.record) else {
             // An earlier release gated such a K3s, which may start before the node removes the gate.
             guard k3s.foreignFiles.isEmpty else {

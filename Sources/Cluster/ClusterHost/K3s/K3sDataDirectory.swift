@@ -20,8 +20,12 @@ package struct K3sDataDirectory {
 
     /// Renames `server` and `agent` with `suffix`, and moves the operator's files back. After a crash,
     /// the next call continues.
-    package func moveClusterDataAside(suffix: String) throws(HostFailure) {
-        for (name, patterns) in Self.clusterFiles.sorted(by: { $0.key > $1.key }) {
+    ///
+    /// - Parameter keepsImages: whether containerd's data stays, with images that only it may have.
+    package func moveClusterDataAside(suffix: String, keepsImages: Bool = false) throws(HostFailure)
+    {
+        for (name, all) in Self.clusterFiles.sorted(by: { $0.key > $1.key }) {
+            let patterns = all.filter { !keepsImages || $0 != "containerd" }
             let directory = path + "/" + name
             let staging = directory + ".fencing"
             if !fileExists(staging) {

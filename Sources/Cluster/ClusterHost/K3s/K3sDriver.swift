@@ -164,7 +164,7 @@ final class K3sDriver: TokenDriver {
         let files = [secretFile, agentSecretFile, sharedSettings.file]
         if files.allSatisfy({ fileExists($0) }) { return }
         try store(
-            secret: SystemRandom.bytes(32).hex, agentSecret: SystemRandom.bytes(32).hex,
+            secret: SystemRandom.bytes(32).hex, agentSecret: nil,
             settings: try sharedSettings.configured(routesPods: identity.routesPods))
     }
 
@@ -255,6 +255,7 @@ final class K3sDriver: TokenDriver {
         var dropIn = K3sPlan.DropIn(
             role: record.role, identity: record.identity, interface: k3s.interface,
             tokenFile: isServer ? secretFile : agentSecretFile)
+        dropIn.nodeName = takeover?.keptNodeName
         dropIn.isFounding = record.phase == .founding
         if !dropIn.isFounding {
             let others = servers.filter { $0 != record.address }
@@ -272,6 +273,8 @@ final class K3sDriver: TokenDriver {
         dropIn.isDualStack = cluster.usesIPv6
         if isServer {
             agentSettings.removeLateDropIn()
+            // An adopted server may have joined its cluster with this key.
+            if dropIn.isFounding, dropIn.nodeName != nil { dropIn.cancelledKeys = ["server"] }
             dropIn.agentTokenFile = agentSecretFile
             dropIn.settings = try sharedSettings.lines()
             if let isOn = cluster.supervisorMetrics {
@@ -291,11 +294,13 @@ final class K3sDriver: TokenDriver {
         try configure(record, servers: record.endpoints)
     }
 
-    private func store(secret: String?, agentSecret: String, settings: [String])
+    /// - Parameter agentSecret: `nil` for a new one.
+    func store(secret: String?, agentSecret: String?, settings: [String])
         throws(HostFailure)
     {
         if let secret { try writeFile(secretFile, Array((secret + "\n").utf8)) }
-        try writeFile(agentSecretFile, Array((agentSecret + "\n").utf8))
+        try writeFile(
+            agentSecretFile, Array(((agentSecret ?? SystemRandom.bytes(32).hex) + "\n").utf8))
         try sharedSettings.store(settings)
     }
 
@@ -341,7 +346,8 @@ final class K3sDriver: TokenDriver {
     func checkHealth(_ record: HostRecord) throws(HostFailure) {}
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [DatastoreNode] {
-        let nodes = try control(record.role).nodes(own: record.role == .agent ? record.name : nil)
+        let own = record.role == .agent ? takeover?.keptNodeName ?? record.name : nil
+        let nodes = DatastoreNode.applyingNameLabels(try control(record.role).nodes(own: own))
         // The Nodes' labels and conditions are the next best source.
         guard record.role == .server, let members = try? etcd?.members(at: record.address) else {
             return nodes
@@ -402,7 +408,7 @@ final class K3sDriver: TokenDriver {
 
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool {
         heartbeats.isSilent(
-            node.name, renewal: control(.server).leaseRenewal(of: node.name), at: now)
+            node.name, renewal: control(.server).leaseRenewal(of: node.objectName), at: now)
     }
 
     func control(_ role: DatastoreRole) -> KubernetesClient {

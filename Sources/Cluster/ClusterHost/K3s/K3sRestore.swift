@@ -8,12 +8,15 @@ import NetAddress
 package struct K3sRestore: DatastoreRestore {
     private let k3s: K3sSettings
     package let directory: String
+    /// Stops a running reset when it is readable.
+    private let interrupt: Int32
 
     /// Milliseconds. K3s waits for a quorum of one; a large database takes a while to be copied.
     private static let resetLimit = 900_000
 
-    package init(k3s: K3sSettings, directory: String) {
+    package init(k3s: K3sSettings, directory: String, interrupt: Int32 = -1) {
         self.k3s = k3s
+        self.interrupt = interrupt
         self.directory = directory
     }
 
@@ -58,7 +61,51 @@ package struct K3sRestore: DatastoreRestore {
         (try? k3s.api(.server, interrupt: -1).checkReadiness()) != nil
     }
 
+    // MARK: - Backups
+
+    package var backupFiles: [String: String] {
+        Dictionary(
+            uniqueKeysWithValues: ["server-token", "agent-token", "settings"].map {
+                ($0, "\(directory)/\($0)")
+            })
+    }
+
+    package func backupFiles(among secrets: String?) throws(HostFailure) -> [String: String] {
+        guard let secrets else {
+            throw HostFailure(
+                "a plain snapshot needs the cluster's server token; pass its file with --secrets")
+        }
+        return ["server-token": secrets]
+    }
+
+    package var version: K3sVersion? { DatastoreMaintenance.version(of: k3s.program) }
+
+    package func check(_ seed: BackupSeed) throws(HostFailure) {
+        guard k3s.foreignFiles.isEmpty else {
+            throw HostFailure(
+                "this machine has a K3s that no node manages; move its data elsewhere")
+        }
+        try seed.checkVersion(version, of: "K3s")
+        _ = try SnapshotFile(path: seed.snapshot).verify(searchingFor: [])
+        guard K3sServerToken(k3s: k3s, directory: seed.path).opens(snapshot: seed.snapshot) else {
+            throw HostFailure("the server token does not belong to the snapshot")
+        }
+        if seed.has("settings") {
+            try K3sSharedSettings(k3s: k3s, directory: seed.path).checkOperatorFiles()
+        }
+    }
+
     // MARK: - Reset
+
+    /// Resets the data of a founder, which has no previous data to go back to.
+    func resetNewData(to snapshot: String?) throws(HostFailure) {
+        try makeDirectory(resetDirectory)
+        try runReset(snapshot)
+        // The reset may have written another agent token there. K3s exits if the file is newer than
+        // the copy in its datastore, and otherwise updates both (pkg/cluster/bootstrap.go).
+        removeFile(k3s.serverDirectory + "/cred/passwd")
+        commit()
+    }
 
     package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
         // The running pods are not in the snapshot.
@@ -82,7 +129,7 @@ package struct K3sRestore: DatastoreRestore {
     }
 
     package func commit() {
-        removeScratch(resetDirectory)
+        removeTree(resetDirectory)
     }
 
     /// Backs up the current data, because a reset without a snapshot modifies it in place.
@@ -90,7 +137,7 @@ package struct K3sRestore: DatastoreRestore {
         let copy = "\(database)-old-restore\(number)"
         guard !fileExists(copy) else { return }
         let draft = copy + ".new"
-        removeScratch(draft)
+        removeTree(draft)
         try copyRecursively(database, to: draft)
         guard rename(draft, copy) == 0 else {
             throw HostFailure("rename \(draft): \(errnoText(errno))")
@@ -116,13 +163,19 @@ package struct K3sRestore: DatastoreRestore {
         } else {
             try requestRaftSnapshot(from: program)
         }
-        let result = runCommand(words, limit: K3sRestore.resetLimit)
-        guard !result.succeeded else { return }
-        let text = (try? readFile(log, limit: 64 << 20)).map {
-            String(decoding: $0.suffix(4_000), as: UTF8.self)
-        }
-        let last = text?.split(separator: "\n").last.map { String($0.prefix(300)) }
-        throw HostFailure("k3s --cluster-reset: \(last ?? result.problem)")
+        // The operator's log file would get the line that confirms the reset.
+        try writeFile(
+            resetDirectory + "/config.yaml.d/zzz-edgevpn-log.yaml", Array("log: []\n".utf8))
+        let result = runCommand(words, limit: K3sRestore.resetLimit, interrupt: interrupt)
+        let output = readLogEnd(log)
+        // K3s also exits with 0 after SIGTERM. It prints this once etcd has one member and works
+        // (`Reset` in pkg/etcd/etcd.go).
+        let isDone =
+            output.contains("restart without --cluster-reset") && fileExists(k3s.writeAheadLog)
+        guard !result.succeeded || !isDone else { return }
+        let last = output.split(separator: "\n").last.map { String($0.prefix(300)) }
+        let cause = result.succeeded ? "it exited before the reset was complete" : last
+        throw HostFailure("k3s --cluster-reset: \(cause ?? result.problem)")
     }
 
     /// Makes etcd take a Raft snapshot during the reset, so that joining servers receive the database
@@ -174,7 +227,7 @@ package struct K3sRestore: DatastoreRestore {
             }
         }
         removeFile(databases + "/reset-flag")
-        removeScratch(resetDirectory)
+        removeTree(resetDirectory)
     }
 }
 

@@ -75,6 +75,11 @@ final class K3sServerToken {
         rotated.map { creationRevisions(of: [$0], in: snapshot).isEmpty } ?? false
     }
 
+    /// Whether the CA keys in a snapshot are encrypted with this token.
+    func opens(snapshot: String) -> Bool {
+        secret(in: file).map { !creationRevisions(of: [$0], in: snapshot).isEmpty } ?? false
+    }
+
     /// Reads the secret from a token file. In a full token, the secret is the last part.
     static func readSecret(in path: String) throws(HostFailure) -> String {
         let text = try readWord(path)

@@ -73,15 +73,18 @@ struct K3sSharedSettings {
                 "\(file) does not match the cluster's certified settings; copy the file from "
                     + "another server")
         }
+        try checkOperatorFiles(verifies: record.phase == .server || record.phase == .founding)
+    }
+
+    /// - Parameter verifies: whether a match ends the exemption of irregular keys.
+    func checkOperatorFiles(verifies: Bool = false) throws(HostFailure) {
         let (earlier, later) = try k3s.operatorFiles()
         let shared = try certifiedFile()
         let mismatched = K3sPlan.mismatchedKeys(
             in: K3sConfig(files: earlier + [shared] + later),
             certified: K3sPlan.activeSettings(
                 certified: shared.config, later: K3sConfig(files: later)))
-        if mismatched.isEmpty, record.phase == .server || record.phase == .founding {
-            _ = try? updateFile(verifiedMarker, [])
-        }
+        if mismatched.isEmpty, verifies { _ = try? updateFile(verifiedMarker, []) }
         let exempt = fileExists(verifiedMarker) ? [] : (earlier + later).flatMap(\.irregularKeys)
         if let key = mismatched.first(where: { !exempt.contains($0) }) {
             throw HostFailure(

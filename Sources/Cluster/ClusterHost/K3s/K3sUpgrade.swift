@@ -57,8 +57,9 @@ package struct K3sUpgrade: Sendable {
     func kubeletStatus() throws(HostFailure) -> KubeletStatus {
         let record = try HostRecord(in: directory)
         let control = k3s.api(record.role, interrupt: -1)
-        guard let node = try control.get(.nodes, record.name, as: KubernetesNode.self) else {
-            throw HostFailure("the Node \(record.name) does not exist")
+        let name = K3sTakeover(k3s: k3s, directory: directory).keptNodeName ?? record.name
+        guard let node = try control.get(.nodes, name, as: KubernetesNode.self) else {
+            throw HostFailure("the Node \(name) does not exist")
         }
         return KubeletStatus(
             version: printable(node.kubeletVersion.prefix(64)), isReady: node.isReady)

@@ -55,11 +55,11 @@ extension KubernetesClient {
     package func removeK3sNode(_ node: DatastoreNode) throws(HostFailure) {
         try removeAgentTokens(of: node.name)
         if node.isLeaving {
-            try finishRemoval(of: node.name)
+            try finishRemoval(of: node.objectName)
         } else {
-            try delete(.nodes, node.name)
+            try delete(.nodes, node.objectName)
         }
-        try delete(.secrets, node.name + ".node-password.k3s")
+        try delete(.secrets, node.objectName + ".node-password.k3s")
     }
 
     private func finishRemoval(of name: String) throws(HostFailure) {

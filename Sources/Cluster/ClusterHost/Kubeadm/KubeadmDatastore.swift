@@ -22,7 +22,9 @@ extension Datastore {
         }
         datastore.needsSnapshots = true
         datastore.etcd = { _, _ in KubeadmEtcd.member(interrupt: -1) }
-        datastore.restore = { _, directory in EtcdRestore(KubeadmEtcd(), directory: directory) }
+        datastore.restore = { _, directory in
+            EtcdRestore(KubeadmEtcd(directory: directory), directory: directory)
+        }
         datastore.adminKubeconfig = { _ in KubeadmFiles.adminKubeconfig }
         datastore.servesLAN = { _ in (try? KubeadmConfiguration.load())?.hasCertificateNames == true
         }

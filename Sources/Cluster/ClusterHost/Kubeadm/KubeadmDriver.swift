@@ -100,6 +100,11 @@ final class KubeadmDriver: TokenDriver {
         try kubeadm.prepareInit(record)
     }
 
+    func load(_ seed: BackupSeed, _ record: HostRecord) throws(HostFailure) {
+        try Containerd.installed?.prepare()
+        try kubeadm.load(seed, record)
+    }
+
     func prepareRequest() throws(HostFailure) {
         try Containerd.installed?.prepare()
         try images?.advance()

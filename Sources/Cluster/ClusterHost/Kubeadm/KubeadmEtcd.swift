@@ -1,3 +1,4 @@
+import ClusterPlan
 import LinuxIO
 
 /// The etcd that kubeadm runs as a static pod.
@@ -6,6 +7,33 @@ struct KubeadmEtcd: EtcdInstallation {
     /// The data directory itself is a mount point on Kairos.
     let replacedPart: String = "/member"
     let caKeyFile: String = KubeadmFiles.authorityKey
+    /// `state-dir/cluster`
+    let directory: String
+    /// The image of etcd, on a machine that has no manifest yet.
+    var image: String?
+
+    var backupFiles: [String: String] {
+        KubeadmFiles.sharedKeys().merging(
+            ["kubeadm.yaml": KubeadmFiles.overrides, "pod-subnet": directory + "/pod-subnet"]) {
+                $1
+            }
+    }
+
+    var version: K3sVersion? { try? KubeadmProgram(interrupt: -1).version() }
+
+    func backupFiles(among secrets: String?) throws(HostFailure) -> [String: String] {
+        guard let secrets else {
+            throw HostFailure(
+                "a plain snapshot needs a copy of /etc/kubernetes/pki; pass it with --secrets")
+        }
+        return KubeadmFiles.sharedKeys(in: secrets)
+    }
+
+    func check(_ seed: BackupSeed) throws(HostFailure) {
+        try seed.checkVersion(version, of: "Kubernetes")
+        try SnapshotFile(path: seed.snapshot).verify(
+            kubernetesCA: try readFile(seed.file("ca.crt")))
+    }
 
     static func member(interrupt: Int32) -> LocalEtcd {
         LocalEtcd(
@@ -28,6 +56,19 @@ struct KubeadmEtcd: EtcdInstallation {
     func withWorkspace(at directory: String, _ body: (EtcdWorkspace) throws(HostFailure) -> Void)
         throws(HostFailure)
     {
+        let image = if let image { image } else { try installedImage() }
+        try Containerd.withFiles(ofImage: image) { root throws(HostFailure) in
+            var workspace = try EtcdWorkspace(directory: directory) { name in
+                ChildCommand.find(name, in: ChildProcess.searchPath.map { root + $0 })
+                    ?? locateProgram(name)
+            }
+            // Kubelets and controllers would keep their caches if the revision went back.
+            workspace.restoreOptions = ["--bump-revision=1000000000", "--mark-compacted"]
+            try body(workspace)
+        }
+    }
+
+    private func installedImage() throws(HostFailure) -> String {
         let manifest = KubeadmFiles.manifests + "/etcd.yaml"
         guard
             case .array(let containers)? = JSONValue(try readYAMLFile(manifest))["spec"]?[
@@ -38,14 +79,6 @@ struct KubeadmEtcd: EtcdInstallation {
         else {
             throw HostFailure("\(manifest) specifies no image")
         }
-        try Containerd.withFiles(ofImage: image) { root throws(HostFailure) in
-            var workspace = try EtcdWorkspace(directory: directory) { name in
-                ChildCommand.find(name, in: ChildProcess.searchPath.map { root + $0 })
-                    ?? locateProgram(name)
-            }
-            // Kubelets and controllers would keep their caches if the revision went back.
-            workspace.restoreOptions = ["--bump-revision=1000000000", "--mark-compacted"]
-            try body(workspace)
-        }
+        return image
     }
 }

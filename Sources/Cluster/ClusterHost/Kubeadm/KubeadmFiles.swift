@@ -26,6 +26,15 @@ enum KubeadmFiles {
     static let podLogs: String = "/var/log/pods"
     static let writeAheadLog: String = etcd + "/member/wal"
 
+    /// The files that all servers share, by the names of their entries in a backup.
+    static func sharedKeys(in pki: String = authority.parentPath) -> [String: String] {
+        let pairs = ["ca", "front-proxy-ca", "etcd/ca"].flatMap { [$0 + ".crt", $0 + ".key"] }
+        return Dictionary(
+            uniqueKeysWithValues: (pairs + ["sa.key", "sa.pub"]).map {
+                ($0.replacing("/", with: "-"), "\(pki)/\($0)")
+            })
+    }
+
     /// What kubeadm creates, by directory, with the data last. The operator's static pods and other
     /// files are not listed, and each directory may be a mount point.
     private static let created: [(directory: String, names: [String])] = [

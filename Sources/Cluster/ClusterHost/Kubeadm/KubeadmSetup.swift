@@ -32,9 +32,36 @@ struct KubeadmSetup {
         try writeInitFile(record, to: initFile)
         try PodNetwork.store(subnet: try configuration().podSubnet, in: directory)
         // The checks reject the files of an earlier attempt, which passed them already.
-        guard !fileExists(KubeadmFiles.adminKubeconfig) else { return }
+        guard !fileExists(KubeadmFiles.adminKubeconfig), !fileExists(KubeadmFiles.writeAheadLog)
+        else { return }
         try kubeadm.run(
             ["init", "phase", "preflight", "--config", initFile], limit: Self.preflightLimit)
+    }
+
+    /// `kubeadm init` then keeps the CAs and the data that it finds.
+    func load(_ seed: BackupSeed, _ record: HostRecord) throws(HostFailure) {
+        try KubeadmFiles.moveAside(into: "unfinished-rebuild")
+        if !fileExists(KubeadmFiles.overrides) {
+            try seed.install("kubeadm.yaml", at: KubeadmFiles.overrides)
+        }
+        try prepareInit(record)
+        if seed.has("pod-subnet"),
+            try PodNetwork.subnet(in: seed.path) != PodNetwork.subnet(in: directory)
+        {
+            throw HostFailure(
+                "podSubnet in \(KubeadmFiles.overrides) differs from the backup's; remove that file"
+            )
+        }
+        for (name, file) in KubeadmFiles.sharedKeys() { try seed.install(name, at: file) }
+        let images = try kubeadm.run(["config", "images", "list", "--config", initFile])
+        guard let image = images.split(separator: "\n").last(where: { $0.contains("/etcd:") })
+        else {
+            throw HostFailure("kubeadm lists no image of etcd")
+        }
+        try EtcdRestore(
+            KubeadmEtcd(directory: directory, image: String(image)), directory: directory
+        )
+        .createData(from: seed.snapshot, record)
     }
 
     func runInit(_ record: HostRecord, _ api: KubernetesClient, until deadline: BootInstant)

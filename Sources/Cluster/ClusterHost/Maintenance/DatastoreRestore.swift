@@ -40,6 +40,18 @@ package protocol DatastoreRestore: Sendable {
     /// Makes a successful reset final. Until then, a repeated reset that fails returns to the data
     /// that was here before the first attempt.
     func commit() throws(HostFailure)
+
+    /// The secrets and settings that a rebuild needs, by the names of their entries in a backup.
+    var backupFiles: [String: String] { get }
+
+    /// The same for a plain snapshot, given the path at which the operator has saved its secrets.
+    func backupFiles(among secrets: String?) throws(HostFailure) -> [String: String]
+
+    /// The installed version of Kubernetes, if the datastore is that.
+    var version: K3sVersion? { get }
+
+    /// - Throws: why this machine cannot start a cluster from `seed`.
+    func check(_ seed: BackupSeed) throws(HostFailure)
 }
 
 extension DatastoreRestore {
@@ -68,11 +80,5 @@ extension DatastoreRestore {
         defer { zeroize(&secret) }
         return ClusterRestoreRequest.proof(
             cluster: cluster, number: number, restorer: restorer, secret: secret)
-    }
-
-    /// Deletes a directory of temporary files, if it exists.
-    func removeScratch(_ path: String) {
-        guard fileExists(path) else { return }
-        _ = runCommand([locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000)
     }
 }

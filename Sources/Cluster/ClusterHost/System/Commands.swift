@@ -54,6 +54,12 @@ func copyRecursively(_ path: String, to target: String) throws(HostFailure) {
         .require("copy \(path)")
 }
 
+/// Deletes a directory of temporary files, if it exists.
+func removeTree(_ path: String) {
+    guard fileExists(path) else { return }
+    _ = runCommand([locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000)
+}
+
 /// Sends a type and a little-endian number to a supervisor or a watchdog.
 func sendControlMessage(_ kind: UInt8, _ number: UInt64, to socket: Int32) {
     let message = [kind] + withUnsafeBytes(of: number.littleEndian) { Array($0) }

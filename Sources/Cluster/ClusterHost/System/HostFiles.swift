@@ -24,21 +24,24 @@ func writeFile(
     defer { close(descriptor) }
     fchmod(descriptor, 0o600)
     SystemFile.copyLabel(from: path, to: draft)
-    try fill { bytes throws(HostFailure) in
-        var offset = 0
-        while offset < bytes.count {
-            let count = bytes.withUnsafeBytes { buffer in
-                write(descriptor, buffer.baseAddress.map { $0 + offset }, bytes.count - offset)
-            }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else { throw HostFailure("write \(draft): \(errnoText(errno))") }
-            offset += count
-        }
-    }
+    try fill { bytes throws(HostFailure) in try writeAll(bytes, to: descriptor, path: draft) }
     guard fsync(descriptor) == 0, rename(draft, path) == 0 else {
         throw HostFailure("write \(path): \(errnoText(errno))")
     }
     try syncDirectory(path.parentPath)
+}
+
+/// - Parameter path: the file's name in the error.
+func writeAll(_ bytes: [UInt8], to descriptor: Int32, path: String) throws(HostFailure) {
+    var offset = 0
+    while offset < bytes.count {
+        let count = bytes.withUnsafeBytes { buffer in
+            write(descriptor, buffer.baseAddress.map { $0 + offset }, bytes.count - offset)
+        }
+        if count < 0, errno == EINTR { continue }
+        guard count > 0 else { throw HostFailure("write \(path): \(errnoText(errno))") }
+        offset += count
+    }
 }
 
 /// Writes a file of mode 0600 unless it already has this content. Creates parent directories.

@@ -1,3 +1,4 @@
+import ClusterPlan
 import Glibc
 import LinuxIO
 import MeshBase
@@ -24,9 +25,14 @@ package struct InputFilePolicy: Sendable {
 
     private func isWritable(_ descriptor: Int32) -> Bool {
         var file = stat()
-        guard let name = SystemFile.linkTarget("/proc/self/fd/\(descriptor)")?.fileName,
+        guard let target = SystemFile.linkTarget("/proc/self/fd/\(descriptor)"),
             fstat(descriptor, &file) == 0
         else { return true }
+        let name = target.fileName
+        // The process writes the backups that it fetches.
+        if target.parentPath.fileName == BackupPaths.directory, BackupPaths.isName(name.utf8) {
+            return true
+        }
         // With an ACL, the group's bits are the mask for every user and group that it lists.
         let isGroupOpen = file.st_gid == group || Self.hasACL(descriptor)
         if file.st_uid == user || file.st_mode & (isGroupOpen ? 0o022 : 0o002) != 0 { return true }

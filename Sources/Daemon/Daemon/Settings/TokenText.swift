@@ -35,6 +35,22 @@ package func parseToken(inFile file: String, path: String) throws(CommandFailure
         fix: "copy the file from a machine that has it: `scp MACHINE:\(file) \(file)`")
 }
 
+/// Returns the meshes that an edgevpn token may mean, with and without Kairos' `network_id`.
+///
+/// - Parameter file: `nil` for the environment's token, or else the installed one if it is readable.
+package func edgevpnTokens(inFile file: String?, network: String?) throws(CommandFailure)
+    -> [NetworkToken]
+{
+    let text =
+        if let file { try tokenText(inFile: file, path: "--token-file") } else {
+            NodeOption.token.environmentNames.lazy.compactMap {
+                ProcessInput.current.environment[$0]
+            }.first
+                ?? (try? tokenText(inFile: InstalledService.tokenFile, path: "")) ?? ""
+        }
+    return [network ?? "", ""].compactMap { try? EdgevpnToken.token(inAnyStyle: text, network: $0) }
+}
+
 /// Reads a token from a file or a pipe, which can be read only once. `path` identifies the option
 /// in error messages.
 package func tokenText(inFile file: String, path: String) throws(CommandFailure) -> String {

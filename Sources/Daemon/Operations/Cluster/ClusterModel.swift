@@ -1,4 +1,5 @@
 import ClusterPlan
+import LinuxIO
 import MeshBase
 import MeshNode
 
@@ -47,6 +48,8 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     package var leaseVoters: [String]?
     /// The age of the newest datastore snapshot on any machine; absent if there is none.
     package var snapshotAgeSeconds: UInt64?
+    /// The age of the newest backup at a site without servers; absent if there is none.
+    package var offSiteBackupAgeSeconds: UInt64?
     /// When the first K3s certificate on any machine, and the first CA, expires.
     package var certificateExpiryUnixSeconds: UInt64?
     package var caExpiryUnixSeconds: UInt64?
@@ -75,11 +78,17 @@ package struct ClusterModel: Codable, Hashable, Sendable {
 }
 
 extension RunningNode {
+    func backupCoverage(_ status: NodeStatus) async -> BackupCoverage {
+        let (sites, now) = (status.placement.sites, SystemClock.wallSeconds)
+        return await runtime.read { $0.backupCoverage(sites: sites, at: now) }
+    }
+
     /// Returns the cluster section of `status`, including the nodes' snapshot and firewall reports.
     func clusterModel(_ status: NodeStatus) async -> ClusterModel {
         var model = ClusterModel(status)
         let upkeep = await runtime.upkeep()
         model.snapshotAgeSeconds = upkeep.machines.compactMap(\.snapshotAgeSeconds).min()
+        model.offSiteBackupAgeSeconds = await backupCoverage(status).offSiteAge
         model.certificateExpiryUnixSeconds =
             upkeep.machines.compactMap(\.certificateExpiryUnixSeconds).min()
         model.caExpiryUnixSeconds = upkeep.machines.compactMap(\.caExpiryUnixSeconds).min()

@@ -13,12 +13,12 @@ package struct CommandFounding: NodeOperation, Codable {
         case found = "init"
         /// Replace the founder that holds the claim.
         case takeover
-        /// Discard the cluster, or choose between two clusters; requires `resetBase64`.
+        /// Discard the cluster, choose between two clusters, or appoint a machine; requires `resetBase64`.
         case reset
     }
 
     let order: Order
-    /// A reset or choice signed with the admin key, in standard base64.
+    /// A reset, choice or appointment signed with the admin key, in standard base64.
     let resetBase64: String?
 
     package init(_ order: Order) {
@@ -33,6 +33,9 @@ package struct CommandFounding: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
         let command = try operatorCommand()
+        if case .reset(let bytes) = command, bytes.count == FoundingReset.encodedCount {
+            try await ShowDuties().perform(on: node).requirePossibleFounder()
+        }
         do throws(FoundingCommandError) {
             try await node.runtime.perform { state throws(FoundingCommandError) in
                 try state.cluster.execute(command, &state.context)

@@ -41,6 +41,10 @@ extension RunningNode {
         details.bootstrap = status.bootstrap
         details.clusterEntry = status.clusterEntry
         details.accessFindings = status.accessFindings
+        let isRestorable = options.clusterKind.isRestorable && status.cluster.role == .server
+        if status.founding.phase == .ready, isRestorable || options.keptBackups > 0 {
+            details.backupFindings = await backupCoverage(status).findings
+        }
         details.contact = status.contact
         details.exitRemedy = status.exit?.remedy ?? Remedy()
         details.peers = options.peers.map(\.description)

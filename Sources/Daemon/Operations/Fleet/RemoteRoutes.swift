@@ -27,6 +27,7 @@ package enum RemoteRoutes {
             ]
         ),
         (.kubectl, [SignKubectlRequest.self]),
+        (.backup, [ReadBackup.self, SaveBackup.self]),
     ]
 
     /// Returns `nil` for a route that only local clients can call.
@@ -38,7 +39,8 @@ package enum RemoteRoutes {
     /// Whether the request changes the machine, or issues a credential.
     static func isChange(_ request: APIRequest) -> Bool {
         requiredAccess(for: request) != .read
-            && ![ListLogs.route, PlanConfig.route].contains(where: request.matches)
+            && ![ListLogs.route, PlanConfig.route, ReadBackup.route].contains(
+                where: request.matches)
     }
 
     /// 0.3.0 also responds with this to the routes that it lacks.
@@ -52,7 +54,7 @@ package enum RemoteRoutes {
     ) -> APIError? {
         guard let required = requiredAccess(for: request) else { return localOnly }
         guard granted.contains(required) else { return missingGrant(required) }
-        guard required == .kubectl || limit == .write || limit == .read && required == .read else {
+        guard required == .kubectl || limit == .write || limit == .read && required != .write else {
             return APIError(
                 .refused, "its configuration has remote-access: \(limit.rawValue)",
                 fix: "run the command on the machine itself")

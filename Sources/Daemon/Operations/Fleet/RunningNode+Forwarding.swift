@@ -11,7 +11,9 @@ extension RunningNode {
 
     @Sendable func forward(to name: String, _ request: APIRequest) async -> APIResponse {
         do throws(APIError) {
-            if let refusal = RemoteRoutes.refusal(of: request, granted: .write, limit: .write) {
+            if let refusal = RemoteRoutes.refusal(
+                of: request, granted: [.write, .backup], limit: .write)
+            {
                 throw refusal
             }
             let machine = try await runtime.read(MachineSelector.init).machine(name)

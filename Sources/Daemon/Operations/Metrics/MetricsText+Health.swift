@@ -4,6 +4,12 @@ extension MetricsText {
         for phase in ClusterModel.Phase.allCases {
             add(flag: phase == cluster.phase, ["phase": phase.rawValue])
         }
+        if cluster.phase != .none || cluster.offSiteBackupAgeSeconds != nil {
+            begin(
+                "edgevpn_cluster_off_site_backup_age_seconds", .gauge,
+                "Age of the newest backup at a site without servers.")
+            add(cluster.offSiteBackupAgeSeconds)
+        }
         guard cluster.phase != .none else { return }
         begin("edgevpn_cluster_available", .gauge, "1 if this machine can use the cluster.")
         add(flag: cluster.works)

@@ -30,7 +30,8 @@ extension RunningNode {
 
     /// Runs a blocking request to this machine's etcd.
     func withEtcd<Value: Sendable>(
-        fix: String, _ body: @escaping @Sendable (DatastoreAccess) throws(HostFailure) -> Value
+        _ kind: APIError.Kind = .unavailable, fix: String,
+        _ body: @escaping @Sendable (DatastoreAccess) throws(HostFailure) -> Value
     ) async throws(APIError) -> Value {
         guard let etcd else {
             throw APIError(
@@ -40,7 +41,7 @@ extension RunningNode {
         do throws(HostFailure) {
             return try await runBlocking { () throws(HostFailure) in try body(etcd) }
         } catch {
-            throw APIError(.unavailable, error.description, fix: fix)
+            throw APIError(kind, error.description, fix: fix)
         }
     }
 }

@@ -57,9 +57,13 @@ extension Cluster {
     mutating func datastoreFounded(
         caHash: Bytes32, _ facts: GenesisFacts, addressPlan: Int, _ context: inout StepContext
     ) {
-        var facts = facts
-        facts.servers = wantedServers
+        let settings = facts.settings
+        var facts = GenesisFacts(servers: wantedServers)
         facts.closesPorts = true
+        if let appointment = founding.appointment {
+            facts = GenesisFacts(certified: appointment.facts)
+        }
+        facts.settings = settings
         facts.addressPlan = addressPlan == 0 ? nil : addressPlan
         stepFounding(.datastoreReady(caHash: caHash, facts: facts.encoded), &context)
     }

@@ -40,6 +40,8 @@ extension Cluster {
             publish(reset, &context)
         case .choice(let choice):
             publish(choice, &context)
+        case .appointed(let appointment):
+            publish(appointment, &context)
         case .becomeVoter:
             context.emit(.voterRoleGained)
         case .voterUnknown(let node):
@@ -93,6 +95,7 @@ extension Cluster {
     /// Sorts before the decisions, so that it is read first at startup.
     private static let choicePrefix = "choice/"
     private static let resetPrefix = "reset/"
+    private static let appointmentPrefix = "appointment/"
     private static let decisionPrefix = "decision/"
 
     private func publish(_ certificate: DecisionCertificate, _ context: inout StepContext) {
@@ -123,6 +126,24 @@ extension Cluster {
         context.emit(.foundingChosen)
     }
 
+    private func publish(_ appointment: Appointment, _ context: inout StepContext) {
+        let (node, generation) = (appointment.node.short, appointment.generation)
+        let event =
+            switch appointment.duty {
+            case .bootstrap: "appointed \(node) to bootstrap a new cluster"
+            case .rebuild: "appointed \(node) to rebuild the cluster from a backup"
+            case .adopt: "appointed \(node) to adopt its K3s"
+            case .leaseVoter: "appointed \(node) as the first of new lease voters"
+            case .endorsement: "endorsed the cluster's bootstrap"
+            }
+        context.log(.notice, "the owner key \(event) (generation \(generation))")
+        // A node keeps only the newest of each kind.
+        let kind = appointment.duty.isFounder ? "founder" : "\(appointment.duty.rawValue)"
+        context.emit(
+            .clusterFact(key: Cluster.appointmentPrefix + kind, value: appointment.encoded))
+        context.emit(.foundingChosen)
+    }
+
     /// Registers the signers of the cluster's certificate that this node cannot verify itself. See
     /// docs/development/decisions/0007-votes-of-withdrawn-voters.md.
     mutating func registerFormerVoters(
@@ -135,7 +156,10 @@ extension Cluster {
         let isFromVoter = members[entry.owner]?.certificate.roles.contains(.voter) == true
         for signer in certificate.votes.map(\.voter) where members[signer] == nil && signer != node
         {
-            guard isFromVoter || founding.policy?.mode == .designated(signer) else { continue }
+            guard
+                isFromVoter || founding.isEndorsed(certificate)
+                    || founding.policy?.mode == .designated(signer)
+            else { continue }
             stepFounding(.voterSeen(signer), &context)
         }
     }
@@ -148,10 +172,10 @@ extension Cluster {
     }
 
     private static func isOrder(_ entry: LedgerEntry) -> Bool {
-        entry.key.hasPrefix(resetPrefix) || entry.key.hasPrefix(choicePrefix)
+        [resetPrefix, choicePrefix, appointmentPrefix].contains(where: entry.key.hasPrefix)
     }
 
-    /// Accepts resets and choices only from the current owner, and rereads the published ones. A
+    /// Accepts orders only from the current owner, and rereads the published ones. A
     /// node that awaits its configured owner no longer trusts the pinned one.
     mutating func adoptOwner(
         _ rules: MembershipRules, rereading entries: [LedgerEntry], _ context: inout StepContext
@@ -164,7 +188,7 @@ extension Cluster {
         }
     }
 
-    /// The resets and choices in effect. Any member can publish others, and a transfer that listed
+    /// The orders in effect. Any member can publish others, and a transfer that listed
     /// those would give them the owner's authority.
     func appliedOrders(in entries: [LedgerEntry], owner: NodeID) -> [[UInt8]] {
         let orders = entries.filter(Cluster.isOrder)
@@ -181,7 +205,9 @@ extension Cluster {
             stepCoordinator(.fact(owner: entry.owner, key: entry.key, value: value), &context)
             return
         }
-        guard !entry.isTombstone, entry.owner != node else { return }
+        // The record has this node's own decisions, but not all of its appointments.
+        let isRecorded = entry.owner == node && !entry.key.hasPrefix(Cluster.appointmentPrefix)
+        guard !entry.isTombstone, !isRecorded else { return }
         stepFounding(isDecision ? .certificate(entry.value) : .reset(entry.value), &context)
     }
 }
@@ -218,6 +244,10 @@ extension FoundingSummary {
             facts: GenesisFacts(certified: founding.readyFacts),
             isOwner: founding.owner == founding.configuration.node, reason: reason)
         isChosen = founding.isChosen
+        if let order = founding.appointment, order.node == founding.configuration.node {
+            appointedSource =
+                order.duty == .rebuild ? .backup : order.duty == .adopt ? .existing : .empty
+        }
         if founding.policy != founding.configuration.policy {
             facts.servers = facts.servers ?? founding.policy?.servers
         }

@@ -35,15 +35,23 @@ extension Cluster {
         apply(results, &context)
     }
 
-    /// Makes the founder of a ready cluster the first voter.
+    /// Makes the founder of a ready cluster the first voter, or the node that was appointed since.
     mutating func beginLeases(_ context: inout StepContext) {
-        guard let certificate = founding.view.readyCertificate, let founder = founding.view.owner
-        else { return }
+        guard founding.readyCAHash != nil, let founder = founding.owner else { return }
+        let later = founding.leaseAppointment.flatMap {
+            $0.generation >= founding.generation ? $0 : nil
+        }
         var results: [LeaseAction] = []
         leases.founded(
-            generation: certificate.statement.generation, founder: founder, at: context.now.boot,
-            random: &context.random, into: &results)
+            generation: later?.generation ?? founding.generation, founder: later?.node ?? founder,
+            isAppointed: areLeasesAppointed, at: context.now.boot, random: &context.random,
+            into: &results)
         apply(results, &context)
+    }
+
+    private var areLeasesAppointed: Bool {
+        founding.appointment != nil
+            || founding.leaseAppointment?.generation ?? 0 >= founding.generation
     }
 
     /// Proposes the datastore's servers as lease voters, since the cluster already depends on them.
@@ -51,14 +59,23 @@ extension Cluster {
         among members: [NodeID: Member], _ context: inout StepContext
     ) {
         guard !leases.voters.isEmpty else { return }
-        let servers = coordinator.view.members.filter { $0.isStarted && $0.isVoter }
-            .compactMap(\.node)
-        let demoted = leases.voters.filter { !servers.contains($0) && coordinator.isReadyAgent($0) }
+        let listed = coordinator.view.members.filter { $0.isStarted && $0.isVoter }
+        let servers = listed.compactMap(\.node)
+        let isListComplete =
+            !servers.isEmpty && servers.count == listed.count && !coordinator.readyServers.isEmpty
+        let demoted = leases.voters.filter {
+            !servers.contains($0) && (isListComplete || coordinator.isReadyAgent($0))
+        }
+        // An earlier release would never vote in an appointed chain.
+        let candidates = servers.filter {
+            !areLeasesAppointed || $0 == node
+                || members[$0].map { $0.facts.release >= .followsAppointments } == true
+        }
         var alive: Set<NodeID> = [node]
         for (node, member) in members where member.state == .alive { alive.insert(node) }
         var results: [LeaseAction] = []
         leases.voterCandidatesChanged(
-            candidates: servers.sorted(), alive: alive, demoted: demoted, at: context.now.boot,
+            candidates: candidates.sorted(), alive: alive, demoted: demoted, at: context.now.boot,
             random: &context.random, into: &results)
         apply(results, &context)
     }

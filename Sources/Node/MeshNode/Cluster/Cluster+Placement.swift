@@ -13,7 +13,9 @@ extension Cluster {
         _ context: inout StepContext
     ) {
         let stored = coordinator.siteFact(of: node)
-        guard settings.runsDatastore || settings.site != nil || stored != nil,
+        guard
+            settings.runsDatastore || settings.site != nil || settings.keptBackups > 0
+                || stored != nil,
             !reachability.interfaces.isEmpty, !membership.isLeaving, hold == nil
         else { return }
         var fact = SiteFact(preference: settings.runsDatastore ? settings.clusterRole : .none)
@@ -26,7 +28,7 @@ extension Cluster {
         localSite = fact
         let previous = stored.flatMap { $0.networks == fact.networks ? $0 : nil } ?? fact
         addPublicAddress(to: &fact, previous: previous, reachability)
-        if settings.runsDatastore {
+        if settings.runsDatastore || settings.keptBackups > 0 {
             addPaths(to: &fact, previous: previous, reachability, membership, at: context.now.boot)
         }
         guard fact != stored else { return }

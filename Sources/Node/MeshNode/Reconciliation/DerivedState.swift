@@ -56,6 +56,7 @@ extension StaleState {
         if old.facts != new.facts {
             insert(.guestRemovals, .addressRange, .routes, .discovery, .forgotten)
             if isFullMesh || new.isConnected { insert(.probePlan) }
+            if old.facts.release != new.facts.release { insert(.datastoreResult) }
             if old.facts.podNetworks != new.facts.podNetworks { insert(.memberScan, .forwarding) }
         }
         if old.record != new.record || old.routesPods != new.routesPods { insert(.memberScan) }

@@ -118,12 +118,14 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let enforcesAccessPolicy = ProtocolRelease(rawValue: 6)
     /// Closes the cluster's ports, reads assigned groups, and has the admin log's reserve.
     package static let closesLAN = ProtocolRelease(rawValue: 7)
+    /// Follows the founders and lease voters that the owner key appoints, and serves backups.
+    package static let followsAppointments = ProtocolRelease(rawValue: 8)
 
     /// Serves API calls of other nodes, and routes Kubernetes Services.
     package static let servesCalls = closesLAN
 
     /// The version of this build.
-    package static let current = closesLAN
+    package static let current = followsAppointments
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {
         first.rawValue < second.rawValue

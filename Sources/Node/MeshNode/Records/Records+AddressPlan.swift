@@ -20,6 +20,9 @@ extension Records {
         let index: Int?
         if founding.readyCAHash != nil {
             index = GenesisFacts(certified: founding.readyFacts).addressPlan ?? 0
+        } else if let appointment = founding.appointment, appointment.duty == .rebuild {
+            // Kubeconfigs and Services have addresses of the backup's range.
+            index = GenesisFacts(certified: appointment.facts).addressPlan ?? 0
         } else {
             let choice = founding.owner.flatMap { owner in
                 (owner == node ? facts : mesh.members[owner]?.facts)?.addressPlan

@@ -110,6 +110,9 @@ extension Cluster {
         environment.reserved = machines.reservedIPv4s.union(guests.ipv4s)
         for server in view.members { environment.machines[server.name] = server.node }
         for agent in view.agents { environment.machines[agent.name] = agent.node }
+        for (name, listed) in coordinator.adoptedNames {
+            environment.machines[name] = environment.machines[listed]
+        }
         environment.servers = servers
         environment.clusterIPs = kind.serviceRange
         return environment

@@ -37,7 +37,7 @@ struct BootstrapAdvice {
     }
 
     var remedy: Remedy {
-        guard let policy = node.cluster.founding.policy else { return Remedy(startOver) }
+        guard let policy = node.cluster.founding.votingPolicy else { return Remedy(startOver) }
         if founding.hasSplitBrain { return splitBrainRemedy(policy) }
         if !founding.policyRivals.isEmpty {
             return Remedy(.alignBootstrapPolicy(founding.policyRivals.map(named)))
@@ -81,7 +81,12 @@ struct BootstrapAdvice {
 
     private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
         // `cluster keep` selects a cluster by its founder, and copies of one disk have the same ID.
-        guard node.hasAdminKey, let owner = founding.owner, policy.mode != .designated(owner) else {
+        if node.cluster.founding.appointment != nil || node.cluster.founding.hasRivalOrder {
+            return replacement("once you have a backup of the data that you need")
+        }
+        guard node.hasAdminKey, let owner = founding.owner,
+            node.cluster.founding.policy?.mode != .designated(owner)
+        else {
             return Remedy(
                 node.hasAdminKey ? .run(.clusterReset(evenIfReady: true), on: .admin) : startOver,
                 "once you have a backup of the data that you need")
@@ -97,27 +102,57 @@ struct BootstrapAdvice {
         guard isOnline(founder) else {
             let name =
                 names[founder] ?? "the founder \(founder.short)"
-                + (policy.mode == .designated(founder) ? ", which created the token" : "")
+                + (node.configuration.token.soleFounder == founder
+                    ? ", which created the token" : "")
             let start = Remedy(.start([Remedy.Machine(founder, name: name)]))
             let condition = "if it is permanently lost or was reinstalled"
-            if policy.mode == .designated(founder) { return start.or(startOver, condition) }
+            if policy.mode == .designated(founder) { return start.or(replacement(condition)) }
             guard founding.timeSinceOwnerSeen ?? .zero > Self.rebootLimit else { return start }
             if founding.takeoverProblem == nil {
                 return start.or(.run(.clusterTakeover, on: .voter), condition)
             }
-            return start.or(
-                node.hasAdminKey ? .run(.clusterReset(evenIfReady: false), on: .admin) : startOver,
-                condition)
+            return start.or(replacement(condition))
         }
+        guard node.cluster.founding.appointment == nil else { return wait(for: founder) }
         let changes = changesToVote([founder], policy)
         guard changes.steps.isEmpty else { return changes }
         guard founding.owner == nil || electors.count >= founding.quorum else {
             return quorumRemedy(policy)
         }
-        return Remedy(
+        return wait(for: founder)
+    }
+
+    private func wait(for founder: NodeID) -> Remedy {
+        Remedy(
             .wait(
                 FoundingTiming().hold,
                 because: "\(target([founder]).text) is bootstrapping the cluster"))
+    }
+
+    /// Appoints another founder, with a backup or without.
+    private func replacement(_ condition: String) -> Remedy {
+        let candidates = online.filter { mayServe($0) && node.mayBeServer($0) }
+        guard let first = candidates.first else { return Remedy(startOver, condition) }
+        let reset = Remedy.Command.clusterReset(
+            evenIfReady: founding.phase == .ready, founder: named(first))
+        return Remedy(.run(.clusterRebuild, on: target(candidates)), condition)
+            .or(.run(reset, on: target([first])), "if you have no backup")
+    }
+
+    /// Whether the online machines could bootstrap a cluster after a reset without an appointment.
+    var hasPossibleFounder: Bool {
+        guard let policy = node.cluster.founding.policy else { return false }
+        let servers = online.filter { mayServe($0) && node.mayBeServer($0) }
+        if case .designated(let founder) = policy.mode, !servers.contains(founder) { return false }
+        let known = node.cluster.founding.knownVoters
+        let present = known.filter(isOnline)
+        if present.count >= policy.quorum(knowing: known.count) {
+            return present.contains(where: servers.contains)
+        }
+        // Other holders of the token become voters only while few voters are missing.
+        return node.configuration.token.grantsVoters
+            && known.count - present.count <= policy.diskLosses
+            && Set(present + servers).count >= policy.quorum && !servers.isEmpty
     }
 
     // MARK: - The election

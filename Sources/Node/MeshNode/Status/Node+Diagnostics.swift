@@ -51,6 +51,8 @@ extension Node {
     package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
         var health = cluster.health(at: now, machines, reachability.paths)
         health.datastore = cluster.datastoreOption(records)
+        health.leaseVoters = cluster.leases.voters
+        health.isCertificateVerifiable = isCertificateVerifiable
         if health.machines[id]?.standing?.obstacle == .alarm {
             health.alarmRemedy = BootstrapAdvice(self).remedy
         }

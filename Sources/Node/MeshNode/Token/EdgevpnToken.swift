@@ -24,8 +24,9 @@ package enum EdgevpnToken {
             return nil
         }
         var random = SeededGenerator(seed: start)
-        var token = try NetworkToken.make(request, random: &random).token
-        token.isDerived = true
+        let made = try NetworkToken.make(request, random: &random)
+        var token = made.token
+        token.derivedOwnerKey = made.rootKey
         return token
     }
 

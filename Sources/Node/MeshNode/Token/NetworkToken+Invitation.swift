@@ -20,7 +20,7 @@ extension NetworkToken {
         token.issuers = [TokenIssuer(delegation: delegation, key: issuerKey)]
         token.voterGrants = []
         token.invitationOwner = owner
-        token.isDerived = false
+        token.derivedOwnerKey = nil
         return token
     }
 

@@ -41,7 +41,9 @@ package struct NetworkToken: Sendable {
     /// A byte of flags, if any is set, and the fields of later releases.
     private var trailingFields: [UInt8] = []
     /// Whether this value was derived from an edgevpn token. Not stored in the text.
-    package internal(set) var isDerived = false
+    package var isDerived: Bool { derivedOwnerKey != nil }
+    /// The key that owns such a mesh until a transfer. The token's text does not store it.
+    package internal(set) var derivedOwnerKey: SigningKey?
 
     /// Whether ``policy`` comes from this machine's cloud-config, so that other machines may have
     /// another. The text stores it, because the Kairos provider passes the token on in a file.

@@ -79,7 +79,9 @@ extension Deployment {
         case .copyHostname: target.index != firstMachine
         case .addGuest: !target.has(.ephemeral) && !earlier.contains { $0.kind == .addGuest }
         case .clusterLeave, .clusterRejoin, .clusterRemove, .dropClusterOption: isInCluster(target)
-        case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken: token != .meshOnly
+        case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken, .reinstallServers,
+            .reinstallInTurn:
+            token != .meshOnly
         }
     }
 }

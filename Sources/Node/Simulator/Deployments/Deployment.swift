@@ -87,6 +87,8 @@ package struct Deployment: Hashable, Sendable {
         case wrongClocks
         // Random faults during the first minute, while the cluster bootstraps.
         case heavyLoss, reordering, partitions, crashes, diskLoss, addressChanges, datastoreErrors
+        /// The operator has no backup, and can only bootstrap an empty cluster after a loss.
+        case noBackup
 
         static let bootFaults: Set<Option> = [
             .heavyLoss, .reordering, .partitions, .crashes, .diskLoss, .addressChanges,

@@ -7,6 +7,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case hostileRoute
         /// The machine restarts with an empty disk and the same configuration.
         case reinstall
+        /// The same for all servers at once, and for one cluster machine after another.
+        case reinstallServers, reinstallInTurn
         /// The machine never returns.
         case destroy
         // Operator mistakes
@@ -26,9 +28,13 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         var removesFromMesh: Bool {
             [.revoke, .withdraw, .forget, .clusterRemove, .destroy].contains(self)
         }
+        var mayLoseVoters: Bool {
+            removesFromMesh || [.reinstall, .reinstallServers, .reinstallInTurn].contains(self)
+        }
         /// Whether the command needs a deployment that works, so that no fault overlaps it.
         var isPlanned: Bool {
-            needsAdminKey || isMaintenance || [.clusterRemove, .addGuest].contains(self)
+            needsAdminKey || isMaintenance
+                || [.clusterRemove, .addGuest, .reinstallInTurn].contains(self)
         }
         /// Whether no node may log a warning about the cluster.
         var isMaintenance: Bool {

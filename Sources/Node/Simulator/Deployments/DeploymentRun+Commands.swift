@@ -124,6 +124,7 @@ extension DeploymentRun {
                 .command, "n\(admin) does not know that n\(index) has the datastore's keys")
         }
         if closingCredential, exposure != nil { model.mustClosePorts = true }
+        try handOverVote(of: node, on: admin)
         try administer(on: admin) {
             try closingCredential
                 ? $0.revoke(
@@ -136,6 +137,7 @@ extension DeploymentRun {
 
     func forget(_ node: NodeID) throws(DeploymentFailure) {
         let version = simulation.node(of: adminMachine)?.records.ledger.version(of: node) ?? 0
+        try handOverVote(of: node, on: adminMachine)
         try administer { try $0.forget(node, through: version) }
     }
 
@@ -222,7 +224,9 @@ extension DeploymentRun {
         }
         simulation.machines[index].isExcluded = true
         model.absent.insert(index)
-        if model.deployment.machine(index)?.has(.hub) == true || model.present.count == 1 {
+        if leaseProblem != nil || model.deployment.machine(index)?.has(.hub) == true
+            || model.present.count == 1
+        {
             model.mayNeedOperator = true
         }
         updateSparedFlows()

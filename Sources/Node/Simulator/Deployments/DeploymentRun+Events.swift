@@ -102,13 +102,16 @@ extension DeploymentRun {
             if event.kind == .secondUplink {
                 simulation.uplinks[machine.site]?.delay += .milliseconds(20)
             }
-        case .reinstall:
-            model.mayNeedOperator = true
-            model.victims.insert(index)
-            model.retired.remove(index)
-            if model.guestHost == index { model.guestHost = nil }
-            simulation.crash(index)
-            simulation.loseDisk(of: index)
+        case .reinstall: reinstall(index)
+        case .reinstallServers: servers.forEach(reinstall)
+        case .reinstallInTurn:
+            // Each replacement takes minutes, so a large cluster keeps most of its agents.
+            let agents = model.clusterMachines.map(\.index).filter { !servers.contains($0) }
+            for next in servers + agents.prefix(2) {
+                reinstall(next)
+                updateSparedFlows()
+                try recover()
+            }
         case .destroy:
             model.mayNeedOperator = true
             simulation.crash(index)
@@ -150,6 +153,15 @@ extension DeploymentRun {
             }
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
+    }
+
+    private func reinstall(_ index: Int) {
+        model.mayNeedOperator = true
+        model.victims.insert(index)
+        model.retired.remove(index)
+        if model.guestHost == index { model.guestHost = nil }
+        simulation.crash(index)
+        simulation.loseDisk(of: index)
     }
 
     private func rename(_ index: Int, to name: String) throws(DeploymentFailure) {

@@ -11,7 +11,7 @@ extension DeploymentRun {
     var convergenceProblem: DeploymentFailure? {
         clusterProblem ?? simulation.outstandingProblems.first.map { DeploymentFailure(.mesh, $0) }
             ?? livenessProblem ?? revocationProblem ?? policyProblem ?? gatewayProblem
-            ?? doctorProblem
+            ?? leaseProblem ?? doctorProblem
     }
 
     /// Losses that the nodes notice only after a while.

@@ -35,7 +35,6 @@ extension DeploymentRun {
         while true {
             let reading = simulation.now + .seconds(Self.readingSeconds)
             try wait(seconds: Self.readingSeconds) { simulation.now < reading ? problem() : nil }
-            if areAllServersLost { throw DeploymentFailure(.cluster, "all servers are lost") }
             guard let remaining = problem() else { return }
 
             let (advice, waited) = (currentAdvice, simulation.now - lastStep)
@@ -99,6 +98,7 @@ extension DeploymentRun {
                 // The remaining steps are for machines that are gone.
                 if machines.contains(where: { index(of: $0.id) != nil }) { return nil }
                 guard canStartMore else { continue }
+            case .run(.clusterRebuild, _) where backupFacts == nil: continue
             case .addMachines: guard canStartMore else { continue }
             case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
             case .run(.set(.additionalPeer), _) where newHub == nil: continue
@@ -173,7 +173,7 @@ struct Advice: Hashable, CustomStringConvertible {
     /// The voters wait for 20 minutes by their own clocks before they replace a founder.
     fileprivate var duration: Duration {
         switch action {
-        case .run(.clusterTakeover, _), .run(.clusterReset, _): .seconds(30 * 60)
+        case .run(.clusterTakeover, _), .run(.clusterReset(_, nil), _): .seconds(30 * 60)
         default: .zero
         }
     }

@@ -11,14 +11,14 @@ extension DeploymentRun {
     func act(on advice: Advice) throws(DeploymentFailure) {
         simulation.tell("the operator acts on \(advice)")
         remedies.append(advice.action)
-        let restores = simulation.datastores.restores
+        let restores = simulation.datastores.losses
         do throws(DeploymentFailure) {
             try perform(advice.action, on: advice.machine)
         } catch {
             guard error.invariant == .command else { throw error }
             throw DeploymentFailure(.remedy, "\"\(advice)\" is refused: \(error.text)")
         }
-        if simulation.datastores.restores != restores, advice.action.loss == nil {
+        if restores != simulation.datastores.losses, advice.action.loss == nil {
             throw DeploymentFailure(.remedy, "\"\(advice)\" loses data without a warning")
         }
     }
@@ -68,6 +68,9 @@ extension DeploymentRun {
         case .forget(let machine): try forget(try member(named: machine.name, on: index))
         case .clusterInit: try order(.found)
         case .clusterTakeover: try order(.takeOver)
+        case .clusterAppoint: try appointVoters(on: index)
+        case .clusterRebuild: try appointFounder(index, .rebuild)
+        case .clusterReset(_, _?): try appointFounder(index, .bootstrap)
         case .clusterReset:
             try order(
                 .reset(

@@ -45,6 +45,7 @@ extension Deployment {
                 (faults.diskLoss, faults.diskLossLimit) = (0.3, 1)
             case .addressChanges: faults.moveInterval = .seconds(80 / severity)
             case .datastoreErrors: faults.hostFailure = 0.05 * Double(severity)
+            case .noBackup: break
             case .wrongClocks:
                 (faults.wallClockError, faults.clockDrift) = (
                     100 * 365 * 86_400, 0.05 * Double(severity)
@@ -76,7 +77,7 @@ extension Deployment {
             preconditionFailure("a generated edgevpn token is valid")
         }
         derived.hasLocalPolicy = true
-        return (derived, made.rootKey)
+        return (derived, derived.derivedOwnerKey ?? made.rootKey)
     }
 }
 

@@ -36,8 +36,6 @@ package final class DeploymentRun {
     package let deployment: Deployment
     package let simulation: Simulation
     package private(set) var failure: DeploymentFailure?
-    /// Set instead of ``failure`` if the run has ended in a known dead end.
-    package private(set) var knownFailure: KnownFailure?
     /// What the operator has done, in order.
     package internal(set) var remedies: [Remedy.Action] = []
     /// Lets a test falsify the advice.
@@ -55,6 +53,10 @@ package final class DeploymentRun {
     var nextFlow: UInt32 = 0
     let token: NetworkToken
     let adminKey: SigningKey
+    /// The fencing number of the last lease that the run has acquired.
+    var fencingNumber: UInt64 = 0
+    /// The facts in the operator's backup.
+    var backupFacts: GenesisFacts?
     var guestAddress: IPAddress?
     private var ticks = 0
 
@@ -84,8 +86,7 @@ package final class DeploymentRun {
             if let replacement {
                 failure = DeploymentRun(replacement, through: .boot).failure
             } else {
-                knownFailure = knownFailure(explaining: error)
-                if knownFailure == nil { failure = error }
+                failure = error
             }
         }
     }
@@ -95,8 +96,10 @@ package final class DeploymentRun {
         switch next {
         case .boot: try boot()
         case .events:
+            if deployment.events.contains(where: \.kind.mayLoseVoters) { try checkLease() }
             try startFlows()
             try runEvents()
+            try checkLease()
         case .calm: try checkCalm()
         case .reachability:
             try checkReachability()

@@ -120,7 +120,7 @@ final class FoundingMachine {
     func runsUncertified(at now: BootInstant, obeysDeadline: Bool) -> UInt32? {
         guard !isAsleep else { return nil }
         // The process exists as soon as the host begins to start it.
-        if case .found(_, let generation, let deadline) = host.current,
+        if case .found(_, let generation, let deadline, _) = host.current,
             !obeysDeadline || clock.local(now) < deadline
         {
             return generation

@@ -17,7 +17,7 @@ extension FoundingSimulation {
         let usual = Int(SimulatedHost.duration(of: command).clampedNanoseconds / 1_000_000)
         var range = usual / 2...usual * 2
         // Starting a datastore may take almost until the founder's deadline.
-        if case .found(_, let generation, _) = command {
+        if case .found(_, let generation, _, _) = command {
             if !isHealing { range = 500...7_000 }
             checker.starts(generation, on: machine, in: self)
             tell("\(machine.name) bootstraps a datastore, generation \(generation)")
@@ -50,7 +50,7 @@ extension FoundingSimulation {
     private func interrupt(_ machine: FoundingMachine) {
         for command in machine.host.takeUnfinished() {
             switch command {
-            case .found, .startJoined, .startAgent, .restartExisting, .admit, .inspect,
+            case .found, .startJoined, .startAgent, .restartExisting, .admit, .adopt, .inspect,
                 .makeRequest, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
                 .acceptSecret:
                 if case .found = command, machine.random.next() & 1 == 0 {
@@ -84,7 +84,7 @@ extension FoundingSimulation {
 
     private func perform(_ command: HostCommand, on machine: FoundingMachine) -> HostReport? {
         switch command {
-        case .found(_, let generation, let deadline):
+        case .found(_, let generation, let deadline, _):
             machine.host.deadline = max(machine.host.deadline, deadline)
             let isLate = clock(of: machine).boot >= deadline
             guard !isLate || !scenario.rules.obeysDeadline else {

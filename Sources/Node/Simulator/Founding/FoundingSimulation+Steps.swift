@@ -89,7 +89,8 @@ extension FoundingSimulation {
             case .alarm(let cause, let text):
                 effects.append(.alarm(text, advisesReset: cause == .conflictingValues))
             // The planner issues the host commands, based on the summary below.
-            case .startDatastore, .stopDatastore, .fenceDatastore, .choice, .dropped: break
+            case .startDatastore, .stopDatastore, .fenceDatastore, .choice, .appointed, .dropped:
+                break
             }
         }
         if !scenario.rules.obeysDeadline, summary.startDeadline != nil {

@@ -248,6 +248,7 @@ extension NodeLogReplay {
         case .decided(let certificate): tell("decided: " + words(certificate))
         case .reset(let reset): tell("a reset begins generation \(reset.generation)")
         case .becomeVoter: tell("the node becomes a voter")
+        case .appointed(let order): tell("the owner makes an appointment: \(order.duty)")
         case .choice(let choice): tell("the cluster of \(name(choice.founder)) is kept")
         case .alarm(_, let text): tell("ALARM: \(text)")
         case .persist, .send, .voterUnknown, .dropped: break

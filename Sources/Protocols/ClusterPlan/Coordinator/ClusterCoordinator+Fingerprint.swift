@@ -85,6 +85,7 @@ extension MeshView {
         print.mix(founding.isOwner)
         print.mix(founding.isChosen)
         print.mix(founding.reason)
+        if let source = founding.appointedSource { print.mix(source.rawValue) }
     }
 }
 
@@ -232,6 +233,7 @@ extension HostCommand {
         case .moveLeader: 15
         case .shareSecret: 16
         case .acceptSecret: 17
+        case .adopt: 18
         }
     }
 }

@@ -256,6 +256,10 @@ package struct ClusterCoordinator: Sendable {
                     move.requester, .handedOver(nonce: move.nonce), into: &actions)
             }
         }
+        if case .adopt = lifecycle.pending?.command, report == .dataSetAside {
+            lifecycle.lastErrorMessage = ""
+            publisher.clearConflict(mesh: mesh, into: &actions)
+        }
         let isProbed = lifecycle.finishCommand(
             with: report, mesh: mesh, at: now, random: &random, into: &actions)
         mesh.owners = members.assignOwners()
@@ -394,6 +398,9 @@ package struct ClusterCoordinator: Sendable {
 
     /// See ``GenesisFacts/closesPorts``.
     package var closesPortsByDefault: Bool { mesh.founding.facts.closesPorts }
+
+    /// See ``Observation/adoptedNames``.
+    package var adoptedNames: [String: String] { lifecycle.observed.last?.adoptedNames ?? [:] }
 
     /// The target number of servers.
     package var wantedServers: Int { mesh.wantedServers }

@@ -115,6 +115,15 @@ package struct ClusterIdentity: Codable, Hashable, Sendable {
     }
 }
 
+/// The data with which a founder begins.
+package enum FoundingSource: String, Codable, Hashable, Sendable {
+    case empty
+    /// A backup that was unpacked on this machine.
+    case backup
+    /// The K3s that ran on this machine before a node managed it.
+    case existing
+}
+
 /// The bootstrap consensus state that the coordinator needs.
 package struct FoundingSummary: Hashable, Sendable {
     package enum Phase: String, Hashable, Sendable {
@@ -134,6 +143,8 @@ package struct FoundingSummary: Hashable, Sendable {
     package var isOwner: Bool
     /// Whether the operator chose between two certified clusters of this generation.
     package var isChosen = false
+    /// Set on the machine that the owner key has appointed as this generation's founder.
+    package var appointedSource: FoundingSource?
     /// A human-readable status.
     package var reason: String
 

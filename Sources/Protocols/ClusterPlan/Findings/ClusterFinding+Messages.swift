@@ -24,6 +24,8 @@ extension ClusterFinding {
         case .joinFails: "join-stuck"
         case .foundingFails: "founding-failing"
         case .revoked: "withdrawn"
+        case .leaseVotersLost: "lease-voters-lost"
+        case .votersLost: "voters-lost"
         case .serversMissing: "servers-missing"
         }
     }
@@ -67,6 +69,12 @@ extension ClusterFinding {
             case .foundingFails:
                 "\(name) cannot bootstrap the cluster: its datastore failed to start"
             case .revoked: "this machine was revoked with the admin key"
+            case .leaseVotersLost(let answering, let voters):
+                "`lock` and `elect` do not work: \(answering) of \(voters) lease voters are "
+                    + "responding, \(voters / 2 + 1) required"
+            case .votersLost:
+                "new machines cannot join the cluster, because no machine that voted for its "
+                    + "bootstrap is still a member"
             case .serversMissing(let present, let wanted, _):
                 "the cluster has only \(present) of \(wanted) servers"
             }

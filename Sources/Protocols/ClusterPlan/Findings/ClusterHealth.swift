@@ -40,6 +40,10 @@ package struct ClusterFinding: Hashable, Sendable {
         case foundingFails
         /// This machine was revoked.
         case revoked
+        /// The responsive lease voters are not a majority.
+        case leaseVotersLost(answering: Int, voters: Int)
+        /// No voter of the bootstrap is still a member.
+        case votersLost
         /// The cluster has fewer servers than its target.
         case serversMissing(present: Int, wanted: Int, AgentPromotion)
     }
@@ -66,7 +70,7 @@ extension ClusterFinding {
             .outage
         case .serverFails, .agentFails, .joinFails: isOwn ? .outage : .problem
         case .serverAbsent, .serverStalled, .serverListedAsAgent, .memberUnknown, .memberRevoked,
-            .notConfigured:
+            .notConfigured, .leaseVotersLost, .votersLost:
             .problem
         case .agentAbsent, .serversMissing, .tokenNotLoaded: .note
         }
@@ -82,7 +86,8 @@ extension ClusterHealthState {
         if revoked.contains(node) { result.append(makeFinding(node, .revoked)) }
         if isFounderStartFailing { result.append(makeFinding(node, .foundingFails)) }
         if founding == .ready {
-            result += quorumFindings + members.flatMap(memberFindings) + agentFindings
+            result +=
+                quorumFindings + members.flatMap(memberFindings) + agentFindings + dutyFindings
             if agentPromotion != .complete {
                 result.append(
                     ClusterFinding(
@@ -130,6 +135,21 @@ extension ClusterHealthState {
             : .quorumLost(answering: responding, voters: voters.count)
         return [ClusterFinding(issue: issue, name: "", isOwn: false)]
     }
+
+    /// The duties whose machines are gone although the datastore works. Only servers report them,
+    /// because other machines learn of new lease voters late.
+    private var dutyFindings: [ClusterFinding] {
+        guard machines[node]?.role == .server, condition == .working, hasQuorum, !hasJustStarted
+        else { return [] }
+        var issues: [ClusterFinding.Issue] = isCertificateVerifiable ? [] : [.votersLost]
+        let answering = leaseVoters.count - absentLeaseVoters.count
+        if !leaseVoters.isEmpty, answering * 2 <= leaseVoters.count {
+            issues.append(.leaseVotersLost(answering: answering, voters: leaseVoters.count))
+        }
+        return issues.map { ClusterFinding(issue: $0, name: "", isOwn: false) }
+    }
+
+    var absentLeaseVoters: [NodeID] { leaseVoters.filter { machines[$0]?.presence != .here } }
 
     /// Replaces the failures that maintenance causes on purpose with one finding.
     private func summarizingMaintenance(_ findings: [ClusterFinding]) -> [ClusterFinding] {

@@ -60,9 +60,19 @@ extension ClusterHealthState {
                 .manual(
                     "stop this node; to rejoin, it needs an empty state directory and a valid token"
                 ))
+        case .leaseVotersLost: leaseRemedy
+        case .votersLost: Remedy(.run(.clusterAppoint, on: .thisMachine))
         case .serversMissing(let present, let wanted, let promotion):
             remedy(for: promotion, missing: wanted - present)
         }
+    }
+
+    private var leaseRemedy: Remedy {
+        let members = absentLeaseVoters.filter { machines[$0] != nil }
+        let appointment = Remedy.Action.run(.clusterAppoint, on: .thisMachine)
+        return members.isEmpty
+            ? Remedy(appointment)
+            : Remedy(.start(members.map(named))).or(appointment, "if that is impossible")
     }
 
     private func remedy(for obstacle: JoinObstacle, _ finding: ClusterFinding) -> Remedy {
@@ -96,7 +106,11 @@ extension ClusterHealthState {
             Remedy(
                 .manual(
                     "stop that datastore, move its data elsewhere, and restart the node on "
-                        + target.text))
+                        + target.text)
+            )
+            .or(
+                .manual("run `edgevpn-swift cluster adopt` on one of its servers"),
+                "if it is a K3s that you want to keep")
         case .alarm, .other: finding.isOwn ? alarmRemedy : Remedy(.run(.doctor, on: target))
         }
     }
@@ -128,7 +142,9 @@ extension ClusterHealthState {
             .clusterRemove(finding.memberName ?? finding.name), on: .server)
         let removalIfLost = Remedy(removal, "if it is permanently lost")
         switch finding.issue {
-        case .quorumLost, .quorumUnknown: return quorumRecovery
+        case .quorumLost, .quorumUnknown: return rebuild ?? quorumRecovery
+        case .joinFails(.noServer), .agentFails:
+            return finding.isOwn && voters.isEmpty ? rebuild : nil
         case .agentAbsent where areAgentsSelfReported:
             return Remedy(.run(.doctor, on: .server), "if it is permanently lost")
                 .or(.run(.forget(finding.subject), on: .admin), "if it has been removed")
@@ -139,7 +155,8 @@ extension ClusterHealthState {
         case .serverFails, .notListed: return finding.isOwn ? ownRepair : nil
         case .serverListedAsAgent:
             return canRemove && !hasJustStarted ? rejoin(finding.target) : nil
-        case .starting, .leaving, .serverStalled, .agentFails, .joinFails, .foundingFails, .revoked,
+        case .starting, .leaving, .serverStalled, .joinFails, .foundingFails, .revoked,
+            .leaseVotersLost, .votersLost,
             .serversMissing, .maintenance, .notConfigured, .tokenNotLoaded:
             return nil
         }
@@ -151,6 +168,35 @@ extension ClusterHealthState {
 
     private func rejoin(_ target: Remedy.Target) -> Remedy {
         Remedy(.run(.clusterRejoin, on: target), "if the problem persists")
+    }
+
+    /// The way out when no machine that is online has the cluster's data.
+    private var rebuild: Remedy? {
+        let online = machines.filter { $1.presence == .here }
+        guard !hasJustStarted, !online.values.contains(where: { $0.role == .server }),
+            !unreachableServers.contains(where: mayBeBooting)
+        else { return nil }
+        let condition = "if every server is permanently lost"
+        let configured = online.keys.sorted().filter { online[$0]?.standing != nil }
+        let willing = configured.filter {
+            [.auto, .server].contains(online[$0]?.standing?.preference)
+        }
+        let able = willing.filter { online[$0]?.mayServe == true }.map(named)
+        guard let founder = able.first else {
+            guard let first = (willing.first ?? configured.first).map(named) else { return nil }
+            let step: Remedy.Action =
+                willing.isEmpty
+                ? .configure(.automaticRole, on: .machine(first))
+                : first.id.flatMap { online[$0] }?.isDeniedByPolicy == true
+                    ? .addToAccessPolicy(first, list: "cluster.servers")
+                    : .useToken(.voter(first.id ?? node), on: .machine(first))
+            return Remedy(.addMachines(1), condition).or(step)
+        }
+        let empty = Remedy.Action.run(
+            .clusterReset(evenIfReady: true, founder: founder), on: .machine(founder))
+        guard isRestorable else { return Remedy(empty, condition) }
+        return Remedy(.run(.clusterRebuild, on: .oneOf(able)), condition)
+            .or(empty, "if you have no backup")
     }
 
     private var quorumRecovery: Remedy? {

@@ -26,6 +26,8 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var standing: ClusterJoinStatus?
         /// See ``ClusterPeer/mayServe``.
         package var mayServe: Bool
+        /// Whether the access policy is why it may not serve.
+        package var isDeniedByPolicy: Bool = false
         /// Whether it has not been seen since this node's recent start, or shut down recently.
         package var mayBeBooting: Bool
         /// See ``Observation/rejectsServerToken``.
@@ -105,6 +107,10 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var maintainer: NodeID?
     /// The cluster's value of `--cluster`.
     package var datastore: String = ""
+    /// The lease voters, as far as this node knows them.
+    package var leaseVoters: [NodeID] = []
+    /// Whether a new machine could verify the cluster's bootstrap certificate.
+    package var isCertificateVerifiable: Bool = true
     /// The remedy for this node's bootstrap alarm.
     package var alarmRemedy: Remedy = Remedy()
 

@@ -28,6 +28,29 @@ package struct DatastoreNode: Hashable, Sendable {
     package var isStarted: Bool = true
     /// Set for an agent of a plain etcd, which registers under its node ID.
     package var nodeID: NodeID?
+    /// The value of ``nameLabel``.
+    var labeledName: String?
+    /// The Node's own name, if ``name`` comes from ``nameLabel``.
+    package private(set) var adoptedName: String?
+
+    /// An adopted machine's Node keeps its name. This label has the name that it would get now.
+    package static let nameLabel: String = "edgevpn-swift/name"
+
+    /// The name of the Node in the Kubernetes API.
+    package var objectName: String { adoptedName ?? name }
+
+    /// Gives adopted Nodes the name in their label. A kubelet sets its own labels, so a name that
+    /// any other Node has or claims is ignored.
+    package static func applyingNameLabels(_ nodes: [DatastoreNode]) -> [DatastoreNode] {
+        let uses = Dictionary(
+            grouping: nodes.map(\.name) + nodes.compactMap(\.labeledName), by: \.self)
+        return nodes.map { node in
+            guard let name = node.labeledName, uses[name]?.count == 1 else { return node }
+            var renamed = node
+            (renamed.name, renamed.adoptedName) = (name, node.name)
+            return renamed
+        }
+    }
 
     package init(
         id: UInt64, name: String, ipv4: IPAddress?, isServer: Bool, isVoter: Bool, isReady: Bool,

@@ -21,6 +21,8 @@ package enum K3sPlan {
         /// `https://host:6443` of a server to join; `nil` during bootstrap.
         package var server: String?
         package var identity: HostIdentity
+        /// The name that an adopted machine's Node keeps.
+        package var nodeName: String?
         package var interface: String
         /// `nil` for K3s' own default.
         package var dataDirectory: String?
@@ -55,7 +57,13 @@ package enum K3sPlan {
             if let server { lines.append("server: \(server.yamlQuoted)") }
             lines.append("token-file: \(tokenFile.yamlQuoted)")
             if let agentTokenFile { lines.append("agent-token-file: \(agentTokenFile.yamlQuoted)") }
-            lines.append("node-name: \(identity.name.yamlQuoted)")
+            lines.append("node-name: \((nodeName ?? identity.name).yamlQuoted)")
+            if nodeName != nil {
+                lines += [
+                    "node-label+:",
+                    "  - " + "\(DatastoreNode.nameLabel)=\(identity.name)".yamlQuoted,
+                ]
+            }
             let addresses = isDualStack ? "\(identity.ipv4),\(identity.ipv6)" : "\(identity.ipv4)"
             lines.append("node-ip: \(addresses.yamlQuoted)")
             lines.append("flannel-iface: \(interface.yamlQuoted)")

@@ -4,6 +4,7 @@ import NetAddress
 package struct KubernetesMetadata: Decodable, Sendable {
     package let name: String
     package let uid: String?
+    package let resourceVersion: String?
     package let finalizers: [String]?
     let labels: [String: String]?
     let annotations: [String: String]?
@@ -14,6 +15,7 @@ package struct KubernetesMetadata: Decodable, Sendable {
 package struct KubernetesNode: Decodable, Sendable {
     struct Spec: Decodable {
         let podCIDRs: [String]?
+        let taints: [NodeTaint]?
     }
 
     struct Status: Decodable {
@@ -37,11 +39,14 @@ package struct KubernetesNode: Decodable, Sendable {
         let reason: String?
     }
 
-    let metadata: KubernetesMetadata
+    package let metadata: KubernetesMetadata
     let spec: Spec?
     let status: Status?
 
     package var kubeletVersion: String { status?.nodeInfo?.kubeletVersion ?? "unknown" }
+
+    /// The flags with which K3s runs there.
+    package var k3sArguments: String? { metadata.annotations?["k3s.io/node-args"] }
 
     package var isReady: Bool {
         status?.conditions?.contains { $0.type == "Ready" && $0.status == "True" } ?? false
@@ -74,6 +79,7 @@ extension DatastoreNode {
             isServer: isServer, isVoter: isServer && !hasLostMember && vote != "MemberIsLearner",
             isReady: object.isReady,
             isLeaving: metadata.deletionTimestamp != nil, hasLostMember: hasLostMember)
+        labeledName = metadata.labels?[Self.nameLabel]
         zone = ZoneLabel(
             value: metadata.labels?[ZoneLabel.key],
             written: metadata.annotations?[ZoneLabel.annotation])

@@ -40,6 +40,7 @@ extension MembershipPlan {
             // (`setName` in pkg/etcd/etcd.go).
             let name = String(member.name.dropLast(9))
             if NodeID.digits(inMemberName: name) != nil { member.name = name }
+            if let node = nodes.first(where: { $0.adoptedName == name }) { member.name = node.name }
             return member
         }
         var combined = combine(nodes, with: renamed)

@@ -9,6 +9,7 @@ import MeshBase
 ///     tag 2   number of servers (1), if it differs from the policy
 ///     tag 3   index (1) of the mesh's IPv4 address range, if it differs from the token's
 ///     tag 4   empty; the cluster's ports are closed outside the mesh by default
+///     tag 5   empty; the cluster existed before, and its other machines follow the founder
 package struct GenesisFacts: Codable, Hashable, Sendable {
     /// ``K3sPlan/hash(ofSettings:)`` of the founder's settings; `nil` if the datastore has none, or
     /// if an older release wrote the record.
@@ -19,20 +20,23 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
     package var addressPlan: Int?
     /// `false` for a cluster that a release before 0.3.0 bootstrapped.
     package var closesPorts: Bool = false
+    /// Whether a K3s with the cluster's CA that no node manages yet is taken over.
+    package var isAdopted: Bool = false
 
     private static let settingsTag: UInt8 = 1
     private static let serversTag: UInt8 = 2
     private static let addressRangeTag: UInt8 = 3
     private static let closedPortsTag: UInt8 = 4
+    private static let adoptedTag: UInt8 = 5
 
     package init(settings: Bytes32? = nil, servers: Int? = nil) {
         self.settings = settings
         self.servers = servers
     }
 
-    /// At most 42 bytes; the outcome has room for 64.
+    /// At most 44 bytes; the outcome has room for 64.
     package var encoded: [UInt8] {
-        var writer = ByteWriter(capacity: 42)
+        var writer = ByteWriter(capacity: 44)
         if let settings {
             writer.write(GenesisFacts.settingsTag)
             writer.write(short: settings.bytes)
@@ -47,6 +51,10 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
         }
         if closesPorts {
             writer.write(GenesisFacts.closedPortsTag)
+            writer.write(short: [])
+        }
+        if isAdopted {
+            writer.write(GenesisFacts.adoptedTag)
             writer.write(short: [])
         }
         return writer.bytes
@@ -64,6 +72,7 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
             }
             if tag == GenesisFacts.addressRangeTag, value.count == 1 { addressPlan = Int(value[0]) }
             if tag == GenesisFacts.closedPortsTag { closesPorts = true }
+            if tag == GenesisFacts.adoptedTag { isAdopted = true }
         }
     }
 }

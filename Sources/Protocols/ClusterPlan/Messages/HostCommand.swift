@@ -114,7 +114,8 @@ package enum HostCommand: Codable, Hashable, Sendable {
     case inspect
     /// Creates the CA and certificates, and starts a new datastore that cannot outlive the daemon
     /// or `deadline`. Reuses data of the same generation. Reports `founded` or `foundingFailed`.
-    case found(HostIdentity, generation: UInt32, deadline: BootInstant)
+    case found(
+        HostIdentity, generation: UInt32, deadline: BootInstant, source: FoundingSource = .empty)
     /// Lets the running datastore live until the renewed deadline. No report.
     case extendDeadline(BootInstant)
     /// Records on disk that READY is certified, then lets the datastore outlive the daemon. Reports
@@ -124,6 +125,9 @@ package enum HostCommand: Codable, Hashable, Sendable {
     case stop(reason: String)
     /// Renames, but never deletes, the data of `generation`, and logs `reason`. Reports `dataSetAside`.
     case setAside(generation: UInt32, reason: String = "")
+    /// Stops a datastore that this mesh did not bootstrap, and renames its data. A founder keeps a
+    /// copy to start from. Reports `dataSetAside`.
+    case adopt(isFounder: Bool)
     /// Creates a signing request, and a key if there is none. Reports `requestMade` or `failed`.
     case makeRequest(HostIdentity)
     /// Serves one joiner. Reports `admitted`, `postponed`, `refused` or `mustConfirm`.
@@ -196,6 +200,8 @@ package struct Observation: Codable, Hashable, Sendable {
     package var clients: [DatastoreClient]
     /// Whether this server would reject a new server, because it runs with a token that was rotated.
     package var rejectsServerToken: Bool = false
+    /// For each adopted Node, its name in ``members`` or ``clients``.
+    package var adoptedNames: [String: String] = [:]
 
     package init(
         isHealthy: Bool, members: [DatastoreMember], agents: [ClusterAgent],

@@ -14,6 +14,7 @@ interface Status {
     founder?: string; reason?: string; members?: string[]; agents?: string[]; leaseVoters?: string[];
     sites?: { name: string; machines: string[] }[];
     servers?: number; serversResponding?: number; snapshotAgeSeconds?: number; findings?: Finding[];
+    offSiteBackupAgeSeconds?: number;
   };
   routes?: Route[];
   services?: { id: string; kind: string; names: string[]; addresses: string[]; ports: string[]; readyMachines?: string[] }[];

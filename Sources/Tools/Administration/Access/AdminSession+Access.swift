@@ -41,12 +41,12 @@ extension AdminSession {
         guard words == ["none"] || !words.isEmpty && parsed.count == words.count else {
             throw CommandFailure.usageError(
                 "grant", "this kind of access does not exist",
-                fix: "use read, write or kubectl, or only none")
+                fix: "use read, write, kubectl or backup, or only none")
         }
         let node = try nodeID(member.id, "grant")
         var access = MachineAccess(parsed)
-        // Read and write are two levels of one kind of access, and kubectl is another kind.
-        for kind in [MachineAccess.write, .kubectl]
+        // Read and write are two levels of one kind of access. The others are kinds of their own.
+        for kind in [MachineAccess.write, .kubectl, .backup]
         where !replaces && !parsed.isEmpty && access.isDisjoint(with: kind) {
             access.formUnion(mesh.grant(of: node).intersection(kind))
         }

@@ -17,10 +17,14 @@ extension APIClient {
     }
 
     package func importAdminLog(from file: String) async throws -> AdminImportModel {
-        let batches = Self.batches(of: try Self.entries(in: file))
+        let entries = try Self.entries(in: file)
         _ = try await trust()
+        return try await importAdminLog(entries)
+    }
+
+    func importAdminLog(_ entries: [AdminEntry]) async throws -> AdminImportModel {
         var total = AdminImportModel()
-        for batch in batches {
+        for batch in Self.batches(of: entries) {
             let result = try await ask(ImportAdminLog(batch))
             total.added += result.added
             total.known += result.known

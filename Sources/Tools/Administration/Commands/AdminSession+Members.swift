@@ -184,6 +184,8 @@ extension AdminSession {
         let node = try nodeID(member.id, "forget")
         let command = try sign { signer, _ in try signer.forget(node, through: member.ledgerVersion)
         }
-        return try await perform(AdminRequest("forgot \(list([member]))", command))
+        var request = AdminRequest("forgot \(list([member]))", command)
+        request.forgotten = [member.id]
+        return try await perform(request)
     }
 }

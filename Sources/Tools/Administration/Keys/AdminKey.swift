@@ -37,17 +37,17 @@ package struct AdminKey {
     }
 
     /// Signs the request to discard the cluster.
-    package func reset(_ status: ClusterStatusModel, evenIfReady: Bool) throws(CommandFailure)
+    ///
+    /// - Parameter leases: the generation of the lease voters, which can be ahead.
+    package func reset(_ status: ClusterStatusModel, evenIfReady: Bool, after leases: UInt32 = 0)
+        throws(CommandFailure)
         -> FoundingReset
     {
         let (policyHash, generation) = try policy(of: status, fix: "there is nothing to reset")
-        let isReady = status.certificates.contains { $0.value.hasPrefix("ready") }
-        guard evenIfReady || !isReady else {
-            throw .refused(
-                "the cluster is ready, and a reset would stop it on every machine",
-                fix: "pass --even-if-ready to reset it anyway")
-        }
-        return FoundingReset(generation: generation + 1, meshID: meshID, policyHash: policyHash) {
+        try status.requireConsentToReset(evenIfReady)
+        return FoundingReset(
+            generation: max(generation, leases) + 1, meshID: meshID, policyHash: policyHash
+        ) {
             signingKey.sign($0).bytes
         }
     }
@@ -61,5 +61,16 @@ package struct AdminKey {
             let generation = status.cluster.generation
         else { throw .refused("this mesh has no bootstrap policy", fix: fix) }
         return (hash, UInt32(generation))
+    }
+}
+
+extension ClusterStatusModel {
+    package func requireConsentToReset(_ evenIfReady: Bool) throws(CommandFailure) {
+        guard !evenIfReady, certificates.contains(where: { $0.value.hasPrefix("ready") }) else {
+            return
+        }
+        throw .refused(
+            "the cluster is ready, and a reset would stop it on every machine",
+            fix: "pass --even-if-ready to reset it anyway")
     }
 }

@@ -40,6 +40,8 @@ package struct AdminRequest {
     package var question: String?
     /// The IDs of the machines that are meant to lose their membership.
     package var excluded: Set<String> = []
+    /// The IDs of the machines whose ledger entries the command erases.
+    var forgotten: Set<String> = []
     /// Whether the command is meant to close the token or invitations.
     package var closesCredentials: Bool = false
     /// The risks that do not follow from the admin log.

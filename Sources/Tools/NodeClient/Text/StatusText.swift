@@ -113,6 +113,10 @@ package enum StatusText {
                 ("", hasReason ? cluster.reason : nil),
                 ("role", health == .none ? nil : cluster.role),
                 ("snapshot", cluster.snapshotAgeSeconds.map { "\(timeSpan(Double($0))) old" }),
+                (
+                    "backup",
+                    cluster.offSiteBackupAgeSeconds.map { "\(timeSpan(Double($0))) old, off-site" }
+                ),
             ])
     }
 

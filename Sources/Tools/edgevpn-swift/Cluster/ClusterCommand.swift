@@ -11,11 +11,13 @@ struct ClusterCommand: AsyncParsableCommand {
               edgevpn-swift cluster status
               edgevpn-swift cluster explain
               edgevpn-swift cluster kubeconfig > kubeconfig
-              edgevpn-swift cluster restore snapshot.db
+              edgevpn-swift cluster backup save cluster.backup
+              edgevpn-swift cluster restore cluster.backup
             """,
         subcommands: [
             Status.self, Explain.self, Init.self, Takeover.self, Reset.self, Keep.self, Leave.self,
-            Rejoin.self, Remove.self, Move.self, Snapshot.self, Restore.self, Upgrade.self,
+            Rejoin.self, Remove.self, Move.self, Snapshot.self, Backup.self, Restore.self,
+            Adopt.self, Appoint.self, Upgrade.self,
             Env.self,
             Kubeconfig.self,
             Credential.self, MayStart.self,

@@ -1,5 +1,6 @@
 import Administration
 import ArgumentParser
+import HTTPAPI
 import NodeClient
 import Operations
 
@@ -61,25 +62,41 @@ extension ClusterCommand {
             commandName: "reset",
             abstract: "Discard the cluster and bootstrap a new one. Requires the admin key.",
             discussion: """
-                Use this command when you have lost more voters than the bootstrap policy allows. \
+                The voters elect a new founder within 20 minutes. If they are lost, pass --founder. \
                 Every node stops its datastore and renames the data. Nothing is deleted. The \
                 admin key signs the request locally and is never transmitted.
                 """)
 
-        @OptionGroup var plan: DryRunOptions
-        @OptionGroup var key: AdminKeyOptions
-
         @Flag(help: "Reset even if the cluster is ready.")
         var evenIfReady = false
 
-        @OptionGroup var node: APIOptions
-        @OptionGroup var output: OutputOptions
+        @Option(
+            help: ArgumentHelp(
+                "Let this machine bootstrap the new cluster at once, without an election.",
+                valueName: "machine"))
+        var founder: String?
+
+        @OptionGroup var options: RecoveryOptions
 
         func run() async throws {
-            let admin = try await AdminKey.find(in: key.adminKey, for: node.client())
-            let status = try await node.ask(ShowCluster())
-            let reset = try admin.reset(status, evenIfReady: evenIfReady)
-            guard !plan.dryRun else {
+            let (node, output) = (options.node, options.output)
+            if let founder {
+                try await node.ask(ShowCluster()).requireConsentToReset(evenIfReady)
+                return try await options.run { try await $0.reset(founder: founder) }
+            }
+            let client = try node.client()
+            let admin = try await AdminKey.find(in: options.key.key.adminKey, for: client)
+            let (status, duties) = (
+                try await client.ask(ShowCluster()), try await client.dutiesIfSupported()
+            )
+            let reset = try admin.reset(
+                status, evenIfReady: evenIfReady, after: duties?.generation ?? 0)
+            do throws(APIError) {
+                try duties?.requirePossibleFounder()
+            } catch {
+                throw APIClientError.answered(error)
+            }
+            guard !options.consent.plan.dryRun else {
                 let outcome = AdminOutcome(notes: [
                     "  datastore: stopped on every machine, with its data renamed, and bootstrapped again"
                 ])

@@ -1,26 +1,35 @@
+import Administration
 import ArgumentParser
+import ClusterHost
 import NodeClient
 import Operations
+import ProcessSupport
 
 extension ClusterCommand {
     struct Restore: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "restore",
-            abstract: "Restore the cluster from a snapshot, or recover from a lost quorum.",
+            abstract:
+                "Restore the cluster from a backup or a snapshot, or recover from a lost quorum.",
             discussion: """
-                Run this on the server that has the snapshot, while the nodes are running. The \
-                datastore stops on all servers, this machine starts it from the snapshot, and the \
-                other servers move their data to a backup directory and rejoin. Without a snapshot, \
-                this machine's current data is used: do that when most servers are lost. A snapshot \
-                that is damaged or belongs to another cluster is rejected before anything stops. \
-                Nothing is deleted. It supports etcd, K3s and kubeadm.
+                With a backup, this machine rebuilds the cluster, also after all servers are lost. \
+                That requires the owner key. All other machines of the cluster rename their data \
+                and rejoin.
+
+                With a snapshot, run this on a server. The datastore stops on all servers, this \
+                machine starts it from the snapshot, and the other servers rename their data and \
+                rejoin. Without a file, this server's current data is used: do that when most \
+                servers are lost.
+
+                A file that is damaged or belongs to another cluster is rejected before anything \
+                stops. Nothing is deleted. The command supports etcd, K3s and kubeadm.
                 """)
 
         @Argument(
             help: ArgumentHelp(
-                "A snapshot taken by the node, `etcdctl snapshot save` or `k3s etcd-snapshot save`.",
-                valueName: "snapshot"))
-        var snapshot: String?
+                "A backup, or a snapshot taken by the node, `etcdctl snapshot save` or `k3s etcd-snapshot save`.",
+                valueName: "file"))
+        var file: String?
 
         @Option(
             help: ArgumentHelp(
@@ -28,26 +37,67 @@ extension ClusterCommand {
                 valueName: "machine"))
         var without: [String] = []
 
-        @Flag(help: "Accept a snapshot of another cluster. Plain etcd only.")
+        @Flag(
+            help:
+                "Accept a snapshot of another cluster, or on a machine that is not a server. Plain etcd only."
+        )
         var allowForeign = false
 
-        @OptionGroup var node: APIOptions
-        @OptionGroup var output: OutputOptions
+        @Option(
+            help: ArgumentHelp(
+                "Rebuild from a snapshot with this K3s token file or this copy of /etc/kubernetes/pki.",
+                valueName: "path"))
+        var secrets: String?
+
+        @Option(
+            help: ArgumentHelp(
+                "Decrypt the backup with this previous owner key.", valueName: "file"))
+        var backupKey: String?
+
+        @OptionGroup var options: RecoveryOptions
 
         func run() async throws {
+            let path = try file.map { try absolutePath($0, option: "FILE") }
+            if let path, BackupFile.isBackup(path) {
+                return try await options.run {
+                    try await $0.rebuild(from: path, backupKey: backupKey)
+                }
+            }
+            if let path, try await isRebuild() {
+                let secrets = try secrets.map { try absolutePath($0, option: "--secrets") }
+                return try await options.run {
+                    try await $0.rebuild(fromSnapshot: path, secrets: secrets)
+                }
+            }
+            guard !options.consent.plan.dryRun else {
+                throw CommandFailure.usageError(
+                    "--dry-run", "only a rebuild has a dry run",
+                    fix: "specify a backup, or remove the flag")
+            }
+            try await restoreInPlace(path)
+        }
+
+        private func isRebuild() async throws -> Bool {
+            guard secrets == nil else { return true }
+            guard allowForeign else { return false }
+            return try await options.node.ask(ShowCluster()).cluster.role != "server"
+        }
+
+        private func restoreInPlace(_ snapshot: String?) async throws {
             // A large snapshot is read before anything is stopped.
-            let client = try node.client(timeout: .seconds(300))
+            let client = try options.node.client(timeout: .seconds(300))
             let begun = try await client.ask(
-                RestoreCluster(
-                    snapshot: try snapshot.map { try absolutePath($0, option: "SNAPSHOT") },
-                    without: without, allowForeign: allowForeign))
-            let result = try await ProgressPrinter(isSilent: output.json).printUntilDone(
+                RestoreCluster(snapshot: snapshot, without: without, allowForeign: allowForeign))
+            var result = try await ProgressPrinter(isSilent: options.output.json).printUntilDone(
                 begun,
                 fix: "the other servers continue with their existing data; nothing was deleted"
             ) {
                 try await client.ask(ShowRestore())
             }
-            try output.show(result) { "" }
+            let handover =
+                without.isEmpty ? nil : await (try? options.open())?.replaceExcludedVoters()
+            result.steps += handover.map { [$0] } ?? []
+            try options.output.show(result) { handover ?? "" }
         }
     }
 }

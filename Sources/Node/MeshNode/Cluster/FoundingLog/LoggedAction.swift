@@ -16,6 +16,7 @@ extension FoundingAction {
         case .reset(let reset): "reset \(digest(reset.encoded))"
         case .becomeVoter: "become-voter"
         case .choice(let choice): "choice \(digest(choice.encoded))"
+        case .appointed(let order): "appointed \(digest(order.encoded))"
         case .voterUnknown(let voter): "voter-unknown \(voter)"
         case .alarm(_, let text): "alarm \(quoted(text))"
         case .dropped(let reason): "dropped \(quoted("\(reason)"))"
@@ -43,12 +44,13 @@ extension HostCommand {
     var logText: String {
         switch self {
         case .inspect: "inspect"
-        case .found(let identity, let generation, let deadline):
+        case .found(let identity, let generation, let deadline, _):
             "found \(identity.logText) \(generation) \(deadline.nanoseconds)"
         case .extendDeadline(let deadline): "extend-deadline \(deadline.nanoseconds)"
         case .release(let cluster): "release \(cluster.text)"
         case .stop(let reason): "stop \(quoted(reason))"
         case .setAside(let generation, _): "set-aside \(generation)"
+        case .adopt(let isFounder): "adopt \(word(isFounder))"
         case .makeRequest(let identity): "make-request \(identity.logText)"
         case .admit(let admission):
             "admit \(admission.joiner.logText) \(word(admission.nonce)) "

@@ -51,6 +51,16 @@ extension Lifecycle {
         }
     }
 
+    /// Takes over a foreign datastore: on the founder because the owner key has ordered it, and on
+    /// the cluster's other machines once the adoption is certified.
+    mutating func adoptIfOrdered(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
+        guard let foreignCA, pending == nil, notBefore == nil else { return }
+        let founding = mesh.founding
+        let isFounder = founding.appointedSource == .existing && founding.caHash == nil
+        guard isFounder || founding.facts.isAdopted && founding.caHash == foreignCA else { return }
+        order(.adopt(isFounder: isFounder), at: now, into: &actions)
+    }
+
     /// Stops the datastore and keeps its data. The claim may resume later and its READY proposal
     /// may still be certified, so a restart must use the same CA.
     private mutating func halt(

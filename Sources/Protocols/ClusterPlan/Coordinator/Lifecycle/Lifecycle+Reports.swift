@@ -25,7 +25,7 @@ extension Lifecycle {
             notBefore = now.boot + ClusterTiming.foundingRetry
             actions.append(.foundingFailed(reason: reason))
         case .dataSetAside:
-            archivedInGeneration = mesh.founding.generation
+            (archivedInGeneration, foreignCA) = (mesh.founding.generation, nil)
             enter(.empty, at: now)
         case .requestMade(let bytes):
             guard case .requesting(var attempt) = stage else { break }
@@ -75,8 +75,10 @@ extension Lifecycle {
         case .foreign(let caHash):
             let reason =
                 "this machine has a datastore that this mesh did not bootstrap (CA \(caHash)); "
-                + "stop it, move its data elsewhere, and restart the node"
+                + "stop it, move its data elsewhere, and restart the node; to keep a K3s, run "
+                + "`edgevpn-swift cluster adopt` on one of its servers"
             actions.append(.alarm(reason))
+            foreignCA = caHash
             stage = .alarmed(reason)
         case .none: stage = .empty
         case .retired: stage = .retired
@@ -164,14 +166,15 @@ extension HostReport {
     /// Whether this report is a valid result of `command`.
     func answers(_ command: HostCommand) -> Bool {
         switch (command, self) {
-        case (.inspect, .inspected), (.setAside, .dataSetAside), (.makeRequest, .requestMade),
+        case (.inspect, .inspected), (.setAside, .dataSetAside), (.adopt, .dataSetAside),
+            (.makeRequest, .requestMade),
             (.startJoined, .running), (.startJoined, .startFailed), (.startAgent, .running),
             (.startAgent, .startFailed), (.restartExisting, .running),
             (.restartExisting, .startFailed), (.probe, .observed), (.probe, .unobservable):
             true
-        case (.found(_, let generation, _), .founded(let cluster, _)):
+        case (.found(_, let generation, _, _), .founded(let cluster, _)):
             cluster.generation == generation
-        case (.found(_, let generation, _), .foundingFailed(let failed, _)): failed == generation
+        case (.found(_, let generation, _, _), .foundingFailed(let failed, _)): failed == generation
         case (.admit(let admission), .admitted(let joiner, let nonce, _, _)),
             (.admit(let admission), .postponed(let joiner, let nonce, _)),
             (.admit(let admission), .refused(let joiner, let nonce, _)),

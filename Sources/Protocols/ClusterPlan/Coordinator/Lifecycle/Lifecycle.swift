@@ -13,6 +13,8 @@ struct Lifecycle: Sendable {
     /// The generation in which older data was last archived.
     var archivedInGeneration: UInt32 = 0
     var lastErrorMessage = ""
+    /// The CA hash of the datastore on this machine that this mesh did not bootstrap.
+    var foreignCA: Bytes32?
     /// Bounds the secrets that wait for the host.
     var receivedSecrets = RateLimit()
     /// The last `cluster move` on this machine.
@@ -108,7 +110,8 @@ struct Lifecycle: Sendable {
                 order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
             }
         case .leaving(let departure): advanceLeaving(departure, mesh: mesh, at: now, into: &actions)
-        case .alarmed, .retired, .revoked: break
+        case .alarmed: adoptIfOrdered(mesh: mesh, at: now, into: &actions)
+        case .retired, .revoked: break
         }
     }
 
@@ -128,7 +131,7 @@ struct Lifecycle: Sendable {
     ) {
         var expires = now.boot + ClusterTiming.commandLimit
         // A bootstrap may run until its own deadline.
-        if case .found(_, _, let deadline) = command { expires = max(expires, deadline) }
+        if case .found(_, _, let deadline, _) = command { expires = max(expires, deadline) }
         pending = PendingCommand(command: command, expires: expires)
         actions.append(.host(command))
     }
@@ -146,7 +149,9 @@ struct Lifecycle: Sendable {
         let generation = mesh.founding.generation
         stage = .founding(FoundingRun(generation: generation, deadline: deadline))
         order(
-            .found(identity, generation: generation, deadline: deadline), at: now, into: &actions)
+            .found(
+                identity, generation: generation, deadline: deadline,
+                source: mesh.founding.appointedSource ?? .empty), at: now, into: &actions)
     }
 
     private mutating func advanceEmpty(
@@ -161,7 +166,9 @@ struct Lifecycle: Sendable {
         }
         // Consensus waits for an abandoned start's data to be archived, even if the start created
         // none.
-        if mesh.founding.phase == .fenced, !mesh.founding.isOwner,
+        // An appointed founder may have the remains of a join.
+        let isBlocked = mesh.founding.phase == .refused && mesh.founding.appointedSource != nil
+        if mesh.founding.phase == .fenced || isBlocked, !mesh.founding.isOwner,
             archivedInGeneration != mesh.founding.generation
         {
             let reason = "the bootstrap on this machine was abandoned"

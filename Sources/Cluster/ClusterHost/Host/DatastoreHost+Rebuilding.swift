@@ -1,0 +1,63 @@
+import ClusterPlan
+import MeshBase
+
+/// Begins a cluster with existing data: from a backup, or from a K3s that no node managed.
+extension DatastoreHost {
+    var seed: BackupSeed { BackupSeed(beside: paths.directory) }
+
+    /// Puts the data in place, unless an earlier attempt has finished that.
+    func loadData(from source: FoundingSource, _ record: HostRecord) throws(HostFailure) {
+        let marker = paths.directory + "/data-loaded"
+        guard source != .empty, !fileExists(marker) else { return }
+        if source == .existing {
+            try driver.loadAdoptedData(record)
+        } else if fileExists(seed.snapshot) {
+            try driver.load(seed, record)
+        } else {
+            // An empty cluster would look like a successful rebuild.
+            throw HostFailure(
+                "the unpacked backup is missing; run `edgevpn-swift cluster restore` again")
+        }
+        try writeFile(marker, [])
+    }
+
+    /// Deletes the Nodes that the data lists, so that their pods run elsewhere at once and their
+    /// server slots are free. The agents of an adopted cluster keep theirs.
+    func removeFormerNodes(from source: FoundingSource, _ record: HostRecord) throws(HostFailure) {
+        guard source != .empty, let api = driver.kubernetes(.server) else { return }
+        try api.releaseReservation()
+        for node in try driver.nodes(record)
+        where !driver.isOwn(node, record) && (source == .backup || node.isServer) {
+            try driver.remove(
+                node, record, reason: "it belongs to the previous cluster", log: settings.inform)
+        }
+    }
+
+    /// Stops a K3s that no node manages, and renames its data. ``inspect()`` continues after a crash.
+    func adopt(isFounder: Bool) throws(HostFailure) {
+        guard let takeover = driver.takeover else {
+            throw HostFailure("only K3s can be adopted")
+        }
+        if !takeover.isUnderWay { try takeover.begin(isFounder: isFounder) }
+        let units = [driver.unit(.server), driver.unit(.agent)]
+        try service.installStartGates(of: units)
+        for unit in units where service.adopt(unit: unit) { service.stop() }
+        for problem in try takeover.finish() { log("cleaning up after pods: \(problem)") }
+        settings.inform(
+            "took over the K3s on this machine; its previous data is in *\(K3sTakeover.suffix)")
+    }
+
+    /// Gives new Nodes what their predecessors of the same name had.
+    func restoreNodeMetadata(among nodes: [DatastoreNode], _ record: HostRecord) {
+        let present = Set(nodes.filter(\.isRegistered).map(\.id))
+        guard record.role == .server, !present.isSubset(of: nodesWithMetadata),
+            let api = driver.kubernetes(.server)
+        else { return }
+        // A conflict with another writer is likely while a Node starts, and the next probe retries.
+        guard let restored = try? api.restoreMetadata(of: nodes.map(\.objectName)) else { return }
+        for name in restored {
+            settings.inform("gave the Node \(name) its previous labels, taints and annotations")
+        }
+        nodesWithMetadata = present
+    }
+}

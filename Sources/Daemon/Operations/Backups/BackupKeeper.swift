@@ -1,0 +1,175 @@
+import ClusterPlan
+import FoundationEssentials
+import HTTPAPI
+import LinuxIO
+import Logging
+import MeshBase
+import MeshNode
+import Runtime
+
+/// With `keep-backups`, fetches an encrypted backup from a server every 12 hours, and publishes the
+/// age of the newest.
+package actor BackupKeeper: Service {
+    private let node: RunningNode
+    private let logger: Logger
+    private var state: BackupReport.State = .working
+    private var lastProblem: String = ""
+    private var retryAt: ContinuousClock.Instant = .now
+    private var backoff: Duration = .zero
+
+    /// How soon a change of the option takes effect.
+    private static let checkInterval: Duration = .seconds(5)
+    private static let backoffRange: ClosedRange<Duration> = .seconds(5)...Duration.seconds(300)
+    /// Several keepers share the backup that a server wrote for the first of them.
+    private static let sharedAge: UInt64 = 600
+    /// Twice etcd's largest recommended database.
+    private static let sizeLimit: Int = 16 << 30
+
+    package init(_ node: RunningNode, logger: Logger) { (self.node, self.logger) = (node, logger) }
+
+    package func run() async {
+        var isPublished = true
+        while (try? await Task.sleep(for: Self.checkInterval)) != nil {
+            let isOn = node.runtime.options.keptBackups > 0
+            if isOn {
+                await refresh()
+            } else if isPublished {
+                await withdrawReport()
+            }
+            isPublished = isOn
+        }
+    }
+
+    private func withdrawReport() async {
+        (retryAt, backoff) = (.now, .zero)
+        let own = await node.runtime.read { $0.configuration.identity.node }
+        guard await node.runtime.clusterFacts(BackupReport.key).contains(where: { $0.owner == own })
+        else { return }
+        await node.runtime.publish(BackupReport.key, BackupReport(.off).encoded, logger)
+    }
+
+    private func refresh() async {
+        guard retryAt <= .now else { return }
+        let store = await node.runtime.backups
+        let (series, servers) = await node.runtime.read { ($0.backupSeries, $0.backupServers) }
+        let isCurrent = series.flatMap {
+            store.backups.last?.id.isCurrent(
+                in: $0, within: BackupID.interval, at: SystemClock.wallSeconds)
+        }
+        if isCurrent != true, !servers.isEmpty {
+            await fetch(from: servers, into: store)
+        } else if isCurrent == true {
+            retryAt = .now + .seconds(60)
+        }
+        let report = BackupReport(state, newest: store.backups.last?.id.createdUnixSeconds)
+        await node.runtime.publish(BackupReport.key, report.encoded, logger)
+    }
+
+    private func fetch(from servers: [NodeID], into store: BackupStore) async {
+        do throws(APIError) {
+            let id = try await transfer(from: servers, into: store)
+            logger.info("stored the backup \(id) in \(store.path)")
+            (state, lastProblem, backoff) = (.working, "", .zero)
+            retryAt = .now + .seconds(60)
+        } catch {
+            guard !Task.isCancelled else { return }
+            state = error.kind == .refused ? .denied : .failing
+            if "\(error)" != lastProblem { logger.warning("cannot fetch a backup: \(error)") }
+            lastProblem = "\(error)"
+            // A denied request costs the server nothing, and the grant should work at once.
+            let limit =
+                state == .denied ? Self.backoffRange.lowerBound * 2 : Self.backoffRange.upperBound
+            backoff = min(max(backoff * 2, Self.backoffRange.lowerBound), limit)
+            retryAt = .now + backoff
+        }
+    }
+
+    /// Continues an interrupted transfer if a server still has that file.
+    private func transfer(from servers: [NodeID], into store: BackupStore) async throws(APIError)
+        -> BackupID
+    {
+        var failure: APIError?
+        if let id = store.unfinished {
+            for server in servers {
+                do throws(APIError) {
+                    return try await download(id, from: server, into: store)
+                } catch {
+                    if error.kind != .notFound { failure = error }
+                }
+            }
+            if let failure { throw failure }
+            store.discard(store.part(id))
+        }
+        for server in servers where store.unfinished == nil {
+            do throws(APIError) {
+                let saved = try await ask(SaveBackup(maxAgeSeconds: Self.sharedAge), on: server)
+                guard let id = BackupID(saved.id) else { throw Self.invalidResponse }
+                guard !store.backups.contains(where: { $0.id == id }) else { return id }
+                return try await download(id, from: server, into: store)
+            } catch {
+                failure = error
+            }
+        }
+        throw failure ?? Self.invalidResponse
+    }
+
+    private func download(_ id: BackupID, from server: NodeID, into store: BackupStore)
+        async throws(APIError)
+        -> BackupID
+    {
+        let (file, limit) = (store.part(id), node.backupLimit)
+        var offset = try await store.perform { try $0.append([], to: file) }
+        while true {
+            let part = try await ask(ReadBackup(id: "\(id)", offset: offset), on: server)
+            guard offset < part.sizeBytes else { break }
+            let bytes = part.data
+            do throws(APIError) {
+                guard !bytes.isEmpty, part.sizeBytes <= Self.sizeLimit else {
+                    throw Self.invalidResponse
+                }
+                offset = try await store.perform { try $0.append(bytes, to: file) }
+            } catch {
+                // The rest of the node needs the space more.
+                store.discard(file)
+                throw error
+            }
+            guard (try? await Task.sleep(for: ReadBackup.pause)) != nil else {
+                throw Self.invalidResponse
+            }
+        }
+        let isWhole = try await store.perform {
+            guard
+                try $0.identify(file, createdUnixSeconds: id.createdUnixSeconds, series: id.series)
+                    == id
+            else {
+                $0.discard(file)
+                return false
+            }
+            try $0.commit(file, as: id, keeping: limit)
+            return true
+        }
+        guard isWhole else {
+            throw APIError(.unavailable, "the copy is damaged", fix: "the node fetches it again")
+        }
+        return id
+    }
+
+    private static let invalidResponse: APIError = APIError(
+        .unavailable, "the server's response is invalid", fix: "check the server's log")
+
+    private func ask<Action: NodeOperation & Encodable>(_ operation: Action, on server: NodeID)
+        async throws(APIError) -> Action.Answer where Action.Answer: Decodable
+    {
+        let body = (try? JSONEncoder().encode(operation)) ?? Data()
+        let response = try await node.call(
+            server,
+            APIRequest(
+                method: "POST", target: String(Action.route.description.drop { $0 != "/" }),
+                body: Array(body)))
+        guard let answer = try? JSONDecoder().decode(Action.Answer.self, from: Data(response))
+        else {
+            throw Self.invalidResponse
+        }
+        return answer
+    }
+}

@@ -1,0 +1,145 @@
+import AdminLog
+import ClusterHost
+import ClusterPlan
+import Cryptography
+import HTTPAPI
+import LinuxIO
+import MeshBase
+import MeshNode
+import Runtime
+
+/// An encrypted backup on a machine.
+package struct BackupModel: Codable, Hashable, Sendable {
+    /// The same on every machine that has a copy.
+    package var id: String
+    package var path: String
+    package var createdUnixSeconds: UInt64
+
+    init(_ backup: BackupStore.Backup) {
+        (id, path, createdUnixSeconds) = ("\(backup.id)", backup.path, backup.id.createdUnixSeconds)
+    }
+}
+
+/// On a server, writes an encrypted backup. On any other machine, returns its newest copy.
+package struct SaveBackup: NodeOperation, Codable {
+    package static let route: Route = "POST /v1/cluster/backups"
+
+    /// A server returns an existing backup that is at most this old; absent for a new one.
+    let maxAgeSeconds: UInt64?
+
+    package init(maxAgeSeconds: UInt64? = nil) { self.maxAgeSeconds = maxAgeSeconds }
+
+    package func perform(on node: RunningNode) async throws(APIError) -> BackupModel {
+        let store = await node.runtime.backups
+        let (series, isServer) = await node.runtime.read {
+            ($0.backupSeries, $0.cluster.coordinator.view.role == .server)
+        }
+        guard let series, isServer else {
+            guard let newest = store.backups.last else {
+                throw APIError(
+                    .notFound, "this machine is not a server, and keeps no backups",
+                    fix: "run the command on a server, or add --on with its name")
+            }
+            return BackupModel(newest)
+        }
+        if let newest = store.backups.last, let maxAgeSeconds,
+            newest.id.isCurrent(in: series, within: maxAgeSeconds, at: SystemClock.wallSeconds)
+        {
+            return BackupModel(newest)
+        }
+        return try await node.backupRun.value { await node.writeBackup(series: series, to: store) }
+            .get()
+    }
+}
+
+/// Returns a part of an encrypted backup.
+package struct ReadBackup: NodeOperation, Codable {
+    package static let route: Route = "POST /v1/cluster/backups/read"
+
+    let id: String
+    let offset: Int
+
+    /// Arrives within a call's time limit at 32 kbit/s.
+    private static let partSize: Int = 128 << 10
+    /// A node keeps each response to another machine for 10 s, and only 16 MiB of them.
+    package static let pause: Duration = .milliseconds(120)
+
+    package init(id: String, offset: Int) { (self.id, self.offset) = (id, offset) }
+
+    package struct Answer: Codable, Hashable, Sendable {
+        /// The size of the whole file.
+        package var sizeBytes: Int
+        /// Up to 128 KiB from the offset, in standard base64.
+        package var dataBase64: String
+
+        package var data: [UInt8] { decodeBase64(dataBase64) ?? [] }
+    }
+
+    package func perform(on node: RunningNode) async throws(APIError) -> Answer {
+        let store = await node.runtime.backups
+        guard let backup = store.backups.first(where: { "\($0.id)" == id }), offset >= 0 else {
+            throw APIError(
+                .notFound, "this machine does not have that backup", fix: "request a new one")
+        }
+        let (bytes, size) = try await store.perform {
+            try $0.read(backup.path, at: offset, count: Self.partSize)
+        }
+        return Answer(sizeBytes: size, dataBase64: bytes.base64)
+    }
+}
+
+extension RunningNode {
+    /// A server keeps the previous backup too, because a machine may still be fetching it.
+    var backupLimit: Int { max(2, runtime.options.keptBackups) }
+
+    fileprivate func writeBackup(series: String, to store: BackupStore) async -> Result<
+        BackupModel, APIError
+    > {
+        let (key, created) = (SecretBytes(SystemRandom.bytes32()), SystemClock.wallSeconds)
+        let (draft, limit) = (store.part(nil), backupLimit)
+        store.discard(draft)
+        defer { store.discard(draft) }
+        do throws(APIError) {
+            let now = SystemClock.boot()
+            guard
+                let start = await runtime.read({
+                    $0.backupStart(fileKey: key, created: created, at: now)
+                })
+            else {
+                throw APIError(
+                    .unavailable, "the cluster is not ready", fix: "run `edgevpn-swift doctor`")
+            }
+            try await store.perform { _ = try $0.append(start, to: draft) }
+            try await withEtcd(fix: "run the command on a working server with free disk space") {
+                etcd throws(HostFailure) in try etcd.appendBackupSection(fileKey: key)
+            }
+            let stored = try await store.perform {
+                let id = try $0.identify(draft, createdUnixSeconds: created, series: series)
+                try $0.commit(draft, as: id, keeping: limit)
+                return $0.backups.first { $0.id == id }
+            }
+            guard let stored else {
+                throw APIError(.unavailable, "the backup was removed", fix: "try again")
+            }
+            return .success(BackupModel(stored))
+        } catch {
+            return .failure(error)
+        }
+    }
+}
+
+extension BackupStore {
+    /// Runs `body` on a thread of its own.
+    func perform<Value: Sendable>(_ body: @escaping @Sendable (BackupStore) throws -> Value)
+        async throws(APIError) -> Value
+    {
+        do throws(HostFailure) {
+            return try await runBlocking { () throws(HostFailure) in
+                do { return try body(self) } catch { throw HostFailure("\(error)") }
+            }
+        } catch {
+            throw APIError(
+                .unavailable, error.description, fix: "check the disk that holds \(path)")
+        }
+    }
+}

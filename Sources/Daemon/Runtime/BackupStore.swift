@@ -1,0 +1,111 @@
+import ClusterPlan
+import Cryptography
+import MeshBase
+import Storage
+
+/// The encrypted backups on this machine, which it wrote or fetched. Calls block.
+///
+///     STATE/backups/NUMBER-ID.backup    complete; the number counts up, whatever the clock does
+///     STATE/backups/ID.part             being fetched
+///     STATE/backups/draft.part          being written
+package struct BackupStore: Sendable {
+    package struct Backup: Hashable, Sendable {
+        package let id: BackupID
+        package let path: String
+        fileprivate let number: UInt64
+    }
+
+    package let path: String
+    private let files: any FileSystem
+
+    private static let suffix: String = ".backup"
+    private static let partSuffix: String = ".part"
+    private static let chunkSize: Int = 1 << 20
+
+    package init(in directory: StateDirectory) {
+        (path, files) = (directory.path(of: BackupPaths.directory), directory.fileSystem)
+    }
+
+    /// Oldest first.
+    package var backups: [Backup] {
+        names(endingIn: Self.suffix).compactMap { name in
+            let parts = name.split(separator: "-", maxSplits: 1)
+            guard parts.count == 2, let number = UInt64(parts[0]), let id = BackupID(parts[1])
+            else { return nil }
+            return Backup(id: id, path: "\(path)/\(name)\(Self.suffix)", number: number)
+        }.sorted { $0.number < $1.number }
+    }
+
+    /// The transfer that was interrupted, if any.
+    package var unfinished: BackupID? {
+        names(endingIn: Self.partSuffix).lazy.compactMap { BackupID($0) }.first
+    }
+
+    private func names(endingIn suffix: String) -> [String] {
+        ((try? files.names(in: path)) ?? []).filter { $0.hasSuffix(suffix) }
+            .map { String($0.dropLast(suffix.count)) }
+    }
+
+    /// The path of a transfer, or of the draft if `id` is `nil`.
+    package func part(_ id: BackupID?) -> String {
+        path + "/" + (id.map { "\($0)\(Self.partSuffix)" } ?? BackupPaths.draft)
+    }
+
+    /// Returns up to `count` bytes of a file, and its size.
+    package func read(_ file: String, at offset: Int, count: Int) throws(FileSystemError) -> (
+        bytes: [UInt8], size: Int
+    ) {
+        let handle = try files.open(file, .read)
+        defer { files.close(handle) }
+        return (try files.read(handle, at: offset, count: count), try files.size(of: handle))
+    }
+
+    /// Creates the file if necessary.
+    ///
+    /// - Returns: its new size.
+    @discardableResult
+    package func append(_ bytes: [UInt8], to file: String) throws(FileSystemError) -> Int {
+        if try files.status(of: path) == nil {
+            try files.makeDirectory(path, mode: 0o700)
+            try files.synchronizeDirectory(path.parentPath)
+        }
+        let handle = try files.open(file, .readWriteCreating)
+        defer { files.close(handle) }
+        let size = try files.size(of: handle)
+        try files.write(bytes, to: handle, at: size)
+        return size + bytes.count
+    }
+
+    /// Returns the ID that a complete file has.
+    package func identify(_ file: String, createdUnixSeconds: UInt64, series: String)
+        throws(FileSystemError) -> BackupID
+    {
+        let handle = try files.open(file, .read)
+        defer { files.close(handle) }
+        var hash = IncrementalSHA256()
+        for offset in stride(from: 0, to: try files.size(of: handle), by: Self.chunkSize) {
+            hash.update(try files.read(handle, at: offset, count: Self.chunkSize)[...])
+        }
+        return BackupID(createdUnixSeconds: createdUnixSeconds, series: series, hash: hash.digest())
+    }
+
+    /// Makes a file the newest backup, and then deletes all but `count`.
+    package func commit(_ file: String, as id: BackupID, keeping count: Int) throws(FileSystemError)
+    {
+        let handle = try files.open(file, .readWrite)
+        defer { files.close(handle) }
+        try files.synchronize(handle)
+        let number = (backups.last?.number ?? 0) + 1
+        try files.rename(file, to: "\(path)/\(number)-\(id)\(Self.suffix)")
+        try files.synchronizeDirectory(path)
+        let stored = backups
+        let surplus = BackupID.surplus(among: stored.map(\.id), keeping: count)
+        for backup in stored where surplus.contains(backup.id) { discard(backup.path) }
+    }
+
+    package func discard(_ file: String) { try? files.remove(file) }
+}
+
+extension NodeRuntime {
+    package var backups: BackupStore { BackupStore(in: store.directory) }
+}

@@ -1,0 +1,103 @@
+import ClusterPlan
+import Consensus
+import Cryptography
+import MeshBase
+import MeshNode
+
+/// The owner's appointments, as the commands sign them, and the invariants about leases.
+extension DeploymentRun {
+    /// Longer than a restarted or an appointed voter waits, by a clock that may be slow.
+    private static let leaseSeconds: Int = 90
+
+    private func duties(on index: Int) throws(DeploymentFailure) -> DutyReport {
+        let now = simulation.clock(of: index).boot
+        guard let report = simulation.machines[index].withNode({ $0.dutyReport(at: now) }) else {
+            throw DeploymentFailure(.command, "n\(index) is down")
+        }
+        return report
+    }
+
+    private func submit(
+        _ duty: Appointment.Duty, _ subject: Bytes32, generation: UInt32,
+        facts: GenesisFacts? = nil, on index: Int
+    ) throws(DeploymentFailure) {
+        let appointment = Appointment(
+            duty, subject, generation: generation, facts: facts?.encoded ?? [], meshID: token.meshID
+        ) { adminKey.sign($0).bytes }
+        try require(on: index) { try $0.cluster.execute(.reset(appointment.encoded), &$0.context) }
+    }
+
+    /// `cluster restore BACKUP` and `cluster reset --founder`.
+    func appointFounder(_ index: Int, _ duty: Appointment.Duty) throws(DeploymentFailure) {
+        let report = try duties(on: index)
+        if let problem = report.founderProblem { throw DeploymentFailure(.command, problem) }
+        // The backup, or else the clock, supplies what a new machine does not know.
+        let generation = max(report.generation, highestGeneration) + 1
+        simulation.datastores.appointedGenerations.append(generation)
+        try submit(
+            duty, id(of: index).bytes, generation: generation,
+            facts: duty == .rebuild ? backupFacts : report.facts, on: index)
+    }
+
+    private var highestGeneration: UInt32 {
+        max(
+            UInt32(fencingNumber >> 31) + 1,
+            simulation.datastores.clusters.keys.map(\.generation).max() ?? 0)
+    }
+
+    /// `cluster appoint`.
+    func appointVoters(on index: Int) throws(DeploymentFailure) {
+        let report = try duties(on: index)
+        try endorse(report, on: index)
+        guard !report.hasLeaseQuorum, let server = report.onlineServers.first else { return }
+        try submit(.leaseVoter, server.bytes, generation: report.generation + 1, on: index)
+    }
+
+    /// What `revoke`, `withdraw` and `forget` do before they remove the last voter.
+    func handOverVote(of node: NodeID, on index: Int) throws(DeploymentFailure) {
+        guard let report = try? duties(on: index), report.voters.allSatisfy({ $0 == node }) else {
+            return
+        }
+        try endorse(report, on: index)
+    }
+
+    private func endorse(_ report: DutyReport, on index: Int) throws(DeploymentFailure) {
+        guard let hash = report.unendorsedHash,
+            let generation = simulation.status(of: index)?.founding.generation
+        else { return }
+        try submit(.endorsement, hash, generation: generation, on: index)
+    }
+
+    var leaseProblem: DeploymentFailure? {
+        let voters = servers.first.flatMap(simulation.status)?.leaseVoters ?? []
+        guard !voters.isEmpty, voters.count(where: { index(of: $0) != nil }) * 2 <= voters.count
+        else { return nil }
+        return DeploymentFailure(.leases, "most lease voters are gone")
+    }
+
+    /// A machine of the cluster gets a lease, with a higher number than any before. The operator also
+    /// takes a backup.
+    func checkLease() throws(DeploymentFailure) {
+        guard let index = model.clusterMachines.last?.index else { return }
+        if !deployment.options.contains(.noBackup) { backupFacts = try duties(on: index).facts }
+        let session = simulation.random.next()
+        func request(isOver: Bool) -> LeaseStatus? {
+            simulation.perform(on: index) {
+                $0.cluster.lease("check", session: session, isOver: isOver, &$0.context)
+            }
+        }
+        var status: LeaseStatus?
+        try wait(seconds: Self.leaseSeconds) {
+            status = request(isOver: false)
+            return status?.phase == .held
+                ? nil
+                : DeploymentFailure(
+                    .leases, "n\(index) gets no lease: \(status?.cause ?? .noCluster)")
+        }
+        _ = request(isOver: true)
+        guard let number = status?.number, number > fencingNumber else {
+            throw DeploymentFailure(.safety, "a fencing number is not above \(fencingNumber)")
+        }
+        fencingNumber = number
+    }
+}

@@ -1,0 +1,74 @@
+/// A taint as the Kubernetes API encodes it.
+package struct NodeTaint: Codable, Hashable, Sendable {
+    package let key: String
+    package let value: String?
+    package let effect: String
+    package let timeAdded: String?
+}
+
+/// The labels, annotations and taints that operators gave a Node. They are saved when the Node is
+/// deleted, and given to the next Node of that name.
+package struct NodeMetadata: Codable, Hashable, Sendable {
+    /// The UID of the deleted Node.
+    private let uid: String?
+    /// Orders the saved entries.
+    package var sequence: Int = 0
+    private let labels: [String: String]
+    private let annotations: [String: String]
+    private let taints: [NodeTaint]
+
+    /// What Kubernetes, K3s, kubeadm and the pod networks derive from the machine and its role.
+    private static let derivedDomains: [String] = [
+        "kubernetes.io", "beta.kubernetes.io", "alpha.kubernetes.io", "node.alpha.kubernetes.io",
+        "kubeadm.alpha.kubernetes.io", "node.cloudprovider.kubernetes.io", "volumes.kubernetes.io",
+        "csi.volume.kubernetes.io", "k3s.io", "egress.k3s.io", "etcd.k3s.cattle.io",
+        "p2p.k3s.cattle.io", "flannel.alpha.coreos.com", "projectcalico.org", "network.cilium.io",
+        "node.cilium.io",
+    ]
+    private static let derivedKeys: Set<String> = [
+        "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/etcd",
+        "node-role.kubernetes.io/master", "node.kubernetes.io/instance-type",
+        "node.kubernetes.io/exclude-from-external-load-balancers", DatastoreNode.nameLabel,
+    ]
+
+    /// Returns `nil` if the Node has nothing to keep.
+    package init?(of node: KubernetesNode) {
+        let metadata = node.metadata
+        var (labels, annotations) = (metadata.labels ?? [:], metadata.annotations ?? [:])
+        // The node writes its own zone label again.
+        if annotations.removeValue(forKey: ZoneLabel.annotation) == labels[ZoneLabel.key] {
+            labels[ZoneLabel.key] = nil
+        }
+        uid = metadata.uid
+        self.labels = labels.filter { !Self.isDerived($0.key) }
+        self.annotations = annotations.filter { !Self.isDerived($0.key) }
+        taints = (node.spec?.taints ?? []).filter {
+            !Self.isDerived($0.key) && !$0.key.hasPrefix("node.kubernetes.io/")
+        }
+        if self.labels.isEmpty, self.annotations.isEmpty, taints.isEmpty { return nil }
+    }
+
+    private static func isDerived(_ key: String) -> Bool {
+        derivedKeys.contains(key) || derivedDomains.contains { key.hasPrefix($0 + "/") }
+    }
+
+    /// Returns what `node` must get, or `nil` if it is still the Node that is being deleted. Values
+    /// that it already has are newer, and stay. The taints include its own.
+    package func additions(to node: KubernetesNode) -> (
+        labels: [String: String], annotations: [String: String], taints: [NodeTaint]
+    )? {
+        guard node.metadata.uid != uid else { return nil }
+        let (present, own) = (node.metadata, node.spec?.taints ?? [])
+        let isZoneAutomatic = present.annotations?[ZoneLabel.annotation] != nil
+        return (
+            labels.filter {
+                present.labels?[$0.key] == nil || $0.key == ZoneLabel.key && isZoneAutomatic
+            },
+            annotations.filter { present.annotations?[$0.key] == nil },
+            own
+                + taints.filter { old in
+                    !own.contains { $0.key == old.key && $0.effect == old.effect }
+                }
+        )
+    }
+}

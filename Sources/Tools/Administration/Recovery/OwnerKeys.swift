@@ -1,0 +1,37 @@
+import Cryptography
+import MeshBase
+import MeshNode
+import ProcessSupport
+
+/// Finds the owner key for a recovery: in `--admin-key`, in the key store, or in an edgevpn token,
+/// from which every holder can derive it.
+package struct OwnerKeys {
+    private let file: String?
+    private let tokens: () throws -> [NetworkToken]
+
+    /// - Parameter tokens: the tokens that may be this mesh's.
+    package init(file: String?, tokens: @escaping () throws -> [NetworkToken]) {
+        (self.file, self.tokens) = (file, tokens)
+    }
+
+    let advice: String =
+        "pass it with --admin-key FILE, or pass an edgevpn or Kairos token with --token-file FILE"
+
+    func all(of meshID: [UInt8]) throws -> [AdminKey] {
+        let given = try file.map { [try AdminKeyFile.read($0)] } ?? []
+        let derived = try tokens().filter { $0.meshID == meshID }.compactMap(\.derivedOwnerKey)
+        return given.filter { $0.meshID == meshID }
+            + AdminKeyStore.current.keys(of: meshID).map(\.key)
+            + derived.map { AdminKey($0, meshID: meshID) }
+    }
+
+    func require(owner: String, of meshID: [UInt8]) throws -> AdminKey {
+        guard let key = try all(of: meshID).first(where: { "\($0.id)" == owner }) else {
+            throw CommandFailure.usageError(
+                "--admin-key",
+                "this command needs the mesh's owner key \(shortID(owner)), which was not found",
+                fix: advice + "; if the key is lost, run `edgevpn-swift admin new`")
+        }
+        return key
+    }
+}
