@@ -103,7 +103,7 @@ struct Mesh {
             case .decided(let certificate): member.decided.append(certificate)
             case .reset(let reset): member.resets.append(reset)
             case .becomeVoter: member.becameVoter = true
-            case .voterUnknown, .choice: break
+            case .voterUnknown, .choice, .appointed: break
             case .alarm(_, let text): member.alarms.append(text)
             case .dropped(let reason): member.drops.append(reason)
             }

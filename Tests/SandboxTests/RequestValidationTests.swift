@@ -25,6 +25,7 @@ struct RequestValidationTests {
             .synchronizeDirectory("/var/lib"),
             .makeDirectory(state, mode: 0o700), .restrict(state, mode: 0o700),
             .makeDirectory("\(state)/copied.pending", mode: 0o700),
+            .rename("\(state)/backups/draft.part", to: "\(state)/backups/1-2-a-b.backup"),
         ])
     func ownFiles(_ request: FileRequest) {
         #expect(policy.allows(request))
@@ -34,6 +35,8 @@ struct RequestValidationTests {
         "No request reaches any other file",
         arguments: [
             "/etc/edgevpn/token", "ledger", "", "\(state)/../ledger", "\(state)/ledger/",
+            "\(state)/backups/../cluster/a.backup", "\(state)/backups/key",
+            "\(state)/cluster.seed/ca.key",
             "\(state)2/ledger", "\(state)/cluster", "\(state)/cluster/ca.key",
             "\(state)/cluster/record.tmp", "\(state)/cluster.restore", "\(state)/api-token",
             "\(state)/../a.tmp", "\(state)/cluster.left\0.tmp", "\(state)/cluster/\u{301}a.tmp",

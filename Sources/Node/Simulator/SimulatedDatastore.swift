@@ -63,8 +63,12 @@ package struct SimulatedDatastores {
 
     /// The generations whose founder the operator has appointed.
     var appointedGenerations: [UInt32] = []
-    /// The CA of the cluster that was released last, of which the operator may have a backup.
-    private(set) var backupCA: Bytes32?
+    /// The CA in the operator's backup.
+    var backupCA: Bytes32?
+    /// The clusters whose servers have all lost their disks.
+    var lost: Set<ClusterIdentity> = []
+    /// The lost clusters after which new machines, which knew nothing of them, have bootstrapped.
+    private(set) var forgotten: Set<ClusterIdentity> = []
 
     /// The appointed generation from which `generation` descends, or 0.
     func era(of generation: UInt32) -> UInt32 {
@@ -72,7 +76,7 @@ package struct SimulatedDatastores {
     }
 
     func isSuperseded(_ cluster: ClusterIdentity) -> Bool {
-        era(of: cluster.generation) != era(of: .max)
+        era(of: cluster.generation) != era(of: .max) || forgotten.contains(cluster)
     }
 
     /// The clusters released by a certified outcome since the last appointment. More than one is a split brain.
@@ -113,7 +117,7 @@ package struct SimulatedDatastores {
         case .release(let cluster):
             guard case .founding(cluster) = data else { return nil }
             clusters[cluster]?.isReleased = true
-            (data, backupCA) = (.server(cluster), cluster.caHash)
+            (data, forgotten) = (.server(cluster), lost)
             return nil
         case .stop:
             isRunning = false
@@ -177,6 +181,16 @@ package struct SimulatedDatastores {
             isRunning = false
             return .retired
         }
+    }
+
+    /// Without a quorum, a server still learns of voters that no probe has listed.
+    mutating func probeWithoutQuorum(on node: NodeID, data: LocalDatastore) -> HostReport {
+        guard case .server = data, !isOutdated(node), case .observed(var found) = observe(data),
+            case let voters = found.members.filter(\.isStarted).compactMap(\.ipv4),
+            !self[node].servers.isEmpty, !voters.allSatisfy(self[node].servers.contains)
+        else { return .unobservable(reason: "no quorum") }
+        (self[node].servers, found.isHealthy) = (voters, false)
+        return .observed(found)
     }
 
     /// Makes `node` the only server, if it has reset its data.

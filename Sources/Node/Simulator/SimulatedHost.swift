@@ -142,7 +142,8 @@ extension Simulation {
             }
         }
         switch command {
-        case .probe where lacksQuorum: return .unobservable(reason: "no quorum")
+        case .probe where lacksQuorum:
+            return datastores.probeWithoutQuorum(on: node, data: machine.disk.datastore)
         case .admit where lacksQuorum, .expel where lacksQuorum: return .failed(reason: "no quorum")
         default: break
         }

@@ -14,6 +14,8 @@ extension K3sDriver {
             record, secret: try K3sServerToken.readSecret(in: seed.file("server-token")),
             agentSecret: try? K3sServerToken.readSecret(in: seed.file("agent-token")),
             settings: settings)
+        // A restore ignores `token-file` when it looks for a token (pkg/cli/server/server.go).
+        try seed.install("server-token", at: k3s.serverToken)
         try K3sRestore(k3s: k3s, directory: directory, interrupt: interrupt).resetNewData(
             to: seed.snapshot)
     }

@@ -44,9 +44,7 @@ extension Node {
             hasPossibleFounder: BootstrapAdvice(self).hasPossibleFounder,
             founderProblem: founderProblem,
             onlineServers: online.filter { $1.role == .server }.keys.sorted(),
-            possibleServers: online.filter {
-                $1.mayServe && [.auto, .server].contains($1.standing?.preference)
-            }.keys.sorted())
+            possibleServers: health.configuredMachines.willing.filter(mayBeServer))
     }
 
     private var founderProblem: String? {

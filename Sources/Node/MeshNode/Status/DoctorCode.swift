@@ -144,6 +144,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case clusterRefused = "cluster-refused"
     case clusterPending = "cluster-pending"
     case clusterLeft = "cluster-left"
+    case datastoreUnmanaged = "datastore-unmanaged"
     case clusterPortsOpen = "cluster-ports-open"
     case clusterPortsClosed = "cluster-ports-closed"
 
@@ -199,7 +200,8 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .externalAddress:
             "dht"
         case .servicePublished, .serviceUnready, .servicesUnwatched, .serviceLimit: "services"
-        case .clusterHealthy, .clusterRefused, .clusterPending, .clusterLeft, .clusterPortsOpen,
+        case .clusterHealthy, .clusterRefused, .clusterPending, .clusterLeft, .datastoreUnmanaged,
+            .clusterPortsOpen,
             .clusterPortsClosed:
             "cluster"
         case .otherEtcd: "etcd"

@@ -22,11 +22,25 @@ extension Node {
             records.addressProblem(mesh),
             records.addressChangeProblem(mesh, at: context.now.boot),
             records.duplicateHostnameProblem(mesh),
+            unmanagedDatastoreProblem,
             problem(.dnsZoneFull, records.zoneWarning),
             problem(
                 .differentMesh, isAlone ? reachability.differentMeshWarning(settings.hostname) : nil
             ),
         ].compactMap(\.self)
+    }
+
+    /// No server lists a machine of an earlier generation, and nothing else would stop its datastore.
+    private var unmanagedDatastoreProblem: Diagnostic? {
+        guard settings.clusterKind == .none, configuration.hasClusterData,
+            cluster.founding.generation > 1,
+            cluster.founding.readyCAHash != nil
+        else { return nil }
+        return Diagnostic(
+            .datastoreUnmanaged, .problem,
+            "this machine has a cluster's data, but its node runs without a datastore",
+            remedy: Remedy(.configure(.cluster(cluster.datastoreOption(records)), on: .thisMachine))
+        )
     }
 
     /// Adds the findings that require examining every machine.

@@ -39,6 +39,18 @@ extension DeploymentRun {
             facts: duty == .rebuild ? backupFacts : report.facts, on: index)
     }
 
+    /// New machines that meet no survivor bootstrap an empty cluster. No finding can report that.
+    func replaceEmptyCluster() throws(DeploymentFailure) {
+        let datastores = simulation.datastores
+        guard let server = servers.first, let current = datastores.released.last,
+            datastores.forgotten.contains(where: { $0.generation >= current.generation })
+        else { return }
+        guard backupFacts != nil else { return fencingNumber = 0 }
+        try appointFounder(server, .rebuild)
+        try run(seconds: 2)
+        try converge()
+    }
+
     private var highestGeneration: UInt32 {
         max(
             UInt32(fencingNumber >> 31) + 1,
@@ -79,7 +91,10 @@ extension DeploymentRun {
     /// takes a backup.
     func checkLease() throws(DeploymentFailure) {
         guard let index = model.clusterMachines.last?.index else { return }
-        if !deployment.options.contains(.noBackup) { backupFacts = try duties(on: index).facts }
+        if !deployment.options.contains(.noBackup) {
+            backupFacts = try duties(on: index).facts
+            simulation.datastores.backupCA = simulation.datastores.released.last?.caHash
+        }
         let session = simulation.random.next()
         func request(isOver: Bool) -> LeaseStatus? {
             simulation.perform(on: index) {

@@ -51,6 +51,7 @@ extension DeploymentRun {
         simulation.heal()
         try run(seconds: Self.observationSeconds)
         try converge()
+        try replaceEmptyCluster()
         restartMonitoring()
         (watchedLogs, isDisturbed) = ([:], false)
     }
@@ -162,6 +163,10 @@ extension DeploymentRun {
         if model.guestHost == index { model.guestHost = nil }
         simulation.crash(index)
         simulation.loseDisk(of: index)
+        for cluster in simulation.datastores.released
+        where !simulation.included.contains(where: { $0.disk.datastore == .server(cluster) }) {
+            simulation.datastores.lost.insert(cluster)
+        }
     }
 
     private func rename(_ index: Int, to name: String) throws(DeploymentFailure) {

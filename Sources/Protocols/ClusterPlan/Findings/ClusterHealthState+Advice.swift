@@ -177,10 +177,7 @@ extension ClusterHealthState {
             !unreachableServers.contains(where: mayBeBooting)
         else { return nil }
         let condition = "if every server is permanently lost"
-        let configured = online.keys.sorted().filter { online[$0]?.standing != nil }
-        let willing = configured.filter {
-            [.auto, .server].contains(online[$0]?.standing?.preference)
-        }
+        let (configured, willing) = configuredMachines
         let able = willing.filter { online[$0]?.mayServe == true }.map(named)
         guard let founder = able.first else {
             guard let first = (willing.first ?? configured.first).map(named) else { return nil }

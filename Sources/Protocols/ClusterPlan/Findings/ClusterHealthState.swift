@@ -151,6 +151,15 @@ extension ClusterHealthState {
         }
     }
 
+    /// The online machines whose nodes run with a datastore, and those of them that may be servers.
+    package var configuredMachines: (all: [NodeID], willing: [NodeID]) {
+        let all = machines.keys.sorted().filter {
+            machines[$0]?.presence == .here && machines[$0]?.standing != nil
+                && siteFacts[$0]?.preference != RolePreference.none
+        }
+        return (all, all.filter { [.auto, .server].contains(machines[$0]?.standing?.preference) })
+    }
+
     /// The unreachable servers.
     var unreachableServers: [NodeID] {
         members.compactMap(\.node).filter { machines[$0]?.presence != .here }

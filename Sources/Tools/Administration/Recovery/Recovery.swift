@@ -96,24 +96,20 @@ package struct Recovery {
         return nil
     }
 
-    /// Prints the progress until the cluster of `generation` works on this machine.
+    /// Waits until the cluster of `generation` works on this machine, or its first start has failed.
     func waitForCluster(generation: UInt32) async throws {
+        prompt.show("this machine is the founder; waiting for the cluster to start")
         let end = ContinuousClock.now + .seconds(900)
-        var shown: Set<String> = []
         while true {
             let cluster = try await client.ask(ShowCluster()).cluster
             if cluster.generation ?? 0 >= Int(generation), cluster.works { return }
-            let reason = cluster.reason ?? ""
-            // Until the new generation has a claim, the reason is about the previous one.
-            if cluster.founder != nil, !reason.isEmpty, shown.insert(reason).inserted {
-                prompt.show(reason.printable)
-            }
             let failure = cluster.findings?.first { $0.code == "founding-failing" }
-            if ContinuousClock.now >= end {
+            guard failure == nil || cluster.founder == nil, ContinuousClock.now < end else {
                 throw CommandFailure.operating(
-                    "the cluster is not ready: \(failure?.text ?? reason)",
+                    (failure?.text ?? "the cluster is not ready: \(cluster.reason ?? "")")
+                        .printable,
                     fix:
-                        "the node keeps trying, and nothing was deleted; run `edgevpn-swift doctor`"
+                        "nothing was deleted, and the node keeps trying; follow it with `edgevpn-swift doctor`"
                 )
             }
             try await Task.sleep(for: .milliseconds(500))

@@ -123,7 +123,8 @@ struct HealthMonitor: Sendable {
         evidence.detail = lifecycle.lastErrorMessage
         evidence.isRestorable = mesh.configuration.kind.isRestorable
         evidence.isFounderStartFailing =
-            cluster == nil && mesh.isParticipating && !lifecycle.lastErrorMessage.isEmpty
+            cluster == nil && mesh.founding.isOwner && mesh.isParticipating
+            && !lifecycle.lastErrorMessage.isEmpty
         // A K3s without the EtcdIsVoter condition still lists the previous servers after a restore.
         // They cannot be voters if the datastore has responded without them.
         if view.isReadyServer, observed.failures == 0, evidence.isMajorityUnreachable,

@@ -26,6 +26,8 @@ extension Lifecycle {
             actions.append(.foundingFailed(reason: reason))
         case .dataSetAside:
             (archivedInGeneration, foreignCA) = (mesh.founding.generation, nil)
+            // It would look like a failure of the new cluster.
+            if mesh.founding.appointedSource != nil { lastErrorMessage = "" }
             enter(.empty, at: now)
         case .requestMade(let bytes):
             guard case .requesting(var attempt) = stage else { break }

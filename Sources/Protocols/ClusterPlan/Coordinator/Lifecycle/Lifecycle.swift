@@ -46,6 +46,7 @@ struct Lifecycle: Sendable {
     mutating func resetBackoff() {
         startFailures = 0
         notBefore = nil
+        lastErrorMessage = ""
     }
 
     /// The next timer, except for an inspection that is due.

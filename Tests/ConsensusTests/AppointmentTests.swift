@@ -1,0 +1,134 @@
+import Consensus
+import MeshBase
+import Simulator
+import Testing
+
+@Suite("Appointments by the owner key")
+struct AppointmentTests {
+    private static let three = GenesisPolicy(voterLimit: 3)
+
+    private static func appoint(
+        _ number: Int, _ duty: Appointment.Duty = .rebuild, generation: UInt32 = 2,
+        by key: NodeID = testRoot
+    ) -> [UInt8] {
+        Appointment(duty, nodeID(number).bytes, generation: generation, meshID: testMesh) {
+            KeyedHashSigner(node: key).sign($0)
+        }.encoded
+    }
+
+    /// A ready cluster of three voters, and machine 7, which is not a voter.
+    private static func readyMesh() -> Mesh {
+        var mesh = Mesh(policy: three)
+        mesh.announceAll()
+        mesh.run(seconds: 8)
+        mesh.add(nodeID(7), policy: three) { $0.isVoter = false }
+        mesh.unreachable = Set((0..<3).map(nodeID))
+        mesh.refresh()
+        return mesh
+    }
+
+    private static func deliver(_ order: [UInt8], to number: Int, in mesh: inout Mesh) {
+        mesh.step(nodeID(number)) { founding, at, random, actions in
+            founding.resetFound(order, at: at, random: &random, into: &actions)
+        }
+    }
+
+    @Test("An appointed node bootstraps alone and at once, and the old founder is fenced")
+    func foundsAlone() throws {
+        var mesh = Self.readyMesh()
+        let old = try #require(mesh.view(0)?.owner)
+        try mesh.operatorReset(nodeID(7), Self.appoint(7))
+        mesh.run(seconds: 3)
+        #expect(mesh.view(7)?.phase == .ready && mesh.view(7)?.generation == 2)
+
+        let certificate = try #require(mesh.view(7)?.readyCertificate).encoded
+        for hasAppointment in [false, true] {
+            mesh.step(old) { founding, at, random, actions in
+                if hasAppointment {
+                    founding.resetFound(Self.appoint(7), at: at, random: &random, into: &actions)
+                }
+                founding.certificateFound(certificate, at: at, random: &random, into: &actions)
+            }
+            #expect(mesh.members[old]?.founding.view.owner == (hasAppointment ? nodeID(7) : old))
+        }
+        #expect(mesh.members[old]?.fenced == [1])
+    }
+
+    @Test("The token's voters elect no founder in an appointed generation")
+    func votersStandBack() {
+        var mesh = Mesh(policy: Self.three)
+        for number in 0..<3 { Self.deliver(Self.appoint(7), to: number, in: &mesh) }
+        mesh.announceAll()
+        mesh.run(seconds: 1_500)
+        #expect(mesh.members.values.allSatisfy { $0.starts == 0 && $0.founding.view.owner == nil })
+    }
+
+    @Test("An appointment with another key or for a past generation changes nothing")
+    func rejectsInvalid() {
+        var mesh = Self.readyMesh()
+        let before = mesh.members[nodeID(0)]?.disk
+        for order in [Self.appoint(7, by: nodeID(1)), Self.appoint(7, generation: 1)] {
+            #expect(throws: FoundingCommandError.self) { try mesh.operatorReset(nodeID(0), order) }
+        }
+        Self.deliver(Self.appoint(7, by: nodeID(1)), to: 0, in: &mesh)
+        #expect(mesh.members[nodeID(0)]?.disk == before)
+    }
+
+    @Test(
+        "Two orders for one generation raise the alarm, and a later one ends it",
+        arguments: [false, true])
+    func rivalOrders(isReset: Bool) {
+        var mesh = Self.readyMesh()
+        Self.deliver(Self.appoint(7), to: 0, in: &mesh)
+        Self.deliver(Self.appoint(7), to: 0, in: &mesh)
+        #expect(mesh.view(0)?.hasSplitBrain == false)
+        Self.deliver(isReset ? ResetTests.reset(to: 2) : Self.appoint(1), to: 0, in: &mesh)
+        #expect(mesh.view(0)?.hasSplitBrain == true)
+        Self.deliver(Self.appoint(7, generation: 3), to: 0, in: &mesh)
+        #expect(mesh.view(0)?.hasSplitBrain == false)
+    }
+
+    @Test(
+        "The appointment survives a restart, and an earlier release reads the record only after READY"
+    )
+    func record() throws {
+        var mesh = Self.readyMesh()
+        mesh.hostWorks = false
+        try mesh.operatorReset(nodeID(7), Self.appoint(7))
+        #expect(mesh.members[nodeID(7)]?.disk?.first == 3)
+        mesh.hostWorks = true
+        mesh.restart(nodeID(7), policy: Self.three) { $0.isVoter = false }
+        mesh.run(seconds: 3)
+        #expect(mesh.view(7)?.phase == .ready)
+        #expect(mesh.members[nodeID(7)]?.disk?.first == 2)
+    }
+
+    @Test("An appointed lease voter ends the holder's session, waits, and grants a higher number")
+    func leaseVoter() {
+        var leases = LeaseManager(
+            configuration: LeaseConfiguration(meshID: testMesh, node: nodeID(0), mayVote: true),
+            record: nil, voters: nil, at: .zero, signer: KeyedHashSigner(node: nodeID(0)))
+        var (random, now) = (SeededGenerator(seed: 1), BootInstant.zero + .seconds(60))
+        var actions: [LeaseAction] = []
+        func poll(_ session: UInt64, seconds: Int) -> LeaseStatus {
+            for _ in 0..<seconds {
+                _ = leases.campaign(
+                    "job", session: session, at: now, random: &random, into: &actions)
+                now = now + .seconds(1)
+            }
+            return leases.campaign(
+                "job", session: session, at: now, random: &random, into: &actions)
+        }
+        leases.founded(generation: 1, founder: nodeID(0), at: now, random: &random, into: &actions)
+        let first = poll(1, seconds: 2)
+        #expect(first.phase == .held)
+
+        leases.founded(
+            generation: 2, founder: nodeID(0), isAppointed: true, at: now, random: &random,
+            into: &actions)
+        #expect(poll(1, seconds: 0).cause == .lost)
+        #expect(poll(2, seconds: 19).phase != .held)
+        let second = poll(2, seconds: 10)
+        #expect(second.phase == .held && second.number > first.number)
+    }
+}

@@ -1,0 +1,145 @@
+import Foundation
+import Prerequisites
+import Testing
+
+/// Backups and rebuilds with a real etcd.
+@Suite("Rebuilding a cluster from a backup", .needsLab) struct RebuildTests {
+    @Test("A copy that another site fetched rebuilds the cluster, and the old server is fenced")
+    func rebuildsFromOffSiteCopy() async throws {
+        try await withClusterLab(count: 4, policy: ["--nodes", "2", "--servers", "1"]) { cluster in
+            let (old, agent, keeper, new) = (
+                cluster.nodes[0], cluster.nodes[1], cluster.nodes[2], cluster.nodes[3]
+            )
+            let key = ["--admin-key", cluster.adminKey]
+            try old.start(["--role", "server"])
+            try agent.start()
+            let before = try await cluster.settle(
+                [old, agent], servers: 1, agents: 1, within: .seconds(120))
+            #expect(try await old.canUse([try #require(before[0].node.ipv4)], key: "stock"))
+            let firstNumber = try await agent.fencingNumber()
+
+            try keeper.start(["--role", "none", "--site", "office", "--keep-backups", "3"])
+            try await old.waitForFinding("backup-denied")
+            try await old.succeed(["access", "grant", keeper.name, "backup", "--yes"] + key)
+            try await old.waitForFinding("backup-off-site")
+            let copy = "\(cluster.lab.directory)/copy.backup"
+            try await keeper.succeed(["cluster", "backup", "save", copy])
+            let bytes = try Data(contentsOf: URL(filePath: copy))
+            #expect(bytes.firstRange(of: Data("value of n1".utf8)) == nil)
+            let shown = try await keeper.host.run(
+                [try Lab.binary(), "cluster", "backup", "verify", copy] + key)
+            #expect(shown.contains("by n1"))
+
+            // Neither file stops the running cluster.
+            var altered = bytes
+            altered[altered.count / 2] ^= 1
+            for (content, problem) in [(bytes.dropLast(), "truncated"), (altered, "altered")] {
+                let file = "\(cluster.lab.directory)/\(problem)"
+                try content.write(to: URL(filePath: file))
+                let result = try await agent.ask(["cluster", "restore", file, "--yes"] + key)
+                #expect(result.status == 3 && result.output.contains(problem), "\(result.output)")
+            }
+            #expect(try await agent.ask(["cluster", "restore", copy] + key).status == 3)
+            #expect(old.datastore() != nil)
+
+            old.killAllProcesses()
+            try await old.daemon?.end(within: .seconds(5))
+            try new.start(["--role", "server"])
+            try await eventually("the new machine knows the mesh", within: waitLimit) {
+                try await new.status()?.cluster.founder != nil
+            }
+            // The node dies after the appointment, and finishes the rebuild by itself.
+            let command = try new.host.start(
+                [
+                    try Lab.binary(), "cluster", "restore", copy, "--yes", "--api",
+                    "unix:\(new.directory)/api",
+                ] + key)
+            try await eventually("the appointment", within: waitLimit, every: .milliseconds(20)) {
+                new.log.contains("to rebuild the cluster")
+            }
+            new.killAllProcesses()
+            try await command.end(within: waitLimit)
+            try await new.daemon?.end(within: .seconds(5))
+            try new.start(["--role", "server"])
+            let after = try await cluster.settle(
+                [new, agent], servers: 1, agents: 1, within: .seconds(120))
+            let address = try #require(after[0].node.ipv4)
+            #expect(
+                try await agent.etcdctl(["get", "stock"], at: [address]).output.contains(
+                    "value of n1"))
+            #expect(agent.text(of: "\(agent.files)/ca.crt") == old.text(of: "\(old.files)/ca.crt"))
+            #expect(!FileManager.default.fileExists(atPath: "\(new.files).seed"))
+
+            try old.start()
+            try await cluster.settle(
+                [new, agent, old], servers: 1, agents: 2, within: .seconds(120))
+            #expect(old.datastore() == nil)
+            #expect(try await agent.fencingNumber() > firstNumber)
+        }
+    }
+
+    @Test("A rebuild with no survivor replaces an empty cluster, and keeps a revoked machine out")
+    func rebuildsWithoutSurvivors() async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "1", "--genesis", "single"]) {
+            cluster in
+            let (old, stolen, new) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
+            let (key, copy) = (
+                ["--admin-key", cluster.adminKey], "\(cluster.lab.directory)/copy.backup"
+            )
+            let address = try await old.bootstrap(in: cluster)
+            #expect(try await old.canUse([address], key: "stock"))
+            try stolen.start()
+            let stolenID = try await cluster.settle(
+                [old, stolen], servers: 1, agents: 1, within: .seconds(60))[1].node.id
+            stolen.killAllProcesses()
+            try await old.succeed(
+                ["revoke", stolen.name, "--keep", old.name, "--yes", "--wait", "0"] + key)
+            try await old.succeed(["cluster", "backup", "save", copy])
+            old.killAllProcesses()
+
+            _ = try await new.bootstrap(in: cluster)
+            try await new.succeed(["cluster", "restore", copy, "--yes"] + key)
+            let rebuilt = try #require(try await new.status()?.node.ipv4)
+            #expect(
+                try await new.etcdctl(["get", "stock"], at: [rebuilt]).output.contains(
+                    "value of n1"))
+            #expect(try await new.ask(["admit", stolenID, "--yes"] + key).status == 3)
+        }
+    }
+}
+
+extension ClusterNode {
+    fileprivate func succeed(_ words: [String]) async throws {
+        let result = try await host.attempt(
+            [try Lab.binary()] + words + ["--api", "unix:\(directory)/api"], within: .seconds(120))
+        try #require(result.status == 0, "\(words): \(result.output)")
+    }
+
+    /// - Returns: the server's address.
+    fileprivate func bootstrap(in cluster: ClusterLab) async throws -> String {
+        try start()
+        try await eventually("\(name) accepts `cluster init`", within: waitLimit) {
+            try await ask(["cluster", "init"]).status == 0
+        }
+        return try #require(
+            try await cluster.settle([self], servers: 1, agents: 0, within: .seconds(60))[0].node
+                .ipv4)
+    }
+
+    fileprivate func waitForFinding(_ code: String) async throws {
+        try await eventually("\(name) reports \(code)", within: .seconds(60), every: .seconds(1)) {
+            try findingCodes(in: await ask(["doctor", "--json"]).output).contains(code)
+        }
+    }
+
+    fileprivate func fencingNumber() async throws -> UInt64 {
+        let output = try await host.run(
+            [
+                try Lab.binary(), "lock", "job", "--api", "unix:\(directory)/api", "--", "sh", "-c",
+                "echo number $",
+            ],
+            within: .seconds(60))
+        let line = output.split(separator: "\n").first { $0.hasPrefix("number ") }
+        return try #require(line.flatMap { UInt64($0.dropFirst(7)) }, "\(output)")
+    }
+}

@@ -1,0 +1,77 @@
+import ClusterPlan
+import MeshBase
+import Prerequisites
+import Simulator
+import Testing
+
+/// Each run ends with a lease whose fencing number is higher than before the loss.
+@Suite("A cluster outlives its machines", .needsReleaseBuild)
+struct ReplacementTests {
+    private static let tokens: [Deployment.Token] = Deployment.Token.allCases.filter {
+        $0 != .meshOnly
+    }
+
+    private func run(
+        _ roles: [RolePreference], _ token: Deployment.Token, options: Set<Deployment.Option> = [],
+        _ events: DeploymentEvent...
+    ) -> String {
+        let run = DeploymentRun(
+            Deployment(
+                seed: 1, token: token,
+                machines: roles.enumerated().map { Deployment.Machine($0, role: $1) },
+                options: options, events: events), through: .events)
+        #expect(run.failure == nil, "\(run.report)")
+        return run.remedies.map { Remedy($0).text }.joined(separator: "\n")
+    }
+
+    @Test("After the loss of all servers, the advice rebuilds the cluster", arguments: tokens)
+    func allServers(token: Deployment.Token) {
+        let advice = run([.server, .server, .server, .agent], token, .init(.reinstallServers, 0))
+        #expect(advice.contains("cluster restore BACKUP"))
+    }
+
+    @Test("Every machine can be replaced in turn", arguments: tokens)
+    func inTurn(token: Deployment.Token) {
+        let advice = run([.server, .server, .server, .agent], token, .init(.reinstallInTurn, 0))
+        #expect(!advice.contains("discards"))
+    }
+
+    @Test("Without a backup, the advice appoints the founder of an empty cluster")
+    func noBackup() {
+        #expect(
+            run([.server, .agent], .founder, options: [.noBackup], .init(.reinstall, 0)).contains(
+                "--founder"))
+    }
+
+    @Test("After a restore without most servers, the advice appoints new lease voters")
+    func leaseVoters() {
+        let advice = run(
+            [.server, .server, .server], .threeNodes, .init(.powerCut, 2, seconds: 40),
+            .init(.destroy, 0, overlaps: true), .init(.destroy, 1))
+        #expect(advice.contains("cluster appoint"))
+    }
+
+    @Test("A server that leaves hands over its lease vote without an operator")
+    func leave() {
+        #expect(
+            run(
+                [.auto, .auto], .founder, .init(.clusterLeave, 0), .init(.powerCut, 1, seconds: 25),
+                .init(.forget, 0)
+            ).isEmpty)
+    }
+
+    @Test("A new machine joins after every voter was revoked")
+    func allVotersRevoked() {
+        _ = run(
+            [.server, .auto, .auto, .auto], .manualInit, .init(.withdraw, 0, 1),
+            .init(.reinstall, 3))
+    }
+
+    @Test("A machine that missed the rebuild without its cluster option is reported")
+    func unmanagedData() {
+        let advice = run(
+            [.server, .agent], .founder, .init(.dropClusterOption, 1, overlaps: true),
+            .init(.reinstallServers, 0))
+        #expect(advice.contains("cluster: etcd"))
+    }
+}
