@@ -1,7 +1,8 @@
 #!/bin/sh
 # Runs every row of the verdict table; exits 1 if a verdict differs. Needs spin and a C compiler.
 # Usage: docs/development/models/check.sh [quick | seconds for each row, 600 unless told]
-# quick leaves out the rows of more than about four million states: a few minutes in all.
+# quick leaves out the rows of more than about four million states, and some variants of
+# founder-appointment.pml: a few minutes in all.
 models=$(cd "$(dirname "$0")" && pwd)
 quick=
 level=-O1 compression=-DCOLLAPSE table=-w25
@@ -44,7 +45,7 @@ row() {
     echo "$verdict (expected $expected), $states states: $model $*"
 }
 
-# A row that takes long.
+# A row that quick leaves out.
 long() {
     [ -n "$quick" ] || row "$@"
 }
@@ -87,20 +88,25 @@ row violated lease.pml -DN=3 -DR=1 -DRESTARTS=1 -DMUTANT=2
 row violated lease.pml -DN=3 -DR=1 -DMUTANT=3
 row violated lease.pml -DN=3 -DR=1 -DMUTANT=4
 row holds founder-appointment.pml -DLOSSES=1
-row holds founder-appointment.pml -DRIVAL=1 -DKEEP=1
-row holds founder-appointment.pml -DRIVAL=2 -DKEEP=1
-row holds founder-appointment.pml -DRIVAL=3 -DKEEP=1
-row holds founder-appointment.pml -DRIVAL=1 -DLATER=2
-row holds founder-appointment.pml -DRIVAL=4 -DLATER=1
+row holds founder-appointment.pml -DRIVAL=1 -DMIXED=1
+row violated founder-appointment.pml -DRIVAL=1
+long holds founder-appointment.pml -DRIVAL=2 -DKEEP=1
+row holds founder-appointment.pml -DRIVAL=3
+long violated founder-appointment.pml -DRIVAL=3 -DKEEP=1
+long violated founder-appointment.pml -DRIVAL=4
+row holds founder-appointment.pml -DRIVAL=1 -DMIXED=1 -DLATER=2
+long holds founder-appointment.pml -DRIVAL=2 -DLATER=1
+long holds founder-appointment.pml -DRIVAL=4 -DLATER=1
+long violated founder-appointment.pml -DLATER=2 -DEARLY=1
 row violated founder-appointment.pml -DMUTANT=1
 row violated founder-appointment.pml -DLOSSES=1 -DMUTANT=2
-row violated founder-appointment.pml -DRIVAL=1 -DMUTANT=3
-row violated founder-appointment.pml -DRIVAL=1 -DKEEP=1 -DMUTANT=4
+row violated founder-appointment.pml -DRIVAL=1 -DMIXED=1 -DMUTANT=3
+row violated founder-appointment.pml -DRIVAL=2 -DMUTANT=4
 row violated founder-appointment.pml -DRIVAL=3 -DMUTANT=5
 row violated founder-appointment.pml -DRIVAL=2 -DKEEP=1 -DMUTANT=6
 row violated founder-appointment.pml -DLOSSES=1 -DMUTANT=7
 row violated founder-appointment.pml -DMUTANT=8
-row violated founder-appointment.pml -DRIVAL=1 -DMUTANT=9
+row violated founder-appointment.pml -DRIVAL=2 -DMUTANT=9
 row violated founder-appointment.pml -DMUTANT=10
 row holds lease-appointment.pml -DR=3
 row holds lease-appointment.pml -DAPPOINT=0 -DRIVAL=2

@@ -7,7 +7,7 @@
  *   -DR=3            fencing numbers that are issued in all, at most 3
  *   -DCUTOFF=1       the old majority is only cut off, and continues to grant the lease
  *   -DRIVAL=G        node 1 is the only voter of another chain of generation G, at most 4: it is the
- *                    founder of a later bootstrap, or the subject of a second appointment
+ *                    appointed founder of a later bootstrap, or the subject of a second appointment
  *   -DAPPOINT=0      node 0 is not appointed, so the rival is the only new chain
  *   -DOVERLAP=1      jobs may overlap and start out of order; everything else is still checked
  *   -DMUTANT=1       the appointed voter does not wait
@@ -15,7 +15,7 @@
  *   -DMUTANT=3       a chain of the same generation is accepted, and starts with an empty record
  *   -DMUTANT=4       the appointed voter waits for one lease duration instead of two
  *   -DMUTANT=5       a restart ends the wait for the first number of a chain
- *   -DMUTANT=6       the founder of a later bootstrap does not wait
+ *   -DMUTANT=6       the founder of a later bootstrap does not wait, as after a reset
  *   -DMUTANT=7       the numbers of every chain start at 0
  *   -DMUTANT=8       a session keeps its number when its node replaces the chain
  *
