@@ -9,7 +9,8 @@ struct BackupTests {
         SecretBytes(copying: [UInt8](repeating: byte, count: 32))
     }
 
-    private let (owner, server) = (SigningKey(seed: secret(1)), SigningKey(seed: secret(2)))
+    private let owner = SigningKey(seed: secret(1))
+    private let server = SigningKey(seed: secret(2))
 
     private func file(snapshot: [UInt8]) throws -> [UInt8] {
         let key = Self.secret(3)

@@ -105,6 +105,7 @@ extension SimulatedMesh {
     mutating func execute(_ command: HostCommand, on index: Int) -> HostReport? {
         switch command {
         case .inspect: return .inspected(hosts[index].local)
+        case .adopt: return .failed(reason: "no simulated machine has a foreign datastore")
         case .found(let identity, let generation, let deadline, _):
             return found(identity, generation, deadline, on: index)
         case .extendDeadline(let deadline):

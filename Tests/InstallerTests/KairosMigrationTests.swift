@@ -47,6 +47,14 @@ final class KairosMigrationTests {
         #expect(try leftovers.remove(replacesK3s: true) == [] && exists(token))
     }
 
+    @Test("A cluster that is to be adopted keeps its data, and loses the previous provider's flags")
+    func adoption() throws {
+        try write("/oem/edgevpn-replace-cluster")
+        try write("/oem/edgevpn-adopt-cluster")
+        _ = try ProviderLeftovers(root: root).remove(replacesK3s: true)
+        #expect([unit, override, token].filter(exists) == [token])
+    }
+
     @Test("K3s is left alone if the mesh runs no cluster")
     func meshOnly() throws {
         _ = try ProviderLeftovers(root: root).remove(replacesK3s: false)

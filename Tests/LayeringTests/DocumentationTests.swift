@@ -7,7 +7,7 @@ struct DocumentationTests {
     private static let searches: KeyValuePairs<String, [String]> = [
         "kill switch": ["guides/exit-nodes"],
         "captive portal": ["guides/exit-nodes"],
-        "back up": ["guides/operate-a-cluster"],
+        "back up": ["guides/back-up-a-cluster"],
         "kubeconfig": ["guides/operate-a-cluster"],
         "upgrade K3s": ["guides/operate-a-cluster"],
         "split brain": ["guides/repair-a-cluster"],

@@ -13,7 +13,9 @@ package struct ProviderLeftovers {
     private let k3s: K3sSettings
 
     private static let suffix: String = ".provider-kairos"
-    private static let consentFile: String = "/oem/edgevpn-replace-cluster"
+    /// The operator creates one of these files to allow the previous cluster to stop.
+    private static let adoptFile: String = "/oem/edgevpn-adopt-cluster"
+    private static let replaceFile: String = "/oem/edgevpn-replace-cluster"
     /// Renamed last, so that an interrupted run is repeated.
     private static let marker: String = "/etc/systemd/system.conf.d/edgevpn-kairos.env"
 
@@ -32,11 +34,12 @@ package struct ProviderLeftovers {
     package func remove(replacesK3s: Bool) throws(CommandFailure) -> [String] {
         guard text(Self.marker) != nil else { return [] }
         let replacesK3s = replacesK3s && !k3s.isManaged
-        guard !replacesK3s || k3s.foreignFiles.isEmpty || text(Self.consentFile) != nil else {
+        let hasConsent = [Self.adoptFile, Self.replaceFile].contains { text($0) != nil }
+        guard !replacesK3s || k3s.foreignFiles.isEmpty || hasConsent else {
             throw .refused(
                 "this machine is part of a cluster that provider-kairos set up",
                 fix:
-                    "export its workloads, then create \(Self.consentFile) and reboot to join a new, empty cluster"
+                    "create \(Self.adoptFile) to keep that cluster, or \(Self.replaceFile) to join a new, empty one, and reboot"
             )
         }
         do throws(HostFailure) {
@@ -61,7 +64,10 @@ package struct ProviderLeftovers {
             ])
         }
         manager?.reload()
-        guard text(Self.consentFile) != nil else { return lines }
+        guard text(Self.adoptFile) == nil else {
+            return lines + ["K3s keeps its data; run `edgevpn-swift cluster adopt` on one server"]
+        }
+        guard text(Self.replaceFile) != nil else { return lines }
         if root.isEmpty { stopK3sWorkloads(k3s) }
         try K3sDataDirectory(path: k3s.dataDirectory).moveClusterDataAside(suffix: Self.suffix)
         return lines + ["any previous K3s data is in \(k3s.dataDirectory)/*\(Self.suffix)"]

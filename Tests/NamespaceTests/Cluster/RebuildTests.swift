@@ -136,7 +136,7 @@ extension ClusterNode {
         let output = try await host.run(
             [
                 try Lab.binary(), "lock", "job", "--api", "unix:\(directory)/api", "--", "sh", "-c",
-                "echo number $",
+                "echo number $EDGEVPN_LEASE_NUMBER",
             ],
             within: .seconds(60))
         let line = output.split(separator: "\n").first { $0.hasPrefix("number ") }

@@ -73,6 +73,16 @@ extension DeploymentRun {
         try endorse(report, on: index)
     }
 
+    /// `cluster leave` returns once the machine is no lease voter, or warns after a minute.
+    func waitForLeaseHandover(of index: Int) throws(DeploymentFailure) {
+        for _ in 0..<30
+        where model.retired.contains(index)
+            && simulation.status(of: index)?.leaseVoters.contains(id(of: index)) == true
+        {
+            try run(seconds: 2)
+        }
+    }
+
     private func endorse(_ report: DutyReport, on index: Int) throws(DeploymentFailure) {
         guard let hash = report.unendorsedHash,
             let generation = simulation.status(of: index)?.founding.generation

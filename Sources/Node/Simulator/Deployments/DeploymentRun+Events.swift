@@ -143,7 +143,9 @@ extension DeploymentRun {
         case .forget:
             try decommission(index)
             try forget(id(of: index))
-        case .clusterLeave: try leaveCluster(index)
+        case .clusterLeave:
+            try leaveCluster(index)
+            if !event.overlaps { try waitForLeaseHandover(of: index) }
         case .clusterRejoin: try leaveAndRejoinCluster(index)
         case .clusterRemove: try decommission(index)
         case .clusterRestore:

@@ -136,19 +136,16 @@ extension Recovery {
             "data: \(found.storage == "SQLite" ? "moves from SQLite to etcd" : "stays in etcd"); the present data is kept in \(found.previousData)",
             "other Nodes (\(others ?? "unknown, because the API does not respond")): each restarts with its name once its node runs with --cluster k3s",
         ]
-        if prompt.isDryRun {
-            prompt.show((["Plan:"] + plan.map { "  " + $0.printable }).joined(separator: "\n"))
-        }
         guard found.obstacles.isEmpty else {
+            if prompt.isDryRun { show(plan, risks: []) }
             throw CommandFailure.refused(
                 "this K3s cannot be adopted yet, and nothing was changed",
                 fix: found.obstacles.joined(separator: "; ").printable)
         }
-        guard !prompt.isDryRun else {
-            return AdminOutcome(notes: ["  the plan above"] + replacementRisks.map(\.line))
+        let question = "Adopt this K3s? All its pods restart."
+        if let outcome = try approve(plan, risks: replacementRisks, question: question) {
+            return outcome
         }
-        _ = try approve(
-            plan, risks: replacementRisks, question: "Adopt this K3s? All its pods restart.")
         var facts = duties.facts
         // Its clients reach it over the LAN.
         (facts.isAdopted, facts.closesPorts) = (true, false)

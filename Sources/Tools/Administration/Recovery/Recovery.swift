@@ -90,10 +90,13 @@ package struct Recovery {
     {
         let lines = plan.map { "  " + $0.printable }
         guard !prompt.isDryRun else { return AdminOutcome(notes: lines + risks.map(\.line)) }
-        if try !prompt.approve(lines, risks: risks, question: question) {
-            prompt.show((["Plan:"] + lines + risks.map(\.line)).joined(separator: "\n"))
-        }
+        if try !prompt.approve(lines, risks: risks, question: question) { show(plan, risks: risks) }
         return nil
+    }
+
+    func show(_ plan: [String], risks: [AdminRisk]) {
+        let lines = ["Plan:"] + plan.map { "  " + $0.printable } + risks.map(\.line)
+        prompt.show(lines.joined(separator: "\n"))
     }
 
     /// Waits until the cluster of `generation` works on this machine, or its first start has failed.

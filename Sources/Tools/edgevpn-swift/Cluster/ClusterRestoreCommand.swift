@@ -59,6 +59,11 @@ extension ClusterCommand {
         func run() async throws {
             let path = try file.map { try absolutePath($0, option: "FILE") }
             if let path, BackupFile.isBackup(path) {
+                guard without.isEmpty else {
+                    throw CommandFailure.usageError(
+                        "--without", "a backup replaces all servers, so none needs to be excluded",
+                        fix: "remove the flag")
+                }
                 return try await options.run {
                     try await $0.rebuild(from: path, backupKey: backupKey)
                 }
