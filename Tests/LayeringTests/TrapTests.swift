@@ -68,6 +68,8 @@ struct TrapTests {
             only: [
                 Place("ClusterHost/ClusterExecutor.swift", system),
                 Place("ClusterHost/HostFiles.swift", system),
+                Place("ClusterPlan/BackupSection.swift", own),
+                Place("Consensus/Appointment.swift", own, times: 2),
                 Place("Consensus/Ballot.swift", encoded),
                 Place(
                     "Consensus/Founding+Invariants.swift",
@@ -88,6 +90,8 @@ struct TrapTests {
                 Place(
                     "Cryptography/PacketKey.swift", "a suite is chosen only if both ends have it"),
                 Place("Cryptography/SecretBytes.swift", system, times: 3),
+                Place(
+                    "Cryptography/SecretStream.swift", "the caller reads exactly that many bytes"),
                 Place("DataPlane/EventRing.swift", own),
                 Place("DataPlane/PacketPlane.swift", own, times: 3),
                 Place("DataPlane/PacketWorker.swift", own),
@@ -126,6 +130,11 @@ struct TrapTests {
         let allowed = [
             Place(
                 "Administration/AdminSession+Members.swift", "a 32-bit count times a day at most"),
+            Place("Administration/Recovery+Founders.swift", half, times: 4),
+            Place("Administration/Recovery+Voters.swift", half),
+            Place("ClusterPlan/BackupID.swift", compared),
+            Place("Runtime/BackupStore.swift", widened),
+            Place("Consensus/Founding+Policies.swift", half),
             Place("AccessPolicy/ResolvedPolicy+Coding.swift", clamped, times: 4),
             Place("AdminLog/AdminBody.swift", "\(clamped); sums of 16-bit numbers", times: 3),
             Place("AdminLog/AdminBody+Extensions.swift", clamped),
@@ -152,7 +161,7 @@ struct TrapTests {
             Place("Consensus/LeaseManager+Voters.swift", chain, times: 2),
             Place(
                 "Consensus/LeaseManager+Voting.swift",
-                "widened, or made of a generation; " + positive, times: 3),
+                "widened, or made of a generation; " + positive, times: 2),
             Place("Consensus/LeaseVoters.swift", chain, times: 4),
             Place("DNS/DNSReader.swift", "the highest byte of four"),
             Place("DNS/NamePattern.swift", "the parser compares the two", times: 2),
@@ -200,6 +209,7 @@ struct TrapTests {
             #"\.(prefix|suffix|drop(First|Last)|remove(First|Last))\(([^()]|\([^()]*\))*(\w|\([^()]*\))\s[-*]\s"#,
             only: [
                 Place("AdminLog/AdminLogInstance.swift", "a positive constant"),
+                Place("ClusterHost/BackupSeed.swift", "a read returns at most the count"),
                 Place("Consensus/LeaseVoters.swift", lesser),
                 Place("DNS/DNSWriter.swift", lesser),
                 Place("Kademlia/RoutingTable.swift", lesser),
@@ -217,6 +227,7 @@ struct TrapTests {
             only: [
                 Place("Cryptography/AuthenticatedEncryption.swift", lesser, times: 3),
                 Place("Cryptography/BLAKE2s.swift", lesser),
+                Place("Cryptography/SecretStream.swift", lesser),
                 Place("DNS/NameTable+Reverse.swift", lesser),
                 Place("DataPlane/StandbyTable.swift", "networks and peers have their limits"),
                 Place("LinuxIO/DatagramBatch.swift", "constants"),

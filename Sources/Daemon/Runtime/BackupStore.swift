@@ -30,7 +30,8 @@ package struct BackupStore: Sendable {
     package var backups: [Backup] {
         names(endingIn: Self.suffix).compactMap { name in
             let parts = name.split(separator: "-", maxSplits: 1)
-            guard parts.count == 2, let number = UInt64(parts[0]), let id = BackupID(parts[1])
+            guard parts.count == 2, let number = UInt32(parts[0]).map({ UInt64($0) }),
+                let id = BackupID(parts[1])
             else { return nil }
             return Backup(id: id, path: "\(path)/\(name)\(Self.suffix)", number: number)
         }.sorted { $0.number < $1.number }

@@ -8,7 +8,8 @@ extension DatastoreHost {
     /// Puts the data in place, unless an earlier attempt has finished that.
     func loadData(from source: FoundingSource, _ record: HostRecord) throws(HostFailure) {
         let marker = paths.directory + "/data-loaded"
-        guard source != .empty, !fileExists(marker) else { return }
+        guard source != .empty, !fileExists(marker) || isMigrationPending(source) else { return }
+        removeFile(marker)
         if source == .existing {
             try driver.loadAdoptedData(record)
         } else if fileExists(seed.snapshot) {
@@ -19,6 +20,10 @@ extension DatastoreHost {
                 "the unpacked backup is missing; run `edgevpn-swift cluster restore` again")
         }
         try writeFile(marker, [])
+    }
+
+    func isMigrationPending(_ source: FoundingSource) -> Bool {
+        source == .existing && driver.takeover?.hasUnmigratedData == true
     }
 
     /// Deletes the Nodes that the data lists, so that their pods run elsewhere at once and their

@@ -70,6 +70,9 @@ extension DatastoreHost {
         }
         try driver.completeStart(record, until: deadline)
         service.extend(to: try waitUntilReady(record, until: deadline))
+        guard !isMigrationPending(source) else {
+            throw HostFailure("K3s did not move its SQLite data into etcd")
+        }
         try removeFormerNodes(from: source, record)
         let cluster = ClusterIdentity(
             generation: generation, caHash: try computeCAHash(record))

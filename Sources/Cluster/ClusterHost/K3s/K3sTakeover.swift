@@ -35,6 +35,10 @@ struct K3sTakeover {
 
     var isUnderWay: Bool { fileExists(marker) }
 
+    /// K3s renames the SQLite file once it has moved every key (pkg/etcd/etcd.go). After an
+    /// interruption it does not try again, and would start with a part of the data.
+    var hasUnmigratedData: Bool { fileExists(k3s.sqlite) }
+
     /// The name of this machine's Node, if that is not its name in the datastore.
     var keptNodeName: String? { try? readWord(nameFile) }
 

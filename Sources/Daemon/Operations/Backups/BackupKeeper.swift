@@ -74,8 +74,9 @@ package actor BackupKeeper: Service {
         } catch {
             guard !Task.isCancelled else { return }
             state = error.kind == .refused ? .denied : .failing
-            if "\(error)" != lastProblem { logger.warning("cannot fetch a backup: \(error)") }
-            lastProblem = "\(error)"
+            let problem = "\(error.message); \(error.fix)"
+            if problem != lastProblem { logger.warning("cannot fetch a backup: \(problem)") }
+            lastProblem = problem
             // A denied request costs the server nothing, and the grant should work at once.
             let limit =
                 state == .denied ? Self.backoffRange.lowerBound * 2 : Self.backoffRange.upperBound

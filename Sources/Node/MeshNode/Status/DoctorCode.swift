@@ -145,6 +145,12 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case clusterPending = "cluster-pending"
     case clusterLeft = "cluster-left"
     case datastoreUnmanaged = "datastore-unmanaged"
+    case backupMissing = "backup-missing"
+    case backupOld = "backup-old"
+    case backupOffSite = "backup-off-site"
+    case backupOnSite = "backup-on-site"
+    case backupDenied = "backup-denied"
+    case backupFailing = "backup-failing"
     case clusterPortsOpen = "cluster-ports-open"
     case clusterPortsClosed = "cluster-ports-closed"
 
@@ -201,9 +207,11 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             "dht"
         case .servicePublished, .serviceUnready, .servicesUnwatched, .serviceLimit: "services"
         case .clusterHealthy, .clusterRefused, .clusterPending, .clusterLeft, .datastoreUnmanaged,
-            .clusterPortsOpen,
-            .clusterPortsClosed:
+            .clusterPortsOpen, .clusterPortsClosed:
             "cluster"
+        case .backupMissing, .backupOld, .backupOffSite, .backupOnSite, .backupDenied,
+            .backupFailing:
+            "backups"
         case .otherEtcd: "etcd"
         }
     }

@@ -41,6 +41,7 @@ package struct BackupManifest: Hashable, Sendable {
         var reader = ByteReader(bytes)
         datastore = try reader.readShortText().printable
         generation = try reader.readUInt32()
+        guard generation <= Int32.max else { throw .field("generation") }
         caHash = try reader.readBytes32()
         facts = GenesisFacts(certified: try reader.readShortBytes())
         hostname = try reader.readShortText().printable

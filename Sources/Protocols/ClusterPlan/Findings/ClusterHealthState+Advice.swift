@@ -180,7 +180,11 @@ extension ClusterHealthState {
         let (configured, willing) = configuredMachines
         let able = willing.filter { online[$0]?.mayServe == true }.map(named)
         guard let founder = able.first else {
-            guard let first = (willing.first ?? configured.first).map(named) else { return nil }
+            guard let first = (willing.first ?? configured.first).map(named) else {
+                let text =
+                    "add a machine that can be a server, and run `edgevpn-swift doctor` there to rebuild the cluster"
+                return Remedy(.manual(text), condition)
+            }
             let step: Remedy.Action =
                 willing.isEmpty
                 ? .configure(.automaticRole, on: .machine(first))

@@ -116,7 +116,8 @@ extension AdminSession {
         }
         outcome.notes.append(
             "delete \(undeleted ?? "every copy of the previous key"): that key can still capture a "
-                + "new machine that starts from the token")
+                + "new machine that starts from the token; if you have cluster backups, first save a "
+                + "new one, because earlier ones need that key")
         if !trust.admins.isEmpty {
             outcome.notes.append(
                 "to replace an admin key, run `edgevpn-swift admin add FILE`")

@@ -51,8 +51,7 @@ package struct OpenedBackup {
     let adminLog: [AdminEntry]
     package let summary: BackupSummary
 
-    /// - Parameter keyFile: a key to try in addition to those of `keys`.
-    package init(path: String, keys: OwnerKeys, keyFile: String? = nil) throws {
+    package init(path: String, keys: OwnerKeys) throws {
         let fix = "nothing was changed; use another copy"
         let file: BackupFile
         do throws(HostFailure) {
@@ -61,14 +60,13 @@ package struct OpenedBackup {
             throw CommandFailure.refused(error.description, fix: fix)
         }
         header = file.header
-        let given = try keyFile.map { [try AdminKeyFile.read($0)] } ?? []
         let owner = header.owner
-        guard let key = try (given + keys.all(of: header.meshID)).first(where: { $0.id == owner })
+        guard let key = try keys.all(of: header.meshID).first(where: { $0.id == owner })
         else {
             throw CommandFailure.refused(
                 "\(path) is encrypted to the owner key \(owner.short), which was not found",
                 fix: keys.advice
-                    + "; after a change of the owner, pass the previous key with --backup-key FILE")
+                    + "; after a change of the owner, earlier backups need the previous key")
         }
         var (small, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
         do throws(BackupError) {

@@ -6,19 +6,23 @@ import ProcessSupport
 /// Finds the owner key for a recovery: in `--admin-key`, in the key store, or in an edgevpn token,
 /// from which every holder can derive it.
 package struct OwnerKeys {
-    private let file: String?
+    private var files: [String]
     private let tokens: () throws -> [NetworkToken]
 
     /// - Parameter tokens: the tokens that may be this mesh's.
     package init(file: String?, tokens: @escaping () throws -> [NetworkToken]) {
-        (self.file, self.tokens) = (file, tokens)
+        (files, self.tokens) = (file.map { [$0] } ?? [], tokens)
     }
 
-    let advice: String =
-        "pass it with --admin-key FILE, or pass an edgevpn or Kairos token with --token-file FILE"
+    package mutating func add(file: String?) { files += file.map { [$0] } ?? [] }
+
+    var advice: String {
+        (files.isEmpty ? "" : "the key in \(files.joined(separator: " and ")) is different; ")
+            + "pass the owner key with --admin-key FILE, or an edgevpn or Kairos token with --token-file FILE"
+    }
 
     func all(of meshID: [UInt8]) throws -> [AdminKey] {
-        let given = try file.map { [try AdminKeyFile.read($0)] } ?? []
+        let given = try files.map { try AdminKeyFile.read($0) }
         let derived = try tokens().filter { $0.meshID == meshID }.compactMap(\.derivedOwnerKey)
         return given.filter { $0.meshID == meshID }
             + AdminKeyStore.current.keys(of: meshID).map(\.key)

@@ -22,7 +22,8 @@ extension Recovery {
                 "\(path) is a backup of another mesh",
                 fix: "nothing was changed; start this node with the token of the backup's mesh")
         }
-        let backup = try OpenedBackup(path: path, keys: keys, keyFile: backupKey)
+        keys.add(file: backupKey)
+        let backup = try OpenedBackup(path: path, keys: keys)
         let (manifest, summary) = (backup.manifest, backup.summary)
         guard manifest.datastore == duties.datastore else {
             throw CommandFailure.refused(
@@ -30,7 +31,7 @@ extension Recovery {
                 fix: "restart the node with --cluster \(manifest.datastore)")
         }
         // A node that has met no member learns of a later owner only from the backup.
-        if summary.owner == trust.owner { _ = try ownerKey() }
+        if [trust.root, trust.owner].contains(summary.owner) { _ = try ownerKey() }
         func prepare(dryRun: Bool) -> PrepareRebuild {
             PrepareRebuild(
                 file: path, fileKey: backup.fileKey.exposedCopy(), secrets: nil, dryRun: dryRun)
@@ -43,10 +44,14 @@ extension Recovery {
             "admin log: gets the backup's \(counted(summary.adminLogEntries, "entry", "entries"))",
             "not in the backup: later changes, and the contents of volumes",
         ]
-        if let outcome = try await approve(plan, risks: originRisks(of: backup) + replacementRisks)
-        {
-            return outcome
+        var risks = try await originRisks(of: backup) + replacementRisks
+        if backupKey != nil, summary.owner == trust.owner {
+            risks.append(
+                AdminRisk(
+                    .none, "no member knows of a later owner key, so the backup's key is the owner",
+                    fix: "run `edgevpn-swift admin move` again after the rebuild"))
         }
+        if let outcome = try approve(plan, risks: risks) { return outcome }
 
         try await importAdminLog(of: backup)
         _ = try await client.ask(prepare(dryRun: false))

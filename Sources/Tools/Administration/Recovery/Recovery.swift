@@ -16,7 +16,7 @@ import ProcessSupport
 /// Nothing stops before step 3. After it, the nodes finish the work without the command.
 package struct Recovery {
     let client: APIClient
-    let keys: OwnerKeys
+    var keys: OwnerKeys
     let prompt: Prompt
     private(set) var trust: TrustModel
     private(set) var duties: DutiesModel
@@ -99,15 +99,18 @@ package struct Recovery {
         prompt.show(lines.joined(separator: "\n"))
     }
 
-    /// Waits until the cluster of `generation` works on this machine, or its first start has failed.
+    /// Waits until the cluster of `generation` works on this machine, or keeps failing.
     func waitForCluster(generation: UInt32) async throws {
         prompt.show("this machine is the founder; waiting for the cluster to start")
         let end = ContinuousClock.now + .seconds(900)
+        var lastGood = ContinuousClock.now
         while true {
             let cluster = try await client.ask(ShowCluster()).cluster
             if cluster.generation ?? 0 >= Int(generation), cluster.works { return }
             let failure = cluster.findings?.first { $0.code == "founding-failing" }
-            guard failure == nil || cluster.founder == nil, ContinuousClock.now < end else {
+            if failure == nil || cluster.founder == nil { lastGood = .now }
+            // The node reports why its previous datastore stopped until the new one has started.
+            guard ContinuousClock.now < min(end, lastGood + .seconds(120)) else {
                 throw CommandFailure.operating(
                     (failure?.text ?? "the cluster is not ready: \(cluster.reason ?? "")")
                         .printable,

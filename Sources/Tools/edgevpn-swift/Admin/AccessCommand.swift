@@ -166,15 +166,16 @@ struct AccessCommand: AsyncParsableCommand {
     struct Grant: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "grant",
-            abstract: "Let a machine manage all others, or use kubectl. Requires the admin key.",
+            abstract:
+                "Let a machine manage all others, use kubectl or fetch backups. Requires the admin key.",
             discussion:
-                "read and write replace each other, kubectl is granted separately, and none removes "
-                + "both. To limit a grant to a group, use "
+                "read and write replace each other, kubectl and backup are granted separately, and none "
+                + "removes all. To limit a grant to a group, use "
                 + "the grants section of the policy instead.")
 
         @Argument(help: "The machine's hostname, DNS name, address or node ID.")
         var machine: String
-        @Argument(help: "Any of read, write and kubectl, or none.")
+        @Argument(help: "Any of read, write, kubectl and backup, or none.")
         var access: [String]
         @Flag(help: "Remove the kinds of access that you do not list.")
         var replace = false

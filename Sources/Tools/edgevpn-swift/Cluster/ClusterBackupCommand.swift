@@ -30,8 +30,7 @@ extension ClusterCommand {
 
             func run() async throws {
                 let saved = try await node.client(timeout: .seconds(630))
-                    .saveBackup(
-                        to: try absolutePath(file, option: "FILE"), isRemote: node.on != nil)
+                    .saveBackup(to: file, isRemote: node.on != nil)
                 try output.show(saved) { saved.path }
             }
         }
@@ -49,7 +48,8 @@ extension ClusterCommand {
             @OptionGroup var output: OutputOptions
 
             func run() async throws {
-                let summary = try OpenedBackup(path: file, keys: key.keys).summary
+                let path = try absolutePath(file, option: "FILE")
+                let summary = try OpenedBackup(path: path, keys: key.keys).summary
                 try output.show(summary) { summary.text }
             }
         }

@@ -41,15 +41,15 @@ class Agent:
                 time.sleep(2)
         self.check_families(bundle["config"])
         # K3s v1.34 pkg/agent/config/config.go: the files, which exist only once a server accepted it.
-        write(self.root + "/kubelet.key", bundle["key"])
-        write(self.root + "/kubelet.crt", bundle["certificate"])
+        write(self.root + "/client-kubelet.key", bundle["key"])
+        write(self.root + "/client-kubelet.crt", bundle["certificate"])
         write(self.root + "/server-ca.crt", ca)
         write(self.root + "/kubelet.kubeconfig", kubeconfig(
             "https://127.0.0.1:6444", ca.encode(), bundle["certificate"].encode(),
             bundle["key"].encode()))
         balancer.learn(bundle["servers"])
         remote = Remote("https://127.0.0.1:6444", ca, certificate=(
-            self.root + "/kubelet.crt", self.root + "/kubelet.key"), limit=5)
+            self.root + "/client-kubelet.crt", self.root + "/client-kubelet.key"), limit=5)
         node = Remote("https://127.0.0.1:6444", ca, self.token.header, limit=5)
         # A kubelet registers once; a Node that is deleted then stays deleted until the next start.
         path = "/api/v1/nodes/" + self.options.node_name

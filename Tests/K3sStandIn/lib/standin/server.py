@@ -63,6 +63,10 @@ class Server:
             name = self.member_name(etcd)
             say("Managed etcd cluster initializing")
             etcd.start(name, "%s=https://%s:2380" % (name, options.node_ip), "new")
+            # Only a new etcd gets the data: K3s v1.34 pkg/etcd/etcd.go (`newCluster`).
+            if os.path.exists(self.sqlite):
+                etcd.wait(3600)
+                SQLite(self.sqlite).migrate(etcd)
             self.store = etcd
         else:
             self.token_secrets(mint=True)
@@ -144,8 +148,6 @@ class Server:
         API(self)
         if self.store is etcd:
             etcd.wait(3600)
-            if os.path.exists(self.sqlite):
-                SQLite(self.sqlite).migrate(etcd)
         self.keep_bootstrap()
         # Kubernetes puts the authority into every namespace.
         self.store.put(MAPS + "kube-root-ca.crt", json.dumps({
