@@ -9,6 +9,9 @@ import Testing
 /// The local steps of `cluster restore`, with a shell script in place of K3s.
 @Suite("K3s restore", .needsDatastorePrograms)
 struct RestoreHostTests {
+    /// What K3s prints at the end of a reset.
+    private static let confirmation: String = "echo restart without --cluster-reset flag now"
+
     private final class Machine {
         let scratch = ScratchDirectory()
         let authority = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
@@ -157,6 +160,7 @@ struct RestoreHostTests {
                 cat "$3" "$3".d/* >$D/../configuration
                 mv $D/etcd $D/etcd-old-1 && mkdir -p $D/etcd/member/wal && echo new >$D/etcd/member/wal/0
                 touch $D/reset-flag
+                \(Self.confirmation)
                 """)
         write(machine.databases + "/reset-flag", "")
         try machine.restore.reset(to: "/mnt/usb/snapshot 1", number: 1)
@@ -182,10 +186,19 @@ struct RestoreHostTests {
             script: """
                 [ "$2" = --help ] && echo "   \(option) value" && exit
                 cat "$3".d/* >$D/configuration
+                \(Self.confirmation)
                 """)
         try machine.restore.reset(to: nil, number: 1)
         let configuration = machine.text(machine.databases + "/configuration")
         #expect(configuration.contains("snapshot-count=") == (option == "--etcd-arg"))
+    }
+
+    @Test("A reset fails if K3s exits with status 0 before it is complete, as after SIGTERM")
+    func interruptedResetFails() {
+        let machine = Machine(script: "exit 0")
+        let problem = machine.problem { try machine.restore.reset(to: nil, number: 1) }
+        #expect(problem.contains("before the reset was complete"))
+        #expect(machine.text(machine.databases + "/etcd/member/wal/0") == "old")
     }
 
     @Test("A failed reset restores the previous data", arguments: [true, false])

@@ -32,8 +32,10 @@ struct AdviceTests {
     @Test("A command that some cluster types reject is suggested only where the type is known")
     func clusterTypes() throws {
         let restricted: [String: Set<String>] = [
-            // HealthTests covers the findings. The other two run only during a restore.
-            "cluster restore": ["Remedy+Text", "RestoreCoordinator", "RestoreRun"],
+            // HealthTests covers the findings. The others run only during a restore.
+            "cluster restore": [
+                "Remedy+Text", "RestoreCoordinator", "RestoreRun", "DatastoreHost+Rebuilding",
+            ],
             // Only K3s reports a version.
             "cluster upgrade": ["MaintenanceReport", "UpgradeCoordinator"],
             "cluster env": ["KubectlCredentials"], "cluster kubeconfig": [], "cluster snapshot": [],

@@ -133,6 +133,19 @@ extension DocumentedRoute {
                     + "accepts a snapshot of another etcd cluster."),
             Self(ShowRestore.self, "getRestore", "Get the progress of a restore"),
             Self(
+                SaveBackup.self, "saveBackup", "Write an encrypted backup",
+                "A server returns an existing backup if it is at most `maxAgeSeconds` old. Any "
+                    + "other machine returns its newest copy."),
+            Self(
+                ReadBackup.self, "readBackup", "Read a part of an encrypted backup",
+                "Returns up to 128 KiB from `offset`, and the size of the whole file."),
+            Self(
+                PrepareRebuild.self, "prepareRebuild", "Verify and unpack the data for a rebuild",
+                "Stops nothing. `file` is an absolute path on the node's machine. A backup needs "
+                    + "`fileKeyBase64`, and a Kubernetes snapshot needs `secrets`."),
+            Self(PlanAdoption.self, "planAdoption", "Examine a K3s that no node manages"),
+            Self(ShowDuties.self, "getDuties", "Get the cluster's duties that depend on machines"),
+            Self(
                 UpgradeCluster.self, "startUpgrade", "Start upgrading K3s on all machines",
                 "`file` is the absolute path of the new binary on every machine. `anyVersion` "
                     + "allows a version change that Kubernetes does not support."),
