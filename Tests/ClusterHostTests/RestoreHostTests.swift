@@ -170,7 +170,7 @@ struct RestoreHostTests {
         #expect(words.hasSuffix(" --etcd-s3=false\n"), "K3s would look for the file in S3")
         #expect(
             machine.text(machine.databases + "/../configuration")
-                == "debug: true\ntoken-file: '/t'\n")
+                == "debug: true\ntoken-file: '/t'\nlog: []\n")
         #expect(machine.text(machine.databases + "/etcd/member/wal/0") == "new\n")
         machine.restore.commit()
         #expect(access(machine.cluster + "/reset", F_OK) != 0)

@@ -3,7 +3,7 @@ import MeshBase
 /// Writes the unprintable characters that JSON allows in a string as `\uXXXX`: DEL, C1 controls,
 /// line separators and bidirectional controls. The values stay the same.
 package func escapingUnprintableCharacters(inJSON json: [UInt8]) -> [UInt8] {
-    guard json.contains(where: { $0 >= 0x7F }) else { return json }
+    guard hasByte(in: json, from: 0x7F, through: 0xFF) else { return json }
     var result = String.UnicodeScalarView()
     for scalar in String(decoding: json, as: UTF8.self).unicodeScalars {
         if scalar.value < 0x7F || scalar.isPrintable {
@@ -20,6 +20,7 @@ package func escapingUnprintableCharacters(inJSON json: [UInt8]) -> [UInt8] {
 /// Replaces every string in the output of ``encodeJSON(_:pretty:)`` with its printable form.
 package func withPrintableStrings(inJSON json: [UInt8]) -> [UInt8] {
     let backslash = UInt8(ascii: "\\")
+    guard hasByte(in: json, from: backslash, through: backslash) else { return json }
     var result: [UInt8] = []
     var rest = json[...]
     while let start = rest.firstIndex(of: backslash) {
@@ -42,4 +43,12 @@ private func character(of escape: ArraySlice<UInt8>) -> Unicode.Scalar? {
         "b": "\u{8}", "f": "\u{C}", "n": "\n", "r": "\r", "t": "\t",
     ]
     return short[text] ?? UInt32(text.dropFirst(), radix: 16).flatMap { Unicode.Scalar($0) }
+}
+
+/// This module does not specialize generics, so `contains(where:)` is too slow for a backup.
+private func hasByte(in json: [UInt8], from low: UInt8, through high: UInt8) -> Bool {
+    json.withUnsafeBytes { bytes in
+        for byte in bytes where byte >= low && byte <= high { return true }
+        return false
+    }
 }

@@ -33,6 +33,10 @@ import Testing
             try server.start()
             try new.start(["--role", "agent"])
             try await cluster.settle([server, new], servers: 1, agents: 1, within: .seconds(120))
+            server.killAllProcesses()
+            try await server.daemon?.end(within: .seconds(5))
+            try server.start()
+            try await server.waitForK3sAPI()
             let names = try await server.kubernetesNodes().keys
             #expect(names.count == 2 && names.contains("shop"))
             #expect(server.text(of: "\(data)/tls/server-ca.crt") == authority)

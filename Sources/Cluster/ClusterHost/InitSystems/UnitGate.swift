@@ -75,8 +75,9 @@ package enum UnitGate {
                     K3sServerCA(authority).hash(record) == certified
                 else { return .refused("the CA on this machine does not match the certified CA") }
                 // K3s would overwrite a token that was rotated since the node's last probe.
-                _ = try? K3sServerToken(k3s: k3s, directory: directory).adoptNewest(
-                    isStarting: true)
+                let token = K3sServerToken(k3s: k3s, directory: directory)
+                _ = try? token.adoptNewest(isStarting: true)
+                token.backdatePasswordFile()
             }
             return .allowed("this machine is a member of the certified cluster")
         }

@@ -273,6 +273,7 @@ final class K3sDriver: TokenDriver {
         dropIn.isDualStack = cluster.usesIPv6
         if isServer {
             agentSettings.removeLateDropIn()
+            serverToken.backdatePasswordFile()
             // An adopted server may have joined its cluster with this key.
             if dropIn.isFounding, dropIn.nodeName != nil { dropIn.cancelledKeys = ["server"] }
             dropIn.agentTokenFile = agentSecretFile

@@ -70,6 +70,14 @@ final class K3sServerToken {
         return true
     }
 
+    /// Lets K3s start although its agent token is not the one in the datastore, as after an
+    /// adoption. K3s exits if its password file differs from the datastore's and is newer. It
+    /// replaces an older one, and then applies the configured tokens again
+    /// (`ReconcileBootstrapData` in pkg/cluster/bootstrap.go).
+    func backdatePasswordFile() {
+        _ = utimes(k3s.serverDirectory + "/cred/passwd", [timeval(), timeval()])
+    }
+
     /// Whether a snapshot was taken before the token was rotated.
     func isOutdated(snapshot: String) -> Bool {
         rotated.map { creationRevisions(of: [$0], in: snapshot).isEmpty } ?? false

@@ -2,6 +2,7 @@ import AdminLog
 import ClusterHost
 import ClusterPlan
 import Cryptography
+import FoundationEssentials
 import HTTPAPI
 import LinuxIO
 import MeshBase
@@ -84,7 +85,7 @@ package struct ReadBackup: NodeOperation, Codable {
         let (bytes, size) = try await store.perform {
             try $0.read(backup.path, at: offset, count: Self.partSize)
         }
-        return Answer(sizeBytes: size, dataBase64: bytes.base64)
+        return Answer(sizeBytes: size, dataBase64: Data(bytes).base64EncodedString())
     }
 }
 

@@ -95,6 +95,19 @@ class Server:
         agent = self.options.secret("agent-token")
         self.agent_token = Token(agent, "node").password if agent else self.server_token
 
+    def reconcile_passwords(self):
+        """K3s v1.34 pkg/cluster/bootstrap.go (`ReconcileBootstrapData`), and then
+        pkg/daemons/control/deps/deps.go (`genUsers`). Only the agent token is compared."""
+        path = self.root + "/cred/passwd"
+        digest = hashlib.sha256(self.agent_token.encode()).hexdigest()
+        if self.store.get("/passwd") is None:
+            self.store.put("/passwd", json.dumps([digest, time.time()]))
+        stored, saved_at = json.loads(self.store.get("/passwd"))
+        if (os.path.exists(path) and read(path).decode() != stored
+                and os.path.getmtime(path) > saved_at):
+            raise Failure(path + " newer than datastore and could cause a cluster outage")
+        write(path, digest)
+
     def join(self, etcd, url):
         """K3s v1.34 pkg/cluster/bootstrap.go (`compareConfig`), pkg/etcd/etcd.go (`join`)"""
         self.token_secrets()
@@ -149,6 +162,7 @@ class Server:
         if self.store is etcd:
             etcd.wait(3600)
         self.keep_bootstrap()
+        self.reconcile_passwords()
         # Kubernetes puts the authority into every namespace.
         self.store.put(MAPS + "kube-root-ca.crt", json.dumps({
             "metadata": {"name": "kube-root-ca.crt", "namespace": "kube-system"},
