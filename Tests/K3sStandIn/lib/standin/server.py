@@ -200,7 +200,14 @@ class Server:
         agent = "K10%s::node:%s\n" % (digest, self.agent_token)
         write(self.root + "/token", server)
         write(self.root + "/node-token", server)
-        write(self.root + "/agent-token", agent if self.options.secret("agent-token") else server)
+        # Without an agent token, that file is a link: K3s v1.34 pkg/server/server.go, `printTokens`.
+        agent_file = self.root + "/agent-token"
+        if os.path.lexists(agent_file):
+            os.remove(agent_file)
+        if self.options.secret("agent-token"):
+            write(agent_file, agent)
+        else:
+            os.symlink(self.root + "/token", agent_file)
         key, certificate = issue(
             self.tls + "/client-ca", "/O=system:masters/CN=system:admin")
         write(self.options.kubeconfig, kubeconfig(
