@@ -102,7 +102,7 @@ struct SimulatedOperator {
         let preloads = commandPrefix.contains { $0.hasPrefix("LD_PRELOAD=") }
         let programs = URL(filePath: try preloads ? Lab.dynamicBinary() : Lab.binary())
             .deletingLastPathComponent().path
-        let path = "PATH=\(host.lab.directory)/bin:\(LabProcess.path):\(programs)"
+        let path = "PATH=\(host.lab.directory)/bin:\(programs):\(LabProcess.path)"
         return commandPrefix + ["env", path] + settings.map { "\($0.key)=\($0.value)" } + command
     }
 }
