@@ -12,6 +12,9 @@ private struct Network {
     var delay = Duration.milliseconds(50)...Duration.milliseconds(50)
     /// Sites that ignore every frame, as released nodes do.
     var deaf: Set<Int> = []
+    /// The time that each byte takes on a link that all sites share.
+    var byteTime: Duration = .zero
+    private var linkFreeAt: BootInstant = .zero
     var nonMembers: Set<Int> = []
     private(set) var now = BootInstant.zero
     private(set) var frames = 0
@@ -40,7 +43,8 @@ private struct Network {
             frames += 1
             let roll = Double.random(in: 0..<1, using: &random)
             for _ in 0..<(roll < loss ? 0 : roll < 2 * loss ? 2 : 1) {
-                let at = now + random.duration(in: delay)
+                linkFreeAt = max(linkFreeAt, now) + byteTime * body.count
+                let at = linkFreeAt + random.duration(in: delay)
                 let position = queue.firstIndex { $0.at <= at } ?? queue.count
                 queue.insert((at, from, try #require(numbers[peer]), body), at: position)
             }
@@ -51,10 +55,10 @@ private struct Network {
 
     /// Runs until no frame is in flight and no timer is set, and returns how long that took.
     @discardableResult
-    mutating func settle() throws -> Duration {
+    mutating func settle(within limit: Duration = .seconds(86_400)) throws -> Duration {
         let (start, budget) = (now, frames + 20_000)
         for index in sites.indices { try flush(index) }
-        while let next = deadlines.reduce(queue.last?.at, earlier) {
+        while let next = deadlines.reduce(queue.last?.at, earlier), next - start < limit {
             try #require(frames < budget, "the exchange does not end")
             now = next
             if let index = deadlines.firstIndex(of: next) {
@@ -132,6 +136,39 @@ struct SyncTests {
         #expect(network.sites[1].state.closings[.token]?.count == 4_096)
         #expect(network.sites[1].file == network.sites[0].file)
         #expect(network.sites[1].log.isSynchronized(with: network.ids[0]))
+    }
+
+    @Test("A pull of 2,000 entries takes fewer than 30 round trips")
+    func manyEntries() throws {
+        var network = Network([Site(), Site()])
+        network.delay = .milliseconds(75)...(.milliseconds(75))
+        network.sites[0].merge(try (0..<2_000).map { try sign(.admit([]), by: root, second: $0) })
+        network.connect(0, 1)
+        #expect(try network.settle() < .milliseconds(150) * 30)
+        #expect(network.agrees)
+    }
+
+    @Test("A pull that no session is long enough for completes, although the log keeps changing")
+    func interruptedPull() throws {
+        var network = Network([Site(), Site()])
+        try network.sites[0].run { try $0.setPolicy(Array(repeating: 1, count: 500_000)) }
+        for round in 0..<10 {
+            try network.sites[0].run { try $0.admit([node("\(round)")]) }
+            network.connect(0, 1)
+            try network.settle(within: .milliseconds(450))
+            network.sites[1].log.disconnect(network.ids[0])
+        }
+        #expect(network.agrees)
+    }
+
+    @Test("Retries do not congest a link of 32 kbit/s")
+    func slowLink() throws {
+        var network = Network([Site(), Site()])
+        network.byteTime = .microseconds(250)
+        try network.sites[0].run { try $0.setPolicy(Array(repeating: 1, count: 300_000)) }
+        network.connect(0, 1)
+        #expect(try network.settle() < network.byteTime * 400_000)
+        #expect(network.agrees)
     }
 
     @Test("One more entry costs a few frames, whatever the size of the log")

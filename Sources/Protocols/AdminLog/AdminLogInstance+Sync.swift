@@ -29,6 +29,8 @@ extension AdminLogInstance {
     static let batchSize = 2_097_152
     /// The bytes that all pulls may hold. A limit on their number would let slow peers block them.
     static let bufferSize = 33_554_432
+    /// As many as a joining node has sessions.
+    private static let suspendedLimit = 4
     /// Each peer is served at most 1,000 chunks a second, after a burst of 1,024.
     private static let chunkInterval = Duration.milliseconds(1)
     private static let chunkBurst = 1_024
@@ -46,6 +48,7 @@ extension AdminLogInstance {
     }
 
     package mutating func disconnect(_ peer: NodeID) {
+        suspendPull(from: peer)
         peers[peer] = nil
     }
 
@@ -96,6 +99,7 @@ extension AdminLogInstance {
             for part in parts { serve(part, to: peer, at: now, into: &actions) }
         case .chunk(let part, let size, let bytes):
             guard peers[peer]?.pull?.receive(part, objectSize: size, bytes: bytes) == true else {
+                peers[peer]?.pull?.receiveDuplicate(part, at: now)
                 return
             }
             continuePull(from: peer, at: now, into: &actions)
@@ -123,9 +127,10 @@ extension AdminLogInstance {
                 }
             }
             if let pull = peer.pull, pull.retransmission.deadline <= now {
-                if peers[node]?.pull?.retransmission.retry(at: now) == true {
-                    send(.request(pull.requested), to: node, into: &actions)
+                if peers[node]?.pull?.retry(at: now) == true {
+                    for request in pull.requests { send(request, to: node, into: &actions) }
                 } else {
+                    suspendPull(from: node)
                     abortPull(from: node)
                 }
             }
@@ -155,6 +160,13 @@ extension AdminLogInstance {
         if isSynchronized, !peer.isSynchronized { actions.append(.synchronized(node)) }
         if digests.local == digests.remote { peers[node]?.pull = nil }
         guard !isSynchronized, peer.pull == nil else { return }
+        if let index = suspendedPulls.firstIndex(where: { $0.peer == node }) {
+            var pull = suspendedPulls.remove(at: index).pull
+            pull.restartTimer(at: now)
+            peers[node]?.pull = pull
+            for request in pull.requests { send(request, to: node, into: &actions) }
+            return
+        }
         let recent = theirs.recent.filter { replica.stored[$0] == nil }
         let triesRecent =
             peer.triedRecent != theirs.digest && !recent.isEmpty && !state.entries.isEmpty
@@ -166,15 +178,15 @@ extension AdminLogInstance {
     private mutating func continuePull(
         from peer: NodeID, at now: BootInstant, into actions: inout [AdminLogAction]
     ) {
-        peers[peer]?.pull?.retransmission = Retransmission(at: now)
+        peers[peer]?.pull?.restartTimer(at: now)
         guard peers[peer]?.pull?.requested.isEmpty == true, var pull = peers[peer]?.pull.take()
         else { return }
-        pull.advance { replica.stored[$0] != nil }
+        pull.advance(at: now) { replica.stored[$0] != nil }
         let isComplete = pull.requested.isEmpty
         let entries = isComplete || pull.entryBytes >= Self.batchSize ? pull.takeEntries() : []
         if !isComplete {
             peers[peer]?.pull = pull
-            send(.request(pull.requested), to: peer, into: &actions)
+            for request in pull.requests { send(request, to: peer, into: &actions) }
             enforceBufferSize()
         } else if pull.isFull {
             peers[peer]?.settled = pull.digests
@@ -191,6 +203,13 @@ extension AdminLogInstance {
         guard sizes.reduce(0, { $0 + $1.0 }) > Self.bufferSize, let largest = sizes.max(by: <)
         else { return }
         abortPull(from: largest.1)
+    }
+
+    /// Keeps a pull for the next session with the same peer. An index cannot be verified, so another
+    /// peer must not continue it.
+    private mutating func suspendPull(from peer: NodeID) {
+        guard let pull = peers[peer]?.pull, pull.size > 0 else { return }
+        suspendedPulls = (suspendedPulls + [(peer, pull)]).suffix(Self.suspendedLimit)
     }
 
     /// Drops a pull until the peer sends its next summary.

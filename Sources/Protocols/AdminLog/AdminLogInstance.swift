@@ -10,6 +10,8 @@ import MeshBase
 package struct AdminLogInstance: Sendable {
     private(set) var replica: AdminReplica
     var peers: [NodeID: Peer] = [:]
+    /// The pulls that were interrupted since the log last changed, oldest first.
+    var suspendedPulls: [(peer: NodeID, pull: AdminLogPull)] = []
     /// The latest secret that was current, with its hash.
     private var secret: (bytes: SecretBytes, hash: Bytes32)?
     /// The hashes that the latest changes added, oldest first.
@@ -125,6 +127,7 @@ package struct AdminLogInstance: Sendable {
         if !result.added.isEmpty { index = nil }
         if state.digest != formerDigest {
             pastDigests = pastDigests.suffix(Self.pastDigestLimit - 1) + [formerDigest]
+            suspendedPulls = []
             recentChanges.append(result.added)
             // Whole changes are dropped, so that a peer never pulls half of a command.
             while recentChanges.joined().count > AdminLogMessage.recentLimit {

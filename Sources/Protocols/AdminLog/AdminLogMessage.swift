@@ -30,7 +30,7 @@ package enum AdminLogMessage: Sendable {
     /// Fits in a control frame of 1,200 bytes with its header.
     static let chunkSize = 1_152
     /// The chunks that one request may ask for, which limits a burst to 19 KB.
-    static let window = 16
+    static let partLimit = 16
     /// As many hashes as fit in a summary's frame.
     static let recentLimit = 32
     static let objectSizeLimit = 32 * AdminLimits.entryCount
@@ -102,7 +102,7 @@ package enum AdminLogMessage: Sendable {
             self = .acknowledge(round: try reader.readUInt32(), try readSummary())
         case 3:
             let count = try reader.readByte()
-            guard count <= Self.window else { throw .field("number of parts") }
+            guard count <= Self.partLimit else { throw .field("number of parts") }
             var parts: [Part] = []
             for _ in 0..<count { parts.append(try readPart()) }
             self = .request(parts)

@@ -5,19 +5,21 @@ import MeshBase
 struct Retransmission: Sendable {
     private(set) var deadline: BootInstant
     private var attempts = 0
+    private let firstDelay: Duration
 
-    private static let firstDelay = Duration.milliseconds(250)
+    static let usualDelay: Duration = .milliseconds(250)
     private static let longestDelay = Duration.seconds(16)
     private static let attemptLimit = 12
 
-    init(at now: BootInstant) {
-        deadline = now + Self.firstDelay
+    init(at now: BootInstant, firstDelay: Duration = usualDelay) {
+        self.firstDelay = firstDelay
+        deadline = now + firstDelay
     }
 
     /// Schedules the next attempt. Returns `false` if none is left.
     mutating func retry(at now: BootInstant) -> Bool {
         attempts += 1
-        deadline = now + min(Self.firstDelay * (1 << (attempts * 2 / 3)), Self.longestDelay)
+        deadline = now + min(firstDelay * (1 << (attempts * 2 / 3)), Self.longestDelay)
         return attempts <= Self.attemptLimit
     }
 }
@@ -38,13 +40,31 @@ struct AdminLogPull: Sendable {
     let digests: DigestPair
     /// Whether the pull covers the peer's whole index rather than its recent entries.
     let isFull: Bool
-    var retransmission: Retransmission
+    private(set) var retransmission: Retransmission
     private(set) var requested: [Part] = []
     /// The objects still to download, the next one last.
     private var wanted: [Bytes32]
     private var downloads: [Download] = []
     private var entries: [AdminEntry] = []
     private(set) var entryBytes = 0
+    /// How many chunks the next window has.
+    private var window: Int = AdminLogMessage.partLimit
+    /// When the current window was requested, unless it is short or was requested twice.
+    private var windowStart: BootInstant?
+    /// The latest chunks that were requested twice.
+    private var repeated: [Part] = []
+    /// How long a pause counts as a loss.
+    private var lossDelay: Duration = Retransmission.usualDelay
+
+    /// Nearly reaches a peer's rate limit at a round trip of 150 ms.
+    private static let windowLimit: Int = 128
+    /// At 64 kbit/s, more chunks would delay the path probes behind them until they time out.
+    private static let smallestWindow: Int = 4
+    /// A window grows only if it arrived within this time, which keeps the queue of a slow link short.
+    private static let windowTime: Duration = .milliseconds(500)
+
+    /// The time of two chunks at 10 kbit/s.
+    private static let lossDelayLimit: Duration = .seconds(2)
 
     /// - Parameter recent: The entries to download, or `nil` for all that the index lists.
     init(_ digests: DigestPair, recent: [Bytes32]?, at now: BootInstant) {
@@ -62,10 +82,15 @@ struct AdminLogPull: Sendable {
     }
 
     /// Fills ``requested`` with the next window. It stays empty when the pull is complete.
-    mutating func advance(skipping isStored: (Bytes32) -> Bool) {
+    mutating func advance(at now: BootInstant, skipping isStored: (Bytes32) -> Bool) {
+        if let elapsed = windowStart.map({ now - $0 }) {
+            if elapsed < Self.windowTime { window = min(2 * window, Self.windowLimit) }
+            if elapsed > Self.windowTime * 2 { window = max(window / 2, Self.smallestWindow) }
+        }
+        defer { windowStart = requested.count == window ? now : nil }
         downloads.removeAll { isStored($0.object) }
         for index in downloads.indices {
-            while requested.count < AdminLogMessage.window, let size = downloads[index].size,
+            while requested.count < window, let size = downloads[index].size,
                 AdminLogMessage.range(ofChunk: downloads[index].next, objectSize: size) != nil
             {
                 requested.append(
@@ -73,12 +98,40 @@ struct AdminLogPull: Sendable {
                 downloads[index].next += 1
             }
         }
-        while requested.count < AdminLogMessage.window, let object = wanted.popLast() {
+        while requested.count < window, let object = wanted.popLast() {
             guard !isStored(object), !downloads.contains(where: { $0.object == object }) else {
                 continue
             }
             downloads.append(Download(object: object, next: 1))
             requested.append(Part(object: object, number: 0))
+        }
+    }
+
+    mutating func restartTimer(at now: BootInstant) {
+        retransmission = Retransmission(at: now, firstDelay: lossDelay)
+    }
+
+    /// Prepares to repeat ``requests``. Returns `false` if no attempt is left.
+    mutating func retry(at now: BootInstant) -> Bool {
+        // A loss need not mean that the link is slow.
+        if window > AdminLogMessage.partLimit { window /= 2 }
+        windowStart = nil
+        repeated = (repeated + requested).suffix(Self.windowLimit)
+        return retransmission.retry(at: now)
+    }
+
+    /// A chunk that arrives twice was queued and not lost. More retries would only lengthen that queue.
+    mutating func receiveDuplicate(_ part: Part, at now: BootInstant) {
+        guard let index = repeated.firstIndex(of: part) else { return }
+        repeated.remove(at: index)
+        lossDelay = min(lossDelay * 2, Self.lossDelayLimit)
+        restartTimer(at: now)
+    }
+
+    /// The messages that request the outstanding chunks.
+    var requests: [AdminLogMessage] {
+        stride(from: 0, to: requested.count, by: AdminLogMessage.partLimit).map {
+            .request(Array(requested[$0...].prefix(AdminLogMessage.partLimit)))
         }
     }
 

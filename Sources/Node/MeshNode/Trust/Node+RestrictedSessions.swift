@@ -20,7 +20,7 @@ extension Node {
 
     mutating func receiveRestricted(_ payload: [UInt8], from key: StaticPublicKey) {
         if let peer = restricted.tunnels[key]?.certificate.nodeID,
-            let message = restricted.logMessage(in: payload)
+            let message = restricted.receive(payload, from: key, at: context.now.boot)
         {
             trust.update(&context) {
                 $0.receive(message, from: peer, isMember: false, at: $1.boot, into: &$2)

@@ -10,7 +10,8 @@ struct RestrictedSessions: Sendable {
     struct Tunnel: Sendable {
         let certificate: MembershipCertificate
         let welcome: RejectedContact
-        let endsAt: BootInstant
+        let openedAt: BootInstant
+        var endsAt: BootInstant
         var sending: TransportSession?
         var sessions: [TransportSession] = []
 
@@ -28,8 +29,11 @@ struct RestrictedSessions: Sendable {
 
     /// One honest peer is enough. The others keep slow peers from blocking it.
     static let limit = 4
-    /// A longer pull continues in the next session, because its batches are stored.
     static let lifetime = Duration.seconds(30)
+    /// Each chunk extends a session by its time at 20 kbit/s.
+    private static let chunkTime: Duration = .milliseconds(500)
+    /// Frees the slot of a peer that sends useless chunks. A longer pull continues in the next session.
+    private static let longestLifetime: Duration = .seconds(300)
     static let openingInterval = Duration.seconds(1)
     static let openingBurst = 8
 
@@ -95,7 +99,7 @@ extension RestrictedSessions {
             return false
         }
         tunnels[key] = Tunnel(
-            certificate: certificate, welcome: welcome, endsAt: now + Self.lifetime)
+            certificate: certificate, welcome: welcome, openedAt: now, endsAt: now + Self.lifetime)
         return true
     }
 
@@ -142,11 +146,18 @@ extension RestrictedSessions {
     }
 
     /// Returns the admin log message in a frame, or `nil` if a restricted session may not carry it.
-    func logMessage(in payload: [UInt8]) -> [UInt8]? {
+    mutating func receive(_ payload: [UInt8], from key: StaticPublicKey, at now: BootInstant)
+        -> [UInt8]?
+    {
         guard let frame = try? ControlFrame(decoding: payload), frame.kind == .adminLog,
             let message = try? AdminLogMessage(decoding: frame.body)
         else { return nil }
         if case .request = message { return nil }
+        if case .chunk = message, let tunnel = tunnels[key] {
+            tunnels[key]?.endsAt = min(
+                tunnel.endsAt + Self.chunkTime, now + Self.lifetime,
+                tunnel.openedAt + Self.longestLifetime)
+        }
         return frame.body
     }
 
