@@ -172,6 +172,8 @@ struct TokenCommandTests {
             try content.dropLast(7).write(to: file)
             try FileManager.default.setAttributes(
                 [.posixPermissions: 0o600], ofItemAtPath: file.path)
+            #expect(try Program.run(["id", "--state-dir", state]).output == first.output)
+            try FileManager.default.removeItem(atPath: file.path + ".copy")
             let damaged = try Program.run(["id", "--state-dir", state])
             #expect(damaged.code == 1 && damaged.output.isEmpty)
             #expect(try Data(contentsOf: file) == content.dropLast(7), "it is left as it is")

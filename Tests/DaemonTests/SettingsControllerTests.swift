@@ -158,7 +158,7 @@ struct SettingsControllerTests {
         #expect(try loader.changeStored(OptionChange(unset: ["relay"]))?.notes.count == 1)
         try machine.write("node.d/a.yaml", "")
 
-        try machine.write("state/options", "damaged")
+        for name in ["options", "options.copy"] { try machine.write("state/\(name)", "damaged") }
         let error = await #expect(throws: CommandFailure.self) { try await loader.prepareStart() }
         #expect(error?.description.contains("unset --all") == true)
         _ = try loader.changeStored(OptionChange(unsetAll: true))

@@ -61,7 +61,20 @@ final class AdminLogStoreTests {
         }
     }
 
-    @Test("An interrupted append is dropped, and any other damage stops the node")
+    @Test("Damage to the log or to its copy loses no revocation", arguments: FileDamage.allCases)
+    func repair(damage: FileDamage) throws {
+        do {
+            let (store, restored) = try open()
+            var log = restored
+            for _ in 0..<3 { try revoke(in: &log, store) }
+        }
+        for name in ["admin-log", "admin-log.copy", "admin-log"] {
+            try damage.apply(to: "\(path)/\(name)")
+            #expect(try open().log.state.revoked.count == 3)
+        }
+    }
+
+    @Test("Without a copy, an interrupted append is dropped, and any other damage stops the node")
     func damage() throws {
         let file = URL(fileURLWithPath: path + "/admin-log")
         do {
@@ -69,6 +82,7 @@ final class AdminLogStoreTests {
             var log = restored
             for _ in 0..<2 { try revoke(in: &log, store) }
         }
+        try FileDamage.removal.apply(to: file.path + ".copy")
         try Data(contentsOf: file).dropLast(20).write(to: file)
         do {
             let (store, restored) = try open()
@@ -80,6 +94,7 @@ final class AdminLogStoreTests {
 
         var bytes = try Data(contentsOf: file)
         bytes[150] ^= 1
+        try FileDamage.removal.apply(to: file.path + ".copy")
         for damaged in [bytes, Data()] {
             try damaged.write(to: file)
             let error = #expect(throws: StorageError.self) { _ = try self.open() }

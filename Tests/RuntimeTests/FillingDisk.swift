@@ -1,3 +1,4 @@
+import Glibc
 import Storage
 import Synchronization
 
@@ -10,6 +11,9 @@ final class FillingDisk: FileSystem {
         case inPlaceOnly
         /// No space at all, as on a full copy-on-write file system.
         case none
+        case readOnly
+        /// Writes wait until the room changes.
+        case stalled
     }
 
     private let real = LinuxFileSystem()
@@ -21,6 +25,7 @@ final class FillingDisk: FileSystem {
     }
 
     func write(_ bytes: [UInt8], to handle: FileHandle, at offset: Int) throws(FileSystemError) {
+        while room == .stalled { usleep(1_000) }
         let isGrowing = try offset + bytes.count > real.size(of: handle)
         guard room == .enough || room == .inPlaceOnly && !isGrowing else {
             throw FileSystemError(
@@ -40,7 +45,10 @@ final class FillingDisk: FileSystem {
     }
     func names(in path: String) throws(FileSystemError) -> [String] { try real.names(in: path) }
     func open(_ path: String, _ access: FileAccess) throws(FileSystemError) -> FileHandle {
-        try real.open(path, access)
+        guard room != .readOnly || access == .read else {
+            throw FileSystemError(.open, path: path, code: EROFS, reason: "Read-only file system")
+        }
+        return try real.open(path, access)
     }
     func close(_ handle: FileHandle) { real.close(handle) }
     func size(of handle: FileHandle) throws(FileSystemError) -> Int { try real.size(of: handle) }

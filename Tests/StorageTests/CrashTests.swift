@@ -223,7 +223,7 @@ struct CrashTests {
         func file(_ disk: CrashingDisk) throws(StorageError) -> AtomicFile {
             let directory = try StateDirectory(location, fileSystem: disk)
             return AtomicFile(
-                name: "peers", kind: Self.registerKind, limit: 10_000, in: directory)
+                name: "value", kind: Self.registerKind, limit: 10_000, in: directory)
         }
         var acknowledged = 0
         var attempted = 0

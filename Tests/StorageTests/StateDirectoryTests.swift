@@ -245,7 +245,7 @@ struct LinuxFileSystemTests {
             let system = LinuxFileSystem()
             #expect(try system.status(of: location.path)?.mode == 0o700)
             let names = try system.names(in: location.path)
-            #expect(names == ["identity", "ledger", "lock", "register"])
+            #expect(names == ["identity", "identity.copy", "ledger", "lock", "register"])
             for name in names {
                 #expect(try system.status(of: directory.path(of: name))?.mode == 0o600, "\(name)")
             }

@@ -6,39 +6,75 @@ import Storage
 /// The files of the admin log.
 ///
 ///     admin-log          the entries and the pinned owners
+///     admin-log.copy     the same, written second
 ///     discovery-secret   the latest rotated secret
 package final class AdminLogStore {
     private let path: String
-    private let log: AppendedFile
+    /// The log and its copy.
+    private var files: [AppendedFile] = []
     private let secretFile: AtomicFile
-    private var stored: (log: [UInt8], secret: SecretBytes?)
+    private var contents: [Result<[UInt8], StorageError>] = []
+    private var storedSecret: SecretBytes?
     private var unsavedSecret: SecretBytes?
     /// Why the latest changes are not durable.
     package private(set) var problem: StorageError?
 
     init(_ directory: StateDirectory) throws(StorageError) {
         path = directory.path(of: "admin-log")
-        // Twice the log's limit leaves room for the framing and the transfers.
-        let opened = try AppendedFile.open(
-            name: "admin-log", limit: 2 * AdminLimits.logSize, in: directory)
-        log = opened.file
+        for name in ["admin-log", "admin-log" + StateFile.copySuffix] {
+            do throws(StorageError) {
+                // Twice the log's limit leaves room for the framing and the transfers.
+                let opened = try AppendedFile.open(
+                    name: name, limit: 2 * AdminLimits.logSize, in: directory)
+                files.append(opened.file)
+                contents.append(.success(opened.content))
+            } catch {
+                guard error.isDamage else { throw error }
+                files.append(AppendedFile(name: name, directory: directory))
+                contents.append(.failure(error))
+            }
+        }
         secretFile = AtomicFile(
             name: "discovery-secret", kind: FileKind(tag: "EVds", version: 1), limit: 32,
             in: directory)
         // Any member sends a lost secret again.
         let secret = (try? secretFile.load()).flatMap { Bytes32($0.payload) }
-        stored = (opened.content, secret.map { SecretBytes($0) })
+        storedSecret = secret.map { SecretBytes($0) }
     }
 
-    /// Evaluates the stored log. Call it once.
+    /// Evaluates the stored log, and repairs either file from the other. Call it once.
     ///
-    /// - Throws: if the log is damaged. An empty log in its place would readmit revoked machines.
+    /// - Throws: if both are damaged. An empty log in their place would readmit revoked machines.
     package func restore(_ configuration: AdminLogConfiguration) throws(StorageError)
         -> AdminLogInstance
     {
-        defer { stored = ([], nil) }
+        defer { (contents, storedSecret) = ([], nil) }
+        let copy = (try? contents[1].get()) ?? []
+        do throws(StorageError) {
+            let original = try contents[0].get()
+            // A truncated log would pass as an interrupted append.
+            if copy.count > original.count, copy.starts(with: original),
+                let log = try? adopt(copy, configuration)
+            {
+                return log
+            }
+            return try adopt(original, configuration)
+        } catch {
+            guard !copy.isEmpty, let log = try? adopt(copy, configuration) else { throw error }
+            return log
+        }
+    }
+
+    private func adopt(_ bytes: [UInt8], _ configuration: AdminLogConfiguration)
+        throws(StorageError) -> AdminLogInstance
+    {
         do throws(AdminFileProblem) {
-            return try AdminLogInstance(configuration, restoring: stored.log, secret: stored.secret)
+            let log = try AdminLogInstance(configuration, restoring: bytes, secret: storedSecret)
+            for (file, content) in zip(files, contents) where content != .success(bytes) {
+                file.replace(with: bytes)
+            }
+            flush()
+            return log
         } catch {
             let detail =
                 switch error {
@@ -59,7 +95,9 @@ package final class AdminLogStore {
     }
 
     func write(_ bytes: [UInt8], isAppended: Bool) {
-        if isAppended { log.append(bytes) } else { log.replace(with: bytes) }
+        for file in files {
+            if isAppended { file.append(bytes) } else { file.replace(with: bytes) }
+        }
         flush()
     }
 
@@ -76,7 +114,7 @@ package final class AdminLogStore {
                 try secretFile.store(bytes)
                 unsavedSecret = nil
             }
-            try log.flush()
+            for file in files { try file.flush() }
             problem = nil
         } catch {
             problem = error

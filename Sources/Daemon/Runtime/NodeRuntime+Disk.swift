@@ -1,11 +1,41 @@
 import Glibc
 import LinuxIO
+import MeshBase
 import MeshNode
 import Storage
 
-/// Handles a full disk. The node keeps running, because operators need its tunnels to log in and
-/// free space.
+/// Handles a disk that is full, read-only or stalled. The node keeps running, because operators need
+/// its tunnels to log in.
 extension NodeRuntime {
+    /// How long the control thread waits for one file operation. Peers declare a node dead after 7 s.
+    static let diskLimit: Duration = .seconds(3)
+
+    var diskProblems: [Diagnostic] {
+        var problems =
+            store.problem.map {
+                [
+                    Diagnostic(
+                        .stateNotSaved, .problem, "cannot save the node's state: \($0)", fix: $0.fix
+                    )
+                ]
+            } ?? []
+        if !store.savesVotes {
+            problems.append(
+                Diagnostic(
+                    .stateNotSaved, .problem,
+                    "this node does not vote, because it could not write to \(store.directory.path) when it started",
+                    fix: "restart the node once the disk is writable"))
+        }
+        return problems
+    }
+
+    /// Stops or resumes voting on leases.
+    func reloadLeasesIfNeeded() {
+        guard areLeasesWritable != (store.leases.problem == nil) else { return }
+        areLeasesWritable.toggle()
+        step(.leasesReloaded(store.leases.saved))
+    }
+
     /// Logs when writes start to fail, and when they recover.
     func logDiskStatus() {
         let problem = store.problem
@@ -33,6 +63,7 @@ extension NodeRuntime {
         guard store.problem != nil else { return nil }
         store.writePending(ledger: node.records.ledger.encodedEntries)
         logDiskStatus()
+        reloadLeasesIfNeeded()
         return store.hasUnsavedLedger ? store.problem : store.adminLog.problem
     }
 }

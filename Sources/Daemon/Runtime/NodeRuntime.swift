@@ -91,6 +91,8 @@ package actor NodeRuntime {
     var unresolvedPeers: [String] = []
     /// Whether a failed write has been logged and has not recovered yet.
     var hasLoggedDiskFull = false
+    /// What the node has been told about its lease register.
+    package internal(set) var areLeasesWritable: Bool = true
     nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
     /// Gets one element when the node gives up its identity: why that was not stored, or `nil`.
     nonisolated let concessions = AsyncStream<StorageError?>.makeStream()
@@ -131,6 +133,7 @@ package actor NodeRuntime {
     nonisolated func run(_ first: [NodeAction]) -> String? {
         thread.adoptCurrentThread()
         assumeIsolated { runtime in
+            runtime.store.disk.setLimit(Self.diskLimit)
             runtime.updateMulticast()
             runtime.updateNameServer()
             runtime.carryOut(first)
@@ -192,6 +195,7 @@ package actor NodeRuntime {
 
     private func runPeriodicTasks() {
         let now = SystemClock.boot()
+        if store.disk.takeResumption() { savePending() }
         guard nextReseed <= now else { return }
         nextReseed = now + .seconds(60)
         node.stir(SystemRandom.bytes32())
@@ -279,6 +283,7 @@ package actor NodeRuntime {
         for action in actions {
             if action.needsDurableLedger { saveEntries() }
             guard hasFailed == nil else { return }
+            if action.isDatagram, areLeasesWritable, store.leases.problem != nil { continue }
             switch action {
             case .send, .sendUnfragmented, .sendSegmented, .sendWithTTL:
                 let mustWait =
@@ -320,6 +325,7 @@ package actor NodeRuntime {
             }
         }
         logDiskStatus()
+        reloadLeasesIfNeeded()
     }
 
     private func transmit(_ action: NodeAction) {
@@ -336,8 +342,8 @@ package actor NodeRuntime {
         }
     }
 
-    /// Stops the node if a vote cannot be written, because it must not act on a vote that it could
-    /// forget.
+    /// Stops the node if a bootstrap vote cannot be written, because it must not act on a vote that
+    /// it could forget.
     private func persist(_ record: DurableRecord) {
         do throws(StorageError) {
             try store.write(record)
@@ -397,13 +403,7 @@ package actor NodeRuntime {
 
     package func status() -> NodeStatus {
         var status = node.status(at: SystemClock.boot())
-        status.problems += peerWarnings
-        if let problem = store.problem {
-            status.problems.append(
-                Diagnostic(
-                    .stateNotSaved, .problem,
-                    "cannot save the node's state: \(problem); \(problem.fix)"))
-        }
+        status.problems += peerWarnings + diskProblems
         if !store.quarantine.isEmpty {
             let count = counted(store.quarantine.count, "ledger entry is", "ledger entries are")
             status.problems.append(

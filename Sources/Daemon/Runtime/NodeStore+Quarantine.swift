@@ -40,6 +40,7 @@ extension NodeStore {
             note("it crashed during startup: fetching the members' ledger entries again")
             restored.ledgerEntries = kept
             compactLedger(kept)
+            saveRevocations(in: kept)
         }
         let fresh = trap.entries.filter { !quarantine.contains($0) }
         guard !fresh.isEmpty else { return }

@@ -9,31 +9,18 @@ import Storage
 import WireGuard
 
 /// A node's persistent state, stored as the records that MeshNode defines.
+/// ``StateFile`` lists the files.
 ///
-///     identity      the two keys, generated once
-///     membership    the certificate, its mesh and its serial number
-///     founding      the registers: two slots, written before a vote is sent
-///     leases        the voter's lease state: two slots, written before a vote is sent
-///     voters        the history of lease voters, starting with the founder
-///     ledger        entries, append-only
-///     admin-log     and discovery-secret; see AdminLogStore
-///     contacts      when each member was first seen
-///     timestamp     the newest handshake timestamp that may be used
-///     peers, port   cached peer endpoints, and the UDP port
-///     dht           cached DHT contacts
-///     trap          where the process last crashed, and what it was handling; see CrashRecord
-///     quarantine    ledger entries that are skipped because they caused a crash
-///     exposed       exposed ports; see PortExposure
-///     defaults      the version of the defaults that the node was created with
-///
-/// Registers and leases are overwritten in place and need no free space. Failing to write a vote is
-/// an error. While the disk is full, everything else stays in memory until
-/// ``writePending(ledger:)`` succeeds; peers resend it if it is lost.
+/// Votes are overwritten in place and need no free space. While the disk is full, read-only or
+/// stalled, everything else stays in memory until ``writePending(ledger:)`` succeeds; peers resend
+/// it if it is lost.
 package final class NodeStore {
     package let directory: StateDirectory
     private let founding: RegisterFile
-    private let leases: RegisterFile
-    private let leaseVoters: AtomicFile
+    package let leases: LeaseStore
+    /// All files but `founding` are written through it.
+    package let disk: TimeLimitedFileSystem
+    let revocations: AtomicFile
     private let ledger: LedgerFile
     package let adminLog: AdminLogStore
     private let firstContacts: AtomicFile
@@ -63,46 +50,32 @@ package final class NodeStore {
     package private(set) var notes: [String] = []
 
     private static let foundingKind = FileKind(tag: "EVfo", version: 1)
-    private static let leasesKind = FileKind(tag: "EVls", version: 1)
     private static let ledgerKind = FileKind(tag: "EVle", version: 1)
 
-    package init(_ directory: StateDirectory) throws(StorageError) {
-        self.directory = directory
+    package init(_ unlimited: StateDirectory) throws(StorageError) {
+        self.directory = unlimited
+        disk = TimeLimitedFileSystem(unlimited.fileSystem, directory: unlimited.path)
+        let directory = StateDirectory(unlimited, through: disk)
+        revocations = AtomicFile(
+            name: "revocations", kind: FileKind(tag: "EVrv", version: 1), limit: 1 << 20,
+            in: directory)
         membership = AtomicFile(
             name: "membership", kind: FileKind(tag: "EVme", version: 1), limit: 1_024,
             in: directory)
         // Reject an unreadable certificate before creating any file.
         let hasCertificate = try membership.load() != nil
-        do throws(StorageError) {
-            // A machine with a certificate may have voted, so a missing register means lost votes.
-            founding = try Self.register(
-                "founding", Self.foundingKind, mayCreate: !hasCertificate, in: directory)
-            hasLostVotes = false
-        } catch .corrupt(let path, let detail) {
-            // The node does everything except vote. The damaged file is kept so that later starts
-            // detect it too, and other nodes' decisions go to a separate file.
-            notes.append("\(path) is damaged (\(detail)): this node will never vote again")
-            founding = try Self.register(
-                "founding.amnesiac", Self.foundingKind, mayCreate: true, in: directory)
-            hasLostVotes = true
+        // A machine with a certificate may have voted, so a missing register means lost votes. A
+        // bootstrap vote cannot be taken back, so its write has no time limit.
+        let (register, damage) = try RegisterFile.openVotes(
+            "founding", Self.foundingKind, mayCreate: !hasCertificate, in: unlimited)
+        (founding, hasLostVotes) = (register, damage != nil)
+        if let damage { notes.append("\(damage); this node will never vote again") }
+        leases = try LeaseStore(directory)
+        if let damage = leases.damage {
+            notes.append("\(damage); this node can no longer vote on leases")
         }
-        leaseVoters = AtomicFile(
-            name: "voters", kind: FileKind(tag: "EVvo", version: 1), limit: 1 << 20, in: directory)
-        restored.leaseVoters = try leaseVoters.load()?.payload
-        do throws(StorageError) {
-            // If the voters are known, a lease register existed before.
-            leases = try Self.register(
-                "leases", Self.leasesKind, mayCreate: restored.leaseVoters == nil, in: directory)
-            restored.leases = leases.value
-        } catch .corrupt(let path, let detail) {
-            notes.append("\(path) is damaged (\(detail)): this node can no longer vote on leases")
-            leases = try Self.register(
-                "leases.amnesiac", Self.leasesKind, mayCreate: true, in: directory)
-            // An unreadable register differs from a missing one.
-            restored.leases = []
-        }
-        let (file, recovery) = try LedgerFile.open(
-            name: "ledger", kind: Self.ledgerKind, in: directory)
+        (restored.leases, restored.leaseVoters) = (leases.saved.record, leases.saved.voters)
+        let (file, recovery) = try Self.openLedger(in: directory, notes: &notes)
         ledger = file
         if recovery.truncatedBytes > 0 {
             notes.append(
@@ -129,7 +102,8 @@ package final class NodeStore {
         savesVotes = founding.isWritable && leases.isWritable
         if !savesVotes {
             notes.append(
-                "\(directory.path) is out of space: this node will not vote until it restarts")
+                "\(directory.path) is read-only or out of space: this node will not vote until it restarts"
+            )
         }
         quarantine = NodeStore.savedQuarantine(in: directory)
         restored.founding = founding.value
@@ -141,25 +115,35 @@ package final class NodeStore {
         restored.firstContacts = try? firstContacts.load()?.payload
         restored.peerCache = try peers.load()?.payload
         restored.dhtContacts = try? dhtContacts.load()?.payload
+        restoreRevocations()
+        notes += directory.repairCopies().map { "\($0) is damaged; using its copy" }
     }
 
-    private static func register(
-        _ name: String, _ kind: FileKind, mayCreate: Bool, in directory: StateDirectory
-    ) throws(StorageError) -> RegisterFile {
-        try RegisterFile(
-            name: name, kind: kind, slotSize: 65_536, mayCreate: mayCreate, in: directory)
+    private static func openLedger(in directory: StateDirectory, notes: inout [String])
+        throws(StorageError) -> (file: LedgerFile, recovery: LedgerFile.Recovery)
+    {
+        do throws(StorageError) {
+            return try LedgerFile.open(name: "ledger", kind: ledgerKind, in: directory)
+        } catch {
+            guard error.isDamage else { throw error }
+            notes.append("\(error); fetching its entries from the members")
+        }
+        try directory.removeIfPresent("ledger")
+        return try LedgerFile.open(name: "ledger", kind: ledgerKind, in: directory)
     }
 
-    /// Persists a record, or queues it if the disk is full.
+    /// Persists a record, or queues it if the disk fails.
     ///
-    /// - Throws: if a vote cannot be written. The node must not act on that vote.
+    /// - Throws: if a bootstrap vote cannot be written. The node must not act on that vote. For a
+    ///   lease vote, check ``LeaseStore/problem``.
     package func write(_ record: DurableRecord) throws(StorageError) {
         switch record {
         case .founding(let bytes):
             if savesVotes { try founding.store(bytes) }
         case .leases(let bytes):
-            if savesVotes { try leases.store(bytes) }
-        case .leaseVoters(let bytes): replace(leaseVoters, with: bytes)
+            if savesVotes { leases.write(bytes) }
+        case .leaseVoters(let bytes):
+            if leases.accept(voters: bytes) { replace(leases.votersFile, with: bytes) }
         case .certificate(let bytes): replace(membership, with: bytes)
         case .ledgerEntry(let bytes): append([bytes])
         case .ledgerShrank:
@@ -209,6 +193,7 @@ package final class NodeStore {
         _ entries: [[UInt8]], on node: NodeID, at now: BootInstant,
         ledger all: @autoclosure () -> some Sequence<[UInt8]>
     ) {
+        if entries.contains(where: Self.isRevocation) { saveRevocations(in: all()) }
         var due = entries
         if hasDeferredEntries || !ledgerBudget.hasRoom(at: now) {
             due = entries.filter { bytes in
@@ -255,13 +240,15 @@ package final class NodeStore {
 
     /// The error that blocks pending writes; `nil` if everything is saved.
     package var problem: StorageError? {
-        adminLog.problem ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
+        leases.problem ?? adminLog.problem
+            ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
     }
 
     /// Retries the pending writes.
     ///
     /// - Parameter entries: all entries that the ledger file must contain.
     package func writePending(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
+        leases.reopen()
         adminLog.flush()
         for (file, bytes) in waiting.values { replace(file, with: bytes) }
         if hasUnsavedLedger { compactLedger(entries()) }

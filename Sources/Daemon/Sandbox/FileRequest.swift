@@ -19,14 +19,6 @@ package enum FileRequest: Codable, Sendable {
 
 /// Decides which ``FileRequest``s the helper performs. Paths are compared, never resolved.
 package struct StateFilePolicy: Sendable {
-    /// The files of the state directory that the network process may read and write.
-    private static let files: Set<String> = [
-        "admin-log", "contacts", "defaults", "dht", "discovery-secret", "exposed", "founding",
-        "founding.amnesiac", "hardware", "identity", "leases", "leases.amnesiac", "ledger", "lock",
-        "membership", "option-history", "options", "peers", "port", "quarantine", "servers",
-        "taken-hostnames",
-        "timestamp", "trap", "voters",
-    ]
     private static let temporarySuffix = ".tmp"
     /// The directory that marks the state as a copy.
     private static let copyMarker = "copied.pending"
@@ -41,7 +33,7 @@ package struct StateFilePolicy: Sendable {
     /// - Parameter dataPaths: the datastore's paths, of which the node checks only that they exist.
     package init(directory: String, dataPaths: [String]) {
         self.directory = directory
-        writablePaths = Self.files.flatMap {
+        writablePaths = StateFile.allNames.flatMap {
             ["\(directory)/\($0)", "\(directory)/\($0)\(Self.temporarySuffix)"]
         }
         let scalars = directory.unicodeScalars

@@ -38,11 +38,10 @@ package enum HelperRequest: Codable, Sendable {
     case isServiceRestarting
 
     /// Whether the helper finishes the request before it reads the next one. These requests must
-    /// take effect in order, or cost less than a thread.
+    /// take effect in order. A file request must not be one of them, because its disk can stall.
     var isOrdered: Bool {
         switch self {
-        case .file(.synchronizeDirectory): false
-        case .file, .datastore(.execute), .host(.update), .host(.setDNSServers): true
+        case .datastore(.execute), .host(.update), .host(.setDNSServers): true
         default: false
         }
     }

@@ -122,6 +122,9 @@ package struct Node {
             reachability.updateLocalDiscovery(&context)
             records.setLocalAddresses(reachability.announcedAddresses, &context)
             reachability.localEndpointsChanged(records.localEndpoints, &context)
+        case .leasesReloaded(let saved):
+            membership.dropWaitingFrames()
+            cluster.reloadLeases(saved, configuration, &context)
         case .defaultRouteChanged:
             membership.defaultRouteChanged()
             reachability.defaultRouteChanged(&context)

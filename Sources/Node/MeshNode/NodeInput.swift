@@ -51,6 +51,9 @@ package enum NodeInput: Sendable {
     case gateway(GatewayReport)
     /// A datastore command finished.
     case host(HostReport)
+    /// A lease vote could not be written, or votes can be written again. After such a failure, the
+    /// interpreter must drop the step's remaining datagrams, and pass this as the next input.
+    case leasesReloaded(SavedLeases)
     /// A request from the API.
     case command(NodeCommand)
     /// The deadline passed.
@@ -136,6 +139,26 @@ package enum NodeAction: Sendable {
     /// Lines for the bootstrap log: the input, the actions and the resulting state. They precede
     /// the actions that they describe.
     case record(String)
+}
+
+extension NodeAction {
+    package var isDatagram: Bool {
+        switch self {
+        case .send, .sendUnfragmented, .sendSegmented, .sendWithTTL: true
+        default: false
+        }
+    }
+}
+
+/// The lease state that a restart would find.
+package struct SavedLeases: Sendable {
+    package let record: [UInt8]?
+    package let voters: [UInt8]?
+    package let isWritable: Bool
+
+    package init(record: [UInt8]?, voters: [UInt8]?, isWritable: Bool) {
+        (self.record, self.voters, self.isWritable) = (record, voters, isWritable)
+    }
 }
 
 /// State that a node persists across restarts.

@@ -15,23 +15,18 @@ package final class AppendedFile {
     package static func open(
         name: String, limit: Int, in directory: StateDirectory
     ) throws(StorageError) -> (file: AppendedFile, content: [UInt8]) {
-        guard try directory.holds(name) else {
-            return (AppendedFile(name: name, directory: directory, offset: nil), [])
+        let path = directory.path(of: name)
+        guard let content = try directory.fileSystem.contents(of: path, limit: limit + 1) else {
+            return (AppendedFile(name: name, directory: directory), [])
         }
-        let (path, fileSystem) = (directory.path(of: name), directory.fileSystem)
-        let content: [UInt8]? = try wrapping { () throws(FileSystemError) in
-            let handle = try fileSystem.open(path, .read)
-            defer { fileSystem.close(handle) }
-            let size = try fileSystem.size(of: handle)
-            return size <= limit ? try fileSystem.read(handle, at: 0, count: size) : nil
-        }
-        guard let content, !content.isEmpty else {
+        guard (1...limit).contains(content.count) else {
             throw .corrupt(path: path, detail: "it is empty or too large")
         }
         return (AppendedFile(name: name, directory: directory, offset: content.count), content)
     }
 
-    private init(name: String, directory: StateDirectory, offset: Int?) {
+    /// By default, the first change replaces whatever the file holds.
+    package init(name: String, directory: StateDirectory, offset: Int? = nil) {
         self.name = name
         self.directory = directory
         self.offset = offset

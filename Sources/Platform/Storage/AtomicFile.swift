@@ -17,6 +17,7 @@ package struct AtomicFile: Sendable {
     private var path: String { directory.path(of: name) }
 
     /// The stored payload and the format version it was written with; `nil` if the file is missing.
+    /// Damage has the outcome that ``StateFile/recovery`` specifies.
     package func load() throws(StorageError) -> (payload: [UInt8], version: UInt16)? {
         try Self.load(path, kind: kind, limit: limit, directory.fileSystem)
     }
@@ -25,14 +26,29 @@ package struct AtomicFile: Sendable {
     static func load(
         _ path: String, kind: FileKind, limit: Int, _ fileSystem: any FileSystem
     ) throws(StorageError) -> (payload: [UInt8], version: UInt16)? {
-        let bytes: [UInt8]? = try wrapping { () throws(FileSystemError) in
-            guard try fileSystem.status(of: path) != nil else { return nil }
-            let handle = try fileSystem.open(path, .read)
-            defer { fileSystem.close(handle) }
-            // Read one extra byte to detect an oversized file.
-            return try fileSystem.read(handle, at: 0, count: limit + Frame.overhead + 1)
+        do throws(StorageError) {
+            return try read(path, kind: kind, limit: limit, fileSystem)
+        } catch {
+            guard error.isDamage else { throw error }
+            switch StateFile(path: path)?.recovery {
+            case .rebuilt, .fetched: return nil
+            case .copied:
+                guard
+                    let copy = try? read(
+                        path + StateFile.copySuffix, kind: kind, limit: limit, fileSystem)
+                else { throw error }
+                return copy
+            case .twoSlots, nil: throw error
+            }
         }
-        guard let bytes else { return nil }
+    }
+
+    private static func read(
+        _ path: String, kind: FileKind, limit: Int, _ fileSystem: any FileSystem
+    ) throws(StorageError) -> (payload: [UInt8], version: UInt16)? {
+        // Read one extra byte to detect an oversized file.
+        guard let bytes = try fileSystem.contents(of: path, limit: limit + Frame.overhead + 1)
+        else { return nil }
         do throws(Frame.Failure) {
             let frame = try Frame.decode(bytes, kind: kind, isPadded: false)
             return (frame.payload, frame.version)
@@ -56,7 +72,15 @@ package struct AtomicFile: Sendable {
     }
 
     /// Replaces the file with the staged payload, which is durable when this returns.
-    package func commit() throws(StorageError) { try directory.commit(name) }
+    package func commit() throws(StorageError) {
+        guard StateFile(rawValue: name)?.recovery == .copied else {
+            return try directory.commit(name)
+        }
+        // An outdated copy must not survive, because it may lack a kill switch.
+        try directory.removeIfPresent(name + StateFile.copySuffix)
+        try directory.commit(name)
+        directory.updateCopy(of: name)
+    }
 
     /// Removes the staged payload.
     package func discard() {
@@ -69,6 +93,11 @@ extension StateDirectory {
     func replace(_ name: String, with bytes: [UInt8]) throws(StorageError) {
         try stage(bytes, for: name)
         try commit(name)
+    }
+
+    package func removeIfPresent(_ name: String) throws(StorageError) {
+        guard try holds(name) else { return }
+        try wrapping { () throws(FileSystemError) in try fileSystem.remove(path(of: name)) }
     }
 
     fileprivate func stage(_ bytes: [UInt8], for name: String) throws(StorageError) {

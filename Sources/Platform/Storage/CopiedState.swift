@@ -18,7 +18,7 @@ package enum CopiedState {
     /// with old records.
     private static let identityFiles = [
         "cluster", "founding", "founding.amnesiac", "leases", "leases.amnesiac", "voters", "ledger",
-        "timestamp", "membership", IdentityFile.name,
+        "timestamp", "membership.copy", "membership", "identity.copy", IdentityFile.name,
     ]
 
     /// Whether the directory at `location` has ever been marked. It is not opened or locked.

@@ -75,6 +75,14 @@ struct Frame {
         }
     }
 
+    /// Whether `bytes` is one undamaged frame of any kind and version.
+    static func isIntact(_ bytes: [UInt8]) -> Bool {
+        let tag = bytes.prefix(4)
+        guard tag.count == 4, tag.allSatisfy({ $0 < 0x80 }) else { return false }
+        let kind = FileKind(tag: String(decoding: tag, as: UTF8.self), version: .max)
+        return (try? parse(bytes, kind: kind, isPadded: false)) != nil
+    }
+
     private static func parse(_ bytes: [UInt8], kind: FileKind, isPadded: Bool)
         throws(DecodingFailure) -> Frame
     {

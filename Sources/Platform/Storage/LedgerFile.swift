@@ -26,7 +26,8 @@ package final class LedgerFile {
     private let directory: StateDirectory
     private var handle: FileHandle
     private var generation: UInt64
-    private var hasFailed = false
+    /// Why only a compaction can write the file.
+    private var failure: StorageError?
 
     /// The maximum record size in bytes, which exceeds any signed ledger entry.
     package static let recordLimit = 65_536
@@ -60,9 +61,7 @@ package final class LedgerFile {
         if try !directory.holds(name) {
             try directory.replace(name, with: LedgerFile.header(kind: kind, generation: 1))
         }
-        let handle = try wrapping { () throws(FileSystemError) in
-            try fileSystem.open(path, .readWrite)
-        }
+        let (handle, writeError) = try fileSystem.openOrRead(path, .readWrite)
         do throws(StorageError) {
             let bytes = try wrapping { () throws(FileSystemError) in
                 // Appends never exceed the limit, so no record lies beyond it.
@@ -71,6 +70,7 @@ package final class LedgerFile {
             let generation = try LedgerFile.readHeader(bytes, kind: kind, path: path)
             let found = LedgerFile.scan(bytes, generation: generation)
             try wrapping { () throws(FileSystemError) in
+                guard writeError == nil else { return }
                 if found.end < bytes.count { try fileSystem.truncate(handle, to: found.end) }
                 try fileSystem.synchronize(handle)
                 try fileSystem.synchronizeDirectory(directory.path)
@@ -78,6 +78,7 @@ package final class LedgerFile {
             let file = LedgerFile(
                 name: name, kind: kind, directory: directory, handle: handle,
                 generation: generation, size: found.end)
+            file.failure = writeError
             let truncated = bytes.count - found.end
             return (file, Recovery(records: found.records, truncatedBytes: truncated))
         } catch {
@@ -109,7 +110,7 @@ package final class LedgerFile {
     ///   ``compact(_:)`` is allowed.
     package func append(_ records: [[UInt8]]) throws(StorageError) {
         let path = directory.path(of: name)
-        guard !hasFailed else { throw .failedEarlier(path: path) }
+        if let failure { throw failure }
         guard !records.isEmpty else { return }
         var writer = ByteWriter()
         try LedgerFile.encode(records, generation: generation, at: size, path: path, into: &writer)
@@ -121,7 +122,7 @@ package final class LedgerFile {
             try directory.fileSystem.write(bytes, to: handle, at: size)
             try directory.fileSystem.synchronize(handle)
         } catch {
-            hasFailed = true
+            failure = .failedEarlier(path: path)
             throw .system(error)
         }
         size += bytes.count
@@ -141,7 +142,7 @@ package final class LedgerFile {
             throw .tooLarge(path: path, size: bytes.count, limit: LedgerFile.sizeLimit)
         }
         // Block appends until the new file is open, because the old one may already be unlinked.
-        hasFailed = true
+        failure = .failedEarlier(path: path)
         try directory.replace(name, with: bytes)
         let opened = try wrapping { () throws(FileSystemError) in
             try directory.fileSystem.open(path, .readWrite)
@@ -151,7 +152,7 @@ package final class LedgerFile {
         generation = next
         size = bytes.count
         compactedSize = size
-        hasFailed = false
+        failure = nil
     }
 }
 

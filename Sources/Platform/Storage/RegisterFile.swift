@@ -34,7 +34,7 @@ package final class RegisterFile {
     /// Opening rewrites the newest slot with the same bytes, and then copies it to the other slot.
     /// This repairs a damaged copy, and makes data that a killed process left unsynced durable
     /// before it is used and before the other slot is touched. Rewriting identical bytes cannot
-    /// tear durable data. If the disk is too full even for that, the value is readable but the
+    /// tear durable data. If the disk is read-only, or too full even for that, the value is readable but the
     /// register is not ``isWritable``.
     package init(
         name: String, kind: FileKind, slotSize: Int = defaultSlotSize, mayCreate: Bool = true,
@@ -48,14 +48,13 @@ package final class RegisterFile {
             let empty = RegisterFile.frame(nil, kind: kind, sequence: 1, paddedTo: slotSize)
             try directory.replace(name, with: empty + empty)
         }
-        let handle = try wrapping { () throws(FileSystemError) in
-            try fileSystem.open(path, .readWrite)
-        }
+        let (handle, writeError) = try fileSystem.openOrRead(path, .readWrite)
+        hasFailed = writeError != nil
         let newest: (value: [UInt8]?, sequence: UInt64, offset: Int)
         let size: Int
         do throws(StorageError) {
             let bytes = try wrapping { () throws(FileSystemError) in
-                try fileSystem.synchronizeDirectory(directory.path)
+                if writeError == nil { try fileSystem.synchronizeDirectory(directory.path) }
                 // No register is larger than 2 MiB.
                 return try fileSystem.read(handle, at: 0, count: 2 * (1 << 20) + 1)
             }
@@ -63,8 +62,10 @@ package final class RegisterFile {
             newest = try RegisterFile.newest(bytes, kind: kind, path: path)
             let slot = Array(bytes[newest.offset..<newest.offset + size])
             do throws(StorageError) {
-                try RegisterFile.write(
-                    slot, at: [newest.offset, size - newest.offset], of: handle, fileSystem)
+                if writeError == nil {
+                    try RegisterFile.write(
+                        slot, at: [newest.offset, size - newest.offset], of: handle, fileSystem)
+                }
             } catch .system(let problem) where problem.isOutOfSpace {
                 // The data that was read already has its disk space.
                 try wrapping { () throws(FileSystemError) in try fileSystem.synchronize(handle) }

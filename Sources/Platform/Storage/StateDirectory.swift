@@ -9,7 +9,17 @@ package final class StateDirectory: Sendable {
     /// Whether the directory survives a reboot. On tmpfs, ramfs or overlayfs it does not, and a
     /// node that can lose its state must not vote.
     package let isDurable: Bool
-    private let lock: FileHandle
+    private let lock: Lock
+
+    private final class Lock: Sendable {
+        let handle: FileHandle
+        let fileSystem: any FileSystem
+
+        init(_ handle: FileHandle, _ fileSystem: any FileSystem) {
+            (self.handle, self.fileSystem) = (handle, fileSystem)
+        }
+        deinit { fileSystem.close(handle) }
+    }
 
     /// Creates the directory if allowed, checks its owner and permissions, and locks it.
     ///
@@ -25,13 +35,16 @@ package final class StateDirectory: Sendable {
         isDurable = try wrapping { () throws(FileSystemError) in
             try fileSystem.isDurable(at: path)
         }
-        lock = try StateDirectory.takeLock(in: path, fileSystem)
-        // Every property is set, so `deinit` closes the lock if this throws.
-        try settle()
+        let (handle, writeError) = try fileSystem.openOrRead("\(path)/lock", .readWriteCreating)
+        lock = Lock(handle, fileSystem)
+        try takeLock()
+        if writeError == nil { try settle() }
     }
 
-    deinit {
-        fileSystem.close(lock)
+    /// Accesses a locked directory through another file system.
+    package init(_ other: StateDirectory, through fileSystem: any FileSystem) {
+        (path, isDurable, lock) = (other.path, other.isDurable, other.lock)
+        self.fileSystem = fileSystem
     }
 
     /// The path of a file in the directory.
@@ -96,26 +109,15 @@ package final class StateDirectory: Sendable {
         try fileSystem.synchronizeDirectory(parent(of: above))
     }
 
-    private static func takeLock(in path: String, _ fileSystem: any FileSystem)
-        throws(StorageError) -> FileHandle
-    {
-        let handle = try wrapping { () throws(FileSystemError) in
-            try fileSystem.open("\(path)/lock", .readWriteCreating)
-        }
-        do throws(FileSystemError) {
-            if try fileSystem.tryLock(handle) {
-                // The PID is for the error message of a second process. Writing it may fail on a
-                // full disk.
-                try fileSystem.truncate(handle, to: 0)
-                try? fileSystem.write(Array("\(fileSystem.processID)\n".utf8), to: handle, at: 0)
-                return handle
-            }
-        } catch {
-            fileSystem.close(handle)
-            throw .system(error)
+    private func takeLock() throws(StorageError) {
+        let handle = lock.handle
+        if try wrapping({ () throws(FileSystemError) in try fileSystem.tryLock(handle) }) {
+            // The PID is only for the error message of a second process.
+            try? fileSystem.truncate(handle, to: 0)
+            try? fileSystem.write(Array("\(fileSystem.processID)\n".utf8), to: handle, at: 0)
+            return
         }
         let holder = try? fileSystem.read(handle, at: 0, count: 20)
-        fileSystem.close(handle)
         let digits = String(decoding: (holder ?? []).prefix { $0 != 10 }, as: UTF8.self)
         throw .locked(path: path, holder: Int(digits))
     }

@@ -44,11 +44,22 @@ extension StorageError: CustomStringConvertible {
         }
     }
 
+    /// Whether a file's content is invalid or unreadable.
+    package var isDamage: Bool {
+        switch self {
+        case .corrupt: true
+        case .system(let error): error.operation == .read && error.isDiskFailure
+        default: false
+        }
+    }
+
     /// The suggested fix.
     package var fix: String {
         switch self {
-        case .system(let error) where error.code == 30:
-            "choose a writable directory with --state-dir"
+        case .system(let error) where error.isReadOnly:
+            "check `dmesg` for disk errors, or choose a writable directory with --state-dir"
+        case .system(let error) where error.isDiskFailure:
+            "check `dmesg` for disk errors, and replace the disk if they persist"
         case .system(let error) where error.isOutOfSpace:
             // A node in the sandbox cannot find the mount point itself.
             "free up disk space: `du -xah $(stat -Lc %m \(parent(of: error.path))) | sort -h | tail` "
@@ -86,6 +97,30 @@ func wrapping<Result>(_ body: () throws(FileSystemError) -> Result) throws(Stora
 }
 
 extension FileSystem {
+    /// Returns at most `limit` bytes, or `nil` if the file is missing.
+    func contents(of path: String, limit: Int) throws(StorageError) -> [UInt8]? {
+        try wrapping { () throws(FileSystemError) in
+            guard try status(of: path) != nil else { return nil }
+            let handle = try open(path, .read)
+            defer { close(handle) }
+            return try read(handle, at: 0, count: limit)
+        }
+    }
+
+    /// Opens a file with `access`, or only for reading if the disk is read-only.
+    func openOrRead(_ path: String, _ access: FileAccess) throws(StorageError) -> (
+        handle: FileHandle, writeError: StorageError?
+    ) {
+        do throws(FileSystemError) {
+            return (try open(path, access), nil)
+        } catch {
+            guard error.isReadOnly, let handle = try? open(path, .read) else {
+                throw .system(error)
+            }
+            return (handle, .system(error))
+        }
+    }
+
     /// Calls ``status(of:)``, and converts its error.
     func lookUp(_ path: String) throws(StorageError) -> FileStatus? {
         try wrapping { () throws(FileSystemError) in try status(of: path) }

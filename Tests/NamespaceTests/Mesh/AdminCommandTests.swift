@@ -140,7 +140,9 @@ extension MeshTests {
 
                 node.send(SIGTERM)
                 try await node.end(within: waitLimit)
-                try FileManager.default.removeItem(atPath: "\(anna.state)/admin-log")
+                for name in ["admin-log", "admin-log.copy"] {
+                    try FileManager.default.removeItem(atPath: "\(anna.state)/\(name)")
+                }
                 let refused = try anna.start(options)
                 #expect(try await refused.end(within: waitLimit) != 0)
                 #expect(refused.output.contains("has had an admin log"))

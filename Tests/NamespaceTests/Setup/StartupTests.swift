@@ -122,7 +122,7 @@ extension MeshTests {
             }
         }
 
-        @Test("up rejects or safely recovers from each truncated state file")
+        @Test("up recovers from each truncated state file")
         func truncatedStateFiles() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
@@ -139,8 +139,10 @@ extension MeshTests {
                 let files = try whole(machine)
                 #expect(
                     files.keys.sorted() == [
-                        "contacts", "defaults", "founding", "hardware", "identity", "leases",
-                        "ledger", "membership", "peers", "port", "timestamp", "trap",
+                        "contacts", "defaults", "defaults.copy", "founding", "hardware", "identity",
+                        "identity.copy", "leases",
+                        "ledger", "membership", "membership.copy", "peers", "port", "timestamp",
+                        "trap",
                     ])
                 for (name, file) in files.sorted(by: { $0.key < $1.key }) {
                     let content = try #require(file.content)
@@ -207,29 +209,28 @@ extension MeshMachine {
         return output
     }
 
-    /// Checks how startup handles a truncated file. A damaged vote stops the node from voting, a
-    /// torn ledger tail is discarded as after a crash, and anything else is rejected.
+    /// Checks how startup handles a truncated file. A damaged vote stops the node from voting, and
+    /// the identity always stays.
     fileprivate func expectTruncationHandled(of name: String, cutTo count: Int) async throws {
         let path = "\(state)/\(name)"
         let votes = [
             "founding": "will never vote again", "leases": "can no longer vote on leases",
         ]
-        // These files only hold diagnostics: the last run, its hardware and first contacts.
-        let isEvidence = ["trap", "hardware", "contacts"].contains(name)
-        guard votes[name] != nil || name == "ledger" && count > 1 || isEvidence else {
-            try await expectRefusal(["--interface", "none"], code: 1, mentions: [path, "damaged"])
-            return
-        }
         let damaged = try snapshot()
         let process = try await up(["--interface", "none"])
         process.send(SIGTERM)
         #expect(try await process.end(within: waitLimit) == 0)
-        let word = votes[name] ?? (isEvidence ? "" : "incomplete write")
+        let word =
+            votes[name]
+            ?? (damaged?[name + ".copy"] != nil
+                ? "\(path) is damaged" : name == "ledger" ? "ledger" : "")
         #expect(
             word.isEmpty || process.output.contains(word),
             "\(name) cut to \(count): \(process.output)")
         let after = try snapshot()
-        #expect(after?["identity"] == damaged?["identity"])
+        #expect(
+            after?["identity"]?.content
+                == damaged?[name == "identity" ? "identity.copy" : "identity"]?.content)
         if votes[name] != nil {
             #expect(after?[name] == damaged?[name], "evidence was overwritten")
         }

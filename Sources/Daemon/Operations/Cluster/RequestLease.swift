@@ -122,9 +122,12 @@ extension LeaseModel.Cause {
 extension NodeRuntime {
     /// Requests a lease for a session, or ends the session.
     func lease(_ name: String, session: UInt64, isOver: Bool) -> LeaseModel {
+        let wereWritable = areLeasesWritable
         let status = perform {
             $0.cluster.lease(name, session: session, isOver: isOver, &$0.context)
         }
+        // The status may rest on this node's own vote, which was not written.
+        if wereWritable, !areLeasesWritable { return lease(name, session: session, isOver: isOver) }
         let end = SystemClock.boot()
         return LeaseModel(status, reason: read { $0.machines.text(of: status, at: end) }, at: end)
     }

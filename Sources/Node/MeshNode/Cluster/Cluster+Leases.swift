@@ -19,6 +19,17 @@ extension Cluster {
         }
     }
 
+    /// Restarts the lease protocol alone, which to other voters looks like a crash of this node.
+    mutating func reloadLeases(
+        _ saved: SavedLeases, _ configuration: NodeParameters, _ context: inout StepContext
+    ) {
+        let isMetered = leases.isMetered
+        leases = LeaseManager(configuration, saved, at: context.now.boot)
+        leases.isMetered = isMetered
+        context.revisions.bootstrap &+= 1
+        context.revisions.datastore &+= 1
+    }
+
     mutating func receiveLease(
         _ message: [UInt8], from peer: NodeID, _ context: inout StepContext
     ) {
@@ -94,5 +105,16 @@ extension Cluster {
         leases.release(
             name, session: session, at: context.now.boot, random: &context.random, into: &results)
         return LeaseStatus(phase: .unavailable, cause: .released)
+    }
+}
+
+extension LeaseManager {
+    init(_ node: NodeParameters, _ saved: SavedLeases, at now: BootInstant) {
+        self.init(
+            configuration: LeaseConfiguration(
+                meshID: node.token.meshID, node: node.identity.node,
+                mayVote: saved.isWritable && node.isDurable && !node.hasLostVotes),
+            record: saved.record, voters: saved.voters, at: now,
+            signer: NodeKeySigner(node.identity.signingKey))
     }
 }

@@ -53,11 +53,9 @@ package struct Cluster: Sendable {
                 serverLimit: configuration.token.policy?.servers ?? 1,
                 hostname: configuration.hostname, zone: configuration.zone))
         leases = LeaseManager(
-            configuration: LeaseConfiguration(
-                meshID: configuration.token.meshID, node: node,
-                mayVote: configuration.isDurable && !configuration.hasLostVotes),
-            record: restored.leases, voters: restored.leaseVoters, at: now,
-            signer: NodeKeySigner(configuration.identity.signingKey))
+            configuration,
+            SavedLeases(record: restored.leases, voters: restored.leaseVoters, isWritable: true),
+            at: now)
     }
 
     var deadline: BootInstant? {

@@ -144,6 +144,13 @@ extension Members {
         }
     }
 
+    /// Drops the frames that wait for a session, because one may carry a vote that was not written.
+    mutating func dropWaitingFrames() {
+        for member in known.all.keys.sorted() where known[member]?.waiting.isEmpty == false {
+            known[member]?.waiting.removeAll()
+        }
+    }
+
     /// Forgets the sessions, the endpoint and the handshake timestamps of a member.
     mutating func resetTunnel(with member: NodeID, _ context: inout StepContext) {
         guard let key = known[member]?.certificate.staticKey else { return }
