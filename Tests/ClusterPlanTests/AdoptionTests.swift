@@ -1,17 +1,21 @@
 import ClusterPlan
 import Foundation
+import MeshBase
 import Testing
 
 @Suite("Adopted and returning Nodes")
 struct AdoptionTests {
     private func node(
         _ name: String, uid: String = "00000000000000aa", labels: [String: String] = [:],
-        annotations: [String: String] = [:], taints: [String] = []
+        annotations: [String: String] = [:], taints: [String] = [], isCordoned: Bool = false
     ) throws -> KubernetesNode {
         let object: [String: Any] = [
             "metadata": ["name": name, "uid": uid, "labels": labels, "annotations": annotations]
                 as [String: Any],
-            "spec": ["taints": taints.map { ["key": $0, "effect": "NoSchedule"] }],
+            "spec": [
+                "taints": taints.map { ["key": $0, "effect": "NoSchedule"] },
+                "unschedulable": isCordoned,
+            ] as [String: Any],
         ]
         return try JSONDecoder().decode(
             KubernetesNode.self, from: JSONSerialization.data(withJSONObject: object))
@@ -36,6 +40,20 @@ struct AdoptionTests {
         #expect(added.annotations == ["example.com/rack": "7"])
         #expect(added.taints.map(\.key) == ["node.kubernetes.io/not-ready", "gpu"])
         #expect(NodeMetadata(of: try node("b", labels: ["kubernetes.io/os": "linux"])) == nil)
+        #expect(NodeMetadata(of: try node("c", isCordoned: true))?.isCordoned == true)
+    }
+
+    @Test(
+        "A foreign K3s gets the advice to adopt it only until a cluster is adopted",
+        arguments: [false, true])
+    func advice(isAdopted: Bool) throws {
+        var state = ClusterHealthState(node: NodeID(.zero))
+        state.isAdopted = isAdopted
+        state.machines[state.node] = .init(
+            name: "shop",
+            standing: ClusterJoinStatus(preference: .auto, obstacle: .foreignDatastore))
+        #expect(
+            try #require(state.findings.first).remedy.text.contains("cluster adopt") != isAdopted)
     }
 
     @Test("An adopted Node is listed under its label, unless another Node has that name")

@@ -13,6 +13,8 @@ import Testing
             try await server.waitForK3sAPI()
             let authority = server.text(of: "\(data)/tls/server-ca.crt")
             server.killAllProcesses()
+            // The Kairos provider writes `k3s.args` to this file.
+            try server.configure("config.server.yaml", "cluster-domain: shop.local\n")
 
             try server.start()
             let adopt = ["cluster", "adopt", "--admin-key", cluster.adminKey]

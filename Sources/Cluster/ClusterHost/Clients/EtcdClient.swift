@@ -12,6 +12,7 @@ package final class EtcdClient {
         case learnerNotReady =
             "etcdserver: can only promote a learner member which is in sync with leader"
         case tooManyLearners = "etcdserver: too many learner members in cluster"
+        case compacted = "etcdserver: mvcc: required revision has been compacted"
     }
 
     package struct Status: Hashable, Sendable {
@@ -21,6 +22,9 @@ package final class EtcdClient {
         var committedIndex: UInt64
         /// Bytes.
         var databaseSize: UInt64
+        var revision: UInt64
+        /// Whether any member has raised the alarm NOSPACE.
+        var isFull: Bool
     }
 
     /// A new learner, and the membership at the time of the change.
@@ -33,6 +37,8 @@ package final class EtcdClient {
     private static let requestLimit: Duration = .seconds(5)
     /// Long enough for two elections; a slower datastore is unhealthy.
     private static let membershipLimit: Duration = .seconds(15)
+    /// Rewriting a database of 2 GiB on an SD card.
+    private static let rewriteLimit: Duration = .seconds(600)
 
     private let files: TLSFiles
     private let interrupt: Int32
@@ -108,12 +114,49 @@ package final class EtcdClient {
         }
         return Status(
             member: header.integer(2), leader: response.integer(4),
-            committedIndex: response.integer(5), databaseSize: response.integer(3))
+            committedIndex: response.integer(5), databaseSize: response.integer(3),
+            revision: header.integer(3),
+            isFull: response.texts(8).contains { $0.contains("NOSPACE") })
     }
 
     /// Returns once `id` is the leader. Fails if the member at `leader` is not the leader.
     func moveLeader(from leader: IPAddress, to id: UInt64) throws(HostFailure) {
         try require("Maintenance/MoveLeader", [1: .integer(id)], [leader], limit: .seconds(3))
+    }
+
+    // MARK: - Space
+
+    /// Discards the history before `revision`, and returns when its pages are free.
+    func compact(before revision: UInt64, at endpoint: IPAddress) throws(HostFailure) {
+        let result = try call(
+            "KV/Compact", [1: .integer(revision), 2: .integer(1)], [endpoint],
+            limit: Self.rewriteLimit)
+        if result != .failure(.compacted) { try require(result) }
+    }
+
+    /// Shrinks one member's file. That member serves no request in the meantime.
+    func defragment(_ endpoint: IPAddress) throws(HostFailure) {
+        try require("Maintenance/Defragment", [:], [endpoint], limit: Self.rewriteLimit)
+    }
+
+    func clearSpaceAlarms(at endpoint: IPAddress) throws(HostFailure) {
+        let (deactivate, noSpace): (UInt64, UInt64) = (2, 1)
+        for alarm in try require("Maintenance/Alarm", [:], [endpoint]).messages(2)
+        where alarm.integer(2) == noSpace {
+            try require(
+                "Maintenance/Alarm",
+                [1: .integer(deactivate), 2: .integer(alarm.integer(1)), 3: .integer(noSpace)],
+                [endpoint])
+        }
+    }
+
+    func removeKeysWithoutLease(in directory: String, at endpoint: IPAddress) throws(HostFailure) {
+        // "0" is the character after the slash.
+        let range: ProtobufMessage = [1: .text(directory + "/"), 2: .text(directory + "0")]
+        for pair in try require("KV/Range", range, [endpoint]).messages(2)
+        where pair.integer(6) == 0 {
+            try require("KV/DeleteRange", [1: .text(pair.text(1))], [endpoint])
+        }
     }
 
     // MARK: - Snapshots

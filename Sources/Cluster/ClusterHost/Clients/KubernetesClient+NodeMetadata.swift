@@ -42,12 +42,9 @@ extension KubernetesClient {
                 "labels": .object(added.labels.mapValues(JSONValue.string)),
                 "annotations": .object(added.annotations.mapValues(JSONValue.string)),
             ]
-            try patch(
-                .nodes, entry.name,
-                [
-                    "metadata": metadata,
-                    "spec": ["taints": .array(added.taints.map(JSONValue.init))],
-                ])
+            var spec: [String: JSONValue] = ["taints": .array(added.taints.map(JSONValue.init))]
+            if entry.metadata.isCordoned { spec["unschedulable"] = .literal("true") }
+            try patch(.nodes, entry.name, ["metadata": metadata, "spec": .object(spec)])
             try patch(
                 .configMaps, Self.savedNodes, ["data": .object([entry.name: .literal("null")])])
             restored.append(entry.name)

@@ -6,6 +6,7 @@ extension DatastoreHost {
     /// Reports health, members and agents. Also saves the servers' addresses for the next start,
     /// and points this machine's configuration at a live server.
     func probe(servers: [IPAddress], site: String?) {
+        var etcd = EtcdCondition.usable
         do throws(HostFailure) {
             let known = try loadRecord()
             var record = known
@@ -18,6 +19,7 @@ extension DatastoreHost {
             driver.maintainHost(record)
             // The next start detects the removal and rejoins.
             if let loss = driver.removal(record) { return end(because: loss) }
+            etcd = maintainEtcd(record)
             try driver.checkHealth(record)
             if record.role == .server, try computeCAHash(record) != record.cluster.caHash {
                 throw HostFailure("the CA on this machine does not match the certified CA")
@@ -45,14 +47,20 @@ extension DatastoreHost {
             lastNodes = nodes.filter(\.isRegistered)
             var observation = Observation(of: nodes, isHealthy: true)
             observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
+            observation.isFull = etcd == .full
             report(.observed(observation))
         } catch {
+            if etcd == .hanging {
+                return end(because: "etcd stopped responding, so it is being restarted")
+            }
             if let record = try? loadRecord(), record.role == .agent {
                 if let loss = driver.agentLossReason(record) { return end(because: loss) }
                 driver.followCARotation(record, servers: record.endpoints)
             }
             guard let members = recordNewVoters() else {
-                return report(.unobservable(reason: error.description))
+                return report(
+                    .unobservable(
+                        reason: etcd == .full ? "etcd has reached its quota" : error.description))
             }
             let nodes = driver.combine(lastNodes, with: members)
             report(.observed(Observation(of: nodes, isHealthy: false)))

@@ -6,10 +6,13 @@ extension DatastoreHost {
     var seed: BackupSeed { BackupSeed(beside: paths.directory) }
 
     /// Puts the data in place, unless an earlier attempt has finished that.
-    func loadData(from source: FoundingSource, _ record: HostRecord) throws(HostFailure) {
+    func loadData(from source: FoundingSource, _ record: inout HostRecord) throws(HostFailure) {
         let marker = paths.directory + "/data-loaded"
         guard source != .empty, !fileExists(marker) || isMigrationPending(source) else { return }
         removeFile(marker)
+        // No attempt has got as far as a proposal, and the operator may have corrected the settings.
+        record.settings = nil
+        try store(record)
         if source == .existing {
             try driver.loadAdoptedData(record)
         } else if fileExists(seed.snapshot) {

@@ -58,7 +58,7 @@ extension DatastoreHost {
         guard bootTime < deadline else { throw HostFailure("the deadline has passed") }
         if !service.isRunning {
             try hooks.before(.server, isFounder: true)
-            try loadData(from: source, record)
+            try loadData(from: source, &record)
             try driver.prepareFounding(record, identity)
             // Keep the hash from an earlier attempt, which may already have been proposed.
             if record.settings == nil {

@@ -20,7 +20,8 @@ final class DatastoreHost {
     /// Set while the datastore should be running, so that an exit is reported.
     var isExpectedToRun = false
     /// When this node last started the service.
-    var startedAt: BootInstant?
+    var startedAt: BootInstant? { didSet { etcdRepairs.noteStart() } }
+    var etcdRepairs: EtcdRepairSchedule = EtcdRepairSchedule()
     /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false
     /// Keeps a repeated failure out of the log.

@@ -29,6 +29,7 @@ extension K3sDriver {
     /// Gives a machine without a default route a route to Services. The kernel looks up a route before
     /// kube-proxy's rules translate a Service's address, so any route will do.
     func maintainHost(_ record: HostRecord) {
+        removeStaleEndpoints(record)
         guard let netlink = try? Netlink(), let mesh = netlink.index(of: k3s.interface) else {
             return
         }

@@ -41,6 +41,17 @@ extension K3sDriver {
         try K3sRestore(k3s: k3s, directory: directory, interrupt: interrupt).resetNewData(to: nil)
     }
 
+    /// K3s moves keys from SQLite to etcd without their TTL (pkg/etcd/etcd.go), so the server's previous
+    /// address would remain an endpoint of the `kubernetes` Service.
+    func removeStaleEndpoints(_ record: HostRecord) {
+        guard !hasRemovedStaleEndpoints, record.phase == .server,
+            fileExists(k3s.serverDirectory + "/db/state.db.migrated")
+        else { return }
+        hasRemovedStaleEndpoints =
+            (try? etcd?.client.removeKeysWithoutLease(
+                in: "/registry/masterleases", at: record.address)) != nil
+    }
+
     /// An interrupted attempt has left nothing but a copy.
     private func discardAttempt() throws(HostFailure) {
         for name in ["db", "tls", "cred", "token"] { removeTree("\(k3s.serverDirectory)/\(name)") }
@@ -52,6 +63,8 @@ extension K3sDriver {
     )
         throws(HostFailure)
     {
+        // The servers' own configuration file can have shared settings too.
+        try roleSettings.choose(record.role)
         let lines =
             if let settings { settings } else { try sharedSettings.configured(routesPods: false) }
         try store(secret: secret, agentSecret: agentSecret, settings: lines)

@@ -51,6 +51,7 @@ final class K3sDriver: TokenDriver {
     let joinLock: any ServerJoinLock
     private let serverToken: K3sServerToken
     private var heartbeats = KubeletHeartbeats()
+    var hasRemovedStaleEndpoints: Bool = false
 
     let name = "k3s"
     let kind = "k3s/1"
@@ -73,7 +74,7 @@ final class K3sDriver: TokenDriver {
         K3sSharedSettings(k3s: k3s, directory: directory)
     }
     private var agentSettings: K3sAgentSettings { K3sAgentSettings(k3s: k3s) }
-    private var roleSettings: K3sRoleSettings { K3sRoleSettings(directory: k3s.configDirectory) }
+    var roleSettings: K3sRoleSettings { K3sRoleSettings(directory: k3s.configDirectory) }
 
     func unit(_ role: DatastoreRole) -> String { role == .server ? "k3s" : "k3s-agent" }
 

@@ -8,6 +8,7 @@ extension ClusterFinding {
         case .maintenance: "maintenance"
         case .notConfigured: "datastore-not-configured"
         case .tokenNotLoaded: "server-token-not-loaded"
+        case .datastoreFull: "datastore-full"
         case .serverAbsent: "server-down"
         case .serverFails: "server-failing"
         case .starting: "starting"
@@ -46,6 +47,7 @@ extension ClusterFinding {
                 "\(location) is in the cluster, but its node runs without a datastore"
             case .tokenNotLoaded:
                 "no server can join, because the servers have not loaded the rotated server token"
+            case .datastoreFull: "etcd has reached its quota, and rejects all writes"
             case .serverAbsent(let presence): "server \(name) \(presence.words)"
             case .serverFails:
                 isOwn

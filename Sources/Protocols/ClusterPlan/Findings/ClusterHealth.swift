@@ -14,6 +14,7 @@ package struct ClusterFinding: Hashable, Sendable {
         case notConfigured
         /// Running servers reject the token that a new server would get.
         case tokenNotLoaded
+        case datastoreFull
         /// A server's node is unreachable.
         case serverAbsent(MachinePresence)
         /// A server's node is reachable, but its datastore is not working.
@@ -66,7 +67,8 @@ extension ClusterFinding {
     package var level: Diagnostic.Level {
         switch issue {
         case .maintenance(let isOutage): isOutage ? .outage : .note
-        case .quorumLost, .quorumUnknown, .revoked, .foundingFails, .starting, .notListed, .leaving:
+        case .quorumLost, .quorumUnknown, .revoked, .foundingFails, .starting, .notListed, .leaving,
+            .datastoreFull:
             .outage
         case .serverFails, .agentFails, .joinFails: isOwn ? .outage : .problem
         case .serverAbsent, .serverStalled, .serverListedAsAgent, .memberUnknown, .memberRevoked,
@@ -95,6 +97,9 @@ extension ClusterHealthState {
                             present: members.count, wanted: serverLimit, agentPromotion),
                         machine: promotionCandidate, name: promotionCandidate.map(hostname) ?? "",
                         isOwn: promotionCandidate == node))
+            }
+            if isFull {
+                result.append(ClusterFinding(issue: .datastoreFull, name: "", isOwn: false))
             }
             if !serversRejectingToken.isEmpty {
                 result.append(ClusterFinding(issue: .tokenNotLoaded, name: "", isOwn: false))

@@ -29,6 +29,16 @@ extension ClusterHealthState {
         case .quorumUnknown:
             Remedy(.manual("check this machine's network connection"))
                 .or(.start(unreachableServers.map(named)), "if it works")
+        case .datastoreFull:
+            wait(
+                because:
+                    "the servers compact and defragment etcd, and clear its alarm if that frees space"
+            )
+            .or(.manual("delete the data that you no longer need"), "if this persists")
+            .or(
+                .manual(
+                    "raise etcd's quota-backend-bytes on every server, restart etcd, and run `etcdctl alarm disarm`"
+                ), "if you need all of it")
         case .serverAbsent: Remedy(.start([machine]))
         case .agentAbsent: Remedy(.start([machine]), "unless it is off on purpose")
         case .memberUnknown: Remedy(.start([machine]), "if that machine still exists")
@@ -102,6 +112,17 @@ extension ClusterHealthState {
                 .manual(
                     "check the datastore's log on \(target.text), and that its binary is "
                         + "installed and its ports are free"))
+        case .foreignDatastore where isAdopted:
+            // A second adoption would replace the running cluster.
+            Remedy(
+                .manual(
+                    "fix the error that `edgevpn-swift doctor` shows on \(target.text); the node then joins by itself"
+                ), "if it is part of the adopted K3s"
+            )
+            .or(
+                .manual(
+                    "stop that datastore, move its data elsewhere, and restart the node on \(target.text)"
+                ))
         case .foreignDatastore:
             Remedy(
                 .manual(
@@ -156,7 +177,7 @@ extension ClusterHealthState {
         case .serverListedAsAgent:
             return canRemove && !hasJustStarted ? rejoin(finding.target) : nil
         case .starting, .leaving, .serverStalled, .joinFails, .foundingFails, .revoked,
-            .leaseVotersLost, .votersLost,
+            .leaseVotersLost, .votersLost, .datastoreFull,
             .serversMissing, .maintenance, .notConfigured, .tokenNotLoaded:
             return nil
         }

@@ -90,6 +90,10 @@ package struct ClusterHealthState: Hashable, Sendable {
     /// Whether the cluster can be restored from a single server's data.
     package var isRestorable: Bool = false
     package var condition = LocalCondition.working
+    /// Whether the cluster was adopted, so that its other machines follow by themselves.
+    package var isAdopted: Bool = false
+    /// See ``Observation/isFull``.
+    package var isFull: Bool = false
     /// Whether this machine's datastore exited or failed to start several times in a row.
     package var isCrashLooping = false
     /// Whether this machine's datastore has been down for longer than a start takes.

@@ -16,6 +16,7 @@ package struct KubernetesNode: Decodable, Sendable {
     struct Spec: Decodable {
         let podCIDRs: [String]?
         let taints: [NodeTaint]?
+        let unschedulable: Bool?
     }
 
     struct Status: Decodable {

@@ -16,6 +16,8 @@ package struct NodeMetadata: Codable, Hashable, Sendable {
     private let labels: [String: String]
     private let annotations: [String: String]
     private let taints: [NodeTaint]
+    /// Kubernetes derives the taint of a cordoned Node from this.
+    package let isCordoned: Bool
 
     /// What Kubernetes, K3s, kubeadm and the pod networks derive from the machine and its role.
     private static let derivedDomains: [String] = [
@@ -45,7 +47,8 @@ package struct NodeMetadata: Codable, Hashable, Sendable {
         taints = (node.spec?.taints ?? []).filter {
             !Self.isDerived($0.key) && !$0.key.hasPrefix("node.kubernetes.io/")
         }
-        if self.labels.isEmpty, self.annotations.isEmpty, taints.isEmpty { return nil }
+        isCordoned = node.spec?.unschedulable ?? false
+        if self.labels.isEmpty, self.annotations.isEmpty, taints.isEmpty, !isCordoned { return nil }
     }
 
     private static func isDerived(_ key: String) -> Bool {

@@ -200,6 +200,8 @@ package struct Observation: Codable, Hashable, Sendable {
     package var clients: [DatastoreClient]
     /// Whether this server would reject a new server, because it runs with a token that was rotated.
     package var rejectsServerToken: Bool = false
+    /// Whether etcd rejects writes, because it has reached its quota.
+    package var isFull: Bool = false
     /// For each adopted Node, its name in ``members`` or ``clients``.
     package var adoptedNames: [String: String] = [:]
 

@@ -128,7 +128,8 @@ extension Observation {
         let agents = words(agents) { "\(quoted($0.name)) \($0.node)" }
         let clients = words(clients) { "\(quoted($0.name)) \(word($0.ipv4))" }
         return "\(word(isHealthy)) \(members) \(agents) \(clients)"
-            + (rejectsServerToken ? " \(word(true))" : "")
+            + (rejectsServerToken || isFull ? " \(word(rejectsServerToken))" : "")
+            + (isFull ? " \(word(true))" : "")
     }
 
     fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
@@ -149,5 +150,6 @@ extension Observation {
                     ipv4: try words.optional { words throws(LogParseError) in try words.address() })
             })
         rejectsServerToken = try words.lastFlag()
+        isFull = try words.lastFlag()
     }
 }

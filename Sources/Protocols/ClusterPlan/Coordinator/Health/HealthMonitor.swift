@@ -142,6 +142,8 @@ struct HealthMonitor: Sendable {
             }
         }
         evidence.condition = condition
+        evidence.isAdopted = mesh.founding.facts.isAdopted
+        evidence.isFull = lifecycle.stage.joinedRole == .server && observed.last?.isFull == true
         evidence.areAgentsSelfReported = !view.canListMembers || observed.last == nil
         evidence.maintainer = mesh.maintenance.flatMap {
             now - $0.at < ClusterTiming.bootLimit ? $0.server : nil

@@ -1,0 +1,65 @@
+import ClusterPlan
+import MeshBase
+import NetAddress
+
+/// Repairs the faults from which etcd does not recover by itself.
+extension DatastoreHost {
+    enum EtcdCondition { case usable, full, hanging }
+
+    private static let statusLimit: Duration = .seconds(2)
+
+    /// Examines this server's etcd. Only the leader frees space, so members are defragmented one at a time.
+    func maintainEtcd(_ record: HostRecord) -> EtcdCondition {
+        guard record.phase == .server, let etcd = driver.etcd else { return .usable }
+        guard
+            let status = try? etcd.client.status(
+                of: etcd.clientAddress(record.address), limit: Self.statusLimit)
+        else {
+            // The client port stays closed until a member has had a quorum.
+            guard (try? etcd.members(at: record.address)) == nil else {
+                etcdRepairs.noteStart()
+                return .usable
+            }
+            return etcdRepairs.noteTimeout(at: bootTime) ? .hanging : .usable
+        }
+        etcdRepairs.noteResponse(isFull: status.isFull)
+        guard status.isFull else { return .usable }
+        guard etcd.servesMesh, status.leader == status.member,
+            etcdRepairs.beginReclaiming(
+                size: status.databaseSize, revision: status.revision, at: bootTime)
+        else { return .full }
+        do throws(HostFailure) {
+            let size = try reclaimSpace(in: etcd, before: status.revision, own: record.address)
+            guard etcdRepairs.hasRoom(atSize: size) else { return .full }
+            try etcd.client.clearSpaceAlarms(at: record.address)
+            log(
+                "etcd had reached its quota; discarded its history, and shrank it from \(status.databaseSize >> 20) to \(size >> 20) MiB"
+            )
+            return .usable
+        } catch {
+            log("cannot free space in etcd: \(error)")
+            return .full
+        }
+    }
+
+    /// A member that is down raises the alarm again when it returns.
+    ///
+    /// - Returns: the size of the largest database afterward.
+    private func reclaimSpace(in etcd: LocalEtcd, before revision: UInt64, own: IPAddress)
+        throws(HostFailure) -> UInt64
+    {
+        let client = etcd.client
+        let others = try etcd.members(at: own).filter(\.isVoter).compactMap(\.ipv4).filter {
+            $0 != own && (try? client.status(of: $0, limit: Self.statusLimit)) != nil
+        }
+        var largest: UInt64 = 0
+        for address in others + [own] {
+            // The call waits for that member's own compaction.
+            try client.compact(before: revision, at: address)
+            try client.defragment(address)
+            largest = max(
+                largest, try client.status(of: address, limit: Self.statusLimit).databaseSize)
+        }
+        return largest
+    }
+}

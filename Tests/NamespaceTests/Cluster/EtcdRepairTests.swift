@@ -1,0 +1,72 @@
+import Foundation
+import Prerequisites
+import Testing
+
+@Suite("Automatic repairs of etcd", .needsLab) struct EtcdRepairTests {
+    @Test("An etcd at its quota takes writes again once it has room, and is reported until then")
+    func fullEtcdRecovers() async throws {
+        try await withServers { cluster, address in
+            for node in cluster.nodes {
+                node.killAllProcesses()
+                try await node.daemon?.end(within: .seconds(5))
+                let file = URL(filePath: "\(node.files)/etcd.yaml")
+                try (Data(contentsOf: file) + Data("\nquota-backend-bytes: 4194304\n".utf8)).write(
+                    to: file)
+            }
+            try await cluster.start(cluster.nodes)
+            try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
+            let node = cluster.nodes[0]
+            var count = 0
+            func fill(_ key: () -> String) async throws {
+                try await eventually("etcd is full", within: .seconds(180), every: .milliseconds(1))
+                {
+                    count += 1
+                    return try await node.etcdctl(
+                        ["put", key(), String(repeating: "x", count: 120_000)], at: [address]
+                    ).output.contains("space exceeded")
+                }
+            }
+            func waitForWrites() async throws {
+                try await eventually("etcd takes writes", within: .seconds(120), every: .seconds(1))
+                { try await node.canUse([address], key: "small") }
+            }
+
+            try await fill { "overwritten" }
+            try await waitForWrites()
+
+            try await eventually(
+                "doctor reports the quota", within: .seconds(120), every: .seconds(1)
+            ) {
+                try await fill { "kept/\(count)" }
+                return try findingCodes(in: await node.ask(["doctor", "--json"]).output).contains(
+                    "datastore-full")
+            }
+            try await eventually("the keys are deleted") {
+                try await node.etcdctl(["del", "--prefix", "kept/"], at: [address]).status == 0
+            }
+            try await waitForWrites()
+        }
+    }
+
+    @Test("A frozen etcd is restarted")
+    func frozenEtcdRestarts() async throws {
+        try await withServers { cluster, address in
+            let node = cluster.nodes[0]
+            kill(try #require(node.datastore()), SIGSTOP)
+            try await eventually("etcd responds again", within: .seconds(240), every: .seconds(2)) {
+                try await node.canUse([address], key: "small")
+            }
+            #expect(node.log.contains("stopped responding, so it is being restarted"))
+        }
+    }
+
+    /// Runs `body` with three servers, and the address of the first.
+    private func withServers(_ body: (ClusterLab, String) async throws -> Void) async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
+            try await cluster.start(cluster.nodes)
+            let statuses = try await cluster.settle(
+                cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
+            try await body(cluster, try #require(statuses[0].node.ipv4))
+        }
+    }
+}
