@@ -32,6 +32,40 @@ struct InvitationTests {
             .join(InvitationUse(invitation: hash, number: number, node: racers[19])), by: key)
     }
 
+    /// Alpha grants one of three uses, and beta then takes over the rest.
+    private func siteAfterHandover() throws -> Site {
+        var site = try site(uses: 3, sponsors: [alpha])
+        #expect(site.sponsor(racers[0], issuer: issuer, as: alpha).isGranted)
+        for expected in [1, 0] {
+            let entries = try site.run {
+                try $0.handOverInvitations(to: beta.publicKey, staying: [beta.publicKey])
+            }
+            #expect(entries.count == expected)
+        }
+        #expect(site.sponsor(racers[1], issuer: issuer, as: beta).isGranted)
+        return site
+    }
+
+    @Test("A handover keeps the groups, and adds no use even if the previous sponsor returns")
+    func handover() throws {
+        var site = try siteAfterHandover()
+        #expect(site.state.groups(of: racers[1], credential: credential) == ["sensors"])
+        #expect(site.sponsor(racers[2], issuer: issuer, as: alpha).isGranted)
+        for sponsor in [alpha, beta] {
+            #expect(site.sponsor(racers[3], issuer: issuer, as: sponsor) == .usedUp)
+        }
+        #expect(site.state.openCredentials(at: noon) == [.token])
+    }
+
+    @Test(
+        "Withdrawing a sponsor after a handover keeps the members of both sponsors",
+        arguments: ["alpha", "beta"])
+    func withdrawalAfterHandover(sponsor: String) throws {
+        var site = try siteAfterHandover()
+        try site.run { try $0.withdraw([key(sponsor).publicKey], secret: nil) }
+        #expect(members(site) == Array(racers[...1]))
+    }
+
     @Test(
         "An invitation admits as many of 20 racers as it has uses, across a partition",
         arguments: [1, 2, 5])

@@ -150,6 +150,10 @@ extension DocumentedRoute {
                 "`file` is the absolute path of the new binary on every machine. `anyVersion` "
                     + "allows a version change that Kubernetes does not support."),
             Self(ShowUpgrade.self, "getUpgrade", "Get the progress of a K3s upgrade"),
+            Self(
+                PlanDeparture.self, "planDeparture",
+                "Show what removing a machine from the cluster would change",
+                "Changes nothing. Omit `machine` for the plan of a leave."),
             Self(LeaveCluster.self, "leaveCluster", "Start removing this machine from the cluster"),
             Self(
                 RejoinCluster.self, "rejoinCluster",

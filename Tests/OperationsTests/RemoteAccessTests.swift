@@ -19,7 +19,8 @@ struct RemoteAccessTests {
     private static let writable: Set<String> = readable.union([
         "POST /v1/config", "POST /v1/config/reload", "POST /v1/logs", "POST /v1/cluster/leave",
         "POST /v1/cluster/rejoin", "POST /v1/config/plan", "POST /v1/cluster/snapshots",
-        RemoveMachine.route.description, MoveServers.route.description,
+        RemoveMachine.route.description, PlanDeparture.route.description,
+        MoveServers.route.description,
     ])
 
     private let world = Simulation(options: SimulationOptions(seed: 1, machines: 6))

@@ -136,6 +136,23 @@ struct InvitationTests {
         #expect(mesh.exchangePackets(2, 0), "\(mesh.world.traceTail())")
     }
 
+    @Test(
+        "A waiting node joins when its invitation is handed over to another sponsor",
+        arguments: 1...4)
+    func sponsorIsReplaced(seed: Int) throws {
+        let mesh = try InvitedMesh(seed: UInt64(seed), members: 3, invited: 1)
+        let invitation = try mesh.invite(sponsors: [1])
+        mesh.world.shutDown(1)
+        mesh.start([3], with: invitation)
+        mesh.run(20)
+        #expect(mesh.warning(3).contains("forget"))
+        try mesh.submit {
+            try $0.handOverInvitations(to: mesh.id(2), staying: [mesh.id(0), mesh.id(2)])
+        }
+        mesh.run(15)
+        #expect(mesh.exchangePackets(3, 0), "\(mesh.world.traceTail())")
+    }
+
     @Test("Each machine of a fleet spends one use, although it reaches both sponsors")
     func fleet() throws {
         let mesh = try InvitedMesh(members: 2, invited: 6)

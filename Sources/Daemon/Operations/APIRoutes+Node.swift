@@ -28,6 +28,7 @@ extension APIRoutes {
         PingMachine.self,
         PlanAdoption.self,
         PlanConfig.self,
+        PlanDeparture.self,
         PrepareRebuild.self,
         PublishRecord.self,
         PutEntry.self,

@@ -70,6 +70,12 @@ package struct SimulatedDatastores {
     /// The lost clusters after which new machines, which knew nothing of them, have bootstrapped.
     private(set) var forgotten: Set<ClusterIdentity> = []
 
+    /// No machine knows of any cluster or appointment, so the next bootstrap has generation 1.
+    mutating func forgetHistory() {
+        lost = Set(clusters.keys)
+        (forgotten, appointedGenerations) = (lost, [])
+    }
+
     /// The appointed generation from which `generation` descends, or 0.
     func era(of generation: UInt32) -> UInt32 {
         appointedGenerations.filter { $0 <= generation }.max() ?? 0

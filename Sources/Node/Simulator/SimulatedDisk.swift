@@ -18,6 +18,13 @@ struct SimulatedDisk {
     var discoverySecret: SecretBytes?
     var datastore = LocalDatastore.none
 
+    /// Whether lease votes cannot be written.
+    var isFailing: Bool = false
+
+    var savedLeases: SavedLeases {
+        SavedLeases(record: state.leases, voters: state.leaseVoters, isWritable: !isFailing)
+    }
+
     init(identitySeed: UInt64) {
         self.identitySeed = identitySeed
     }
@@ -32,6 +39,7 @@ struct SimulatedDisk {
     mutating func write(_ record: DurableRecord, of node: @autoclosure () -> Node?) {
         switch record {
         case .founding(let bytes): state.founding = bytes
+        case .leases where isFailing, .leaseVoters where isFailing: break
         case .leases(let bytes): state.leases = bytes
         case .leaseVoters(let bytes): state.leaseVoters = bytes
         case .certificate(let bytes):

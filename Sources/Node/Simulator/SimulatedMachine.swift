@@ -49,6 +49,8 @@ final class SimulatedMachine {
     var actionsUntilCrash: Int?
     var host = SimulatedHost()
     var maintenance: SubmittedMaintenance?
+    /// Whether the node has been told that it cannot write lease votes.
+    var hasStoppedVoting: Bool = false
     var pongs = 0
     var traffic = SimulatedTraffic()
     var inbox = SimulatedInbox()
@@ -163,6 +165,7 @@ final class SimulatedMachine {
         dataPlane = SimulatedDataPlane()
         routes = [:]
         wakeAt = nil
+        hasStoppedVoting = false
         inbox = SimulatedInbox()
         actionsUntilCrash = nil
         extraSockets = SimulatedExtraSockets()

@@ -246,8 +246,8 @@ package final class Simulation {
     /// Executes the actions in order. Returns `false` if the machine crashed before finishing.
     @discardableResult
     func carryOut(_ actions: [NodeAction], of machine: SimulatedMachine) -> Bool {
-        var forwardingChanged = false
-        for action in actions {
+        var (forwardingChanged, hasLostVote) = (false, false)
+        for action in actions where !(hasLostVote && action.isDatagram) {
             if let left = machine.actionsUntilCrash {
                 if left == 0 {
                     crashNow(machine)
@@ -268,6 +268,9 @@ package final class Simulation {
                 transmitMulticast(bytes, from: machine, to: target)
             case .persist(let record):
                 machine.disk.write(record, of: machine.node)
+                if case .leases = record, machine.disk.isFailing, !machine.hasStoppedVoting {
+                    hasLostVote = true
+                }
             case .host(let command):
                 order(command, on: machine)
             case .maintenance(let output):
@@ -288,7 +291,14 @@ package final class Simulation {
             }
         }
         if forwardingChanged { machine.snapshots += 1 }
+        if hasLostVote { reloadLeases(of: machine) }
         return true
+    }
+
+    func reloadLeases(of machine: SimulatedMachine) {
+        machine.hasStoppedVoting = machine.disk.isFailing
+        tell("\(machine.name) \(machine.hasStoppedVoting ? "stops" : "resumes") voting on leases")
+        step(machine, .leasesReloaded(machine.disk.savedLeases))
     }
 
     // MARK: - Receiving datagrams

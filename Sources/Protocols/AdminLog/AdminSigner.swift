@@ -107,7 +107,7 @@ package struct AdminSigner: Sendable {
                 let invitation = state.invitations[use.invitation],
                 closed[invitation.credential] == nil
             else { continue }
-            closed[invitation.credential] = invitation.joined.subtracting(nodes)
+            closed[invitation.credential] = state.joined(with: invitation).subtracting(nodes)
         }
         return try command([.revoke(nodes, closing: closed)], secret: secret)
     }
@@ -150,6 +150,27 @@ package struct AdminSigner: Sendable {
         let terms = InvitationTerms(
             issuer: issuer, validity: validity, groups: groups, sponsors: shares)
         return try command([.invite(terms)])
+    }
+
+    /// Gives `successor` the uses of every invitation that only absent sponsors could grant.
+    ///
+    /// - Parameter staying: the machines that remain, including `successor`.
+    package func handOverInvitations(to successor: NodeID, staying: Set<NodeID>)
+        throws(AdminCommandProblem) -> AdminCommand
+    {
+        try requireNotRevoked([successor])
+        let bodies: [AdminBody] = state.usableInvitations(at: now).compactMap { invitation in
+            let terms = invitation.terms
+            let uses =
+                state.remainingUses(of: invitation)
+                - state.remainingUses(of: invitation, by: staying.contains)
+            guard uses > 0 else { return nil }
+            return .invite(
+                InvitationTerms(
+                    issuer: terms.issuer, validity: terms.validity, groups: terms.groups,
+                    sponsors: [successor: UInt16(clamping: uses)]))
+        }
+        return try command(bodies)
     }
 
     /// - Parameter groups: The groups to assign, also to machines that are not in `nodes`.

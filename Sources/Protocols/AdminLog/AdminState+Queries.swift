@@ -27,23 +27,6 @@ package enum MembershipStatus: Hashable, Sendable {
     case unknownInvitation
 }
 
-/// A sponsor's decision on a request to join.
-package enum JoinDecision: Hashable, Sendable {
-    /// The sponsor grants this use.
-    case granted(InvitationUse)
-    /// The node needs no further use.
-    case alreadyMember
-    case unknownInvitation
-    case nodeRevoked
-    case closed
-    /// This node is not a sponsor of the invitation, or is revoked.
-    case notSponsor
-    case notYetValid
-    case expired
-    /// This sponsor has no use left. Another sponsor may have one.
-    case usedUp
-}
-
 extension AdminState {
     /// The credential behind a certificate, or `nil` if the log knows none.
     ///
@@ -122,54 +105,5 @@ extension AdminState {
     /// The valid entries for display: by date, then by hash.
     package var history: [AdminEntry] {
         entries.values.sorted { ($0.date, $0.hash) < ($1.date, $1.hash) }
-    }
-
-    // MARK: - Invitations
-
-    package func invitation(issuer: NodeID) -> Invitation? {
-        invitationsByIssuer[issuer]?.first.flatMap { invitations[$0] }
-    }
-
-    /// The credentials with which a new machine can join at `now`, ascending.
-    package func openCredentials(at now: WallTime) -> [Credential] {
-        let usable = invitations.values.filter {
-            $0.terms.validity.contains(now.seconds) && remainingUses(of: $0) > 0
-        }
-        return (isTokenOpen ? [.token] : []) + Set(usable.map(\.credential)).sorted()
-    }
-
-    /// The uses that can still be granted, whether or not the invitation has expired.
-    package func remainingUses(of invitation: Invitation) -> Int {
-        invitation.terms.sponsors.keys.reduce(0) { $0 + freeUses(of: invitation, by: $1).count }
-    }
-
-    /// The sponsors that can still grant a use, ascending. Forward a hello to one of them at a
-    /// time, because each sponsor that receives it spends a use.
-    package func availableSponsors(of invitation: Invitation) -> [NodeID] {
-        invitation.terms.sponsors.keys.filter { !freeUses(of: invitation, by: $0).isEmpty }.sorted()
-    }
-
-    private func freeUses(of invitation: Invitation, by sponsor: NodeID) -> some Collection<UInt16>
-    {
-        let isUsable = invitation.isOpen && !revoked.contains(sponsor)
-        return (isUsable ? invitation.terms.useNumbers(of: sponsor) : 0..<0)
-            .lazy.map { UInt16(clamping: $0) }.filter { invitation.joins[$0] == nil }
-    }
-
-    /// Decides whether `sponsor` lets `node` join with a certificate from `issuer`.
-    package func decideJoin(
-        of node: NodeID, issuer: NodeID, sponsor: NodeID, at now: WallTime
-    ) -> JoinDecision {
-        let status = status(of: node, credential: .invitation(issuer: issuer))
-        guard status == .pending else { return status == .member ? .alreadyMember : .nodeRevoked }
-        guard let invitation = invitation(issuer: issuer) else { return .unknownInvitation }
-        guard invitation.isOpen else { return .closed }
-        guard invitation.terms.sponsors[sponsor] != nil, !revoked.contains(sponsor) else {
-            return .notSponsor
-        }
-        guard now.seconds >= invitation.terms.validity.lowerBound else { return .notYetValid }
-        guard now.seconds <= invitation.terms.validity.upperBound else { return .expired }
-        guard let number = freeUses(of: invitation, by: sponsor).first else { return .usedUp }
-        return .granted(InvitationUse(invitation: invitation.hash, number: number, node: node))
     }
 }

@@ -36,7 +36,7 @@ package struct AdminState: Hashable, Sendable {
     /// The objects of previous owners that still count. `nil` if ownership was never transferred.
     package private(set) var keptObjects: Set<Bytes32>?
 
-    /// The hashes of the invitations of each issuer, ascending. Honest admins use an issuer once.
+    /// The hashes of the `invite` entries of each issuer, ascending.
     private(set) var invitationsByIssuer: [NodeID: [Bytes32]] = [:]
     private(set) var highestRotationVersion: UInt64 = 0
     private var hashes = SortedHashes()

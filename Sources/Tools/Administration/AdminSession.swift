@@ -10,7 +10,7 @@ import ProcessSupport
 
 /// An admin key and a node's view of the mesh. Every command in Commands/ takes these steps:
 ///
-/// 1. Read the members and the admin log from the node, and find the key (``open(_:keyFile:prompt:)``).
+/// 1. Read the members and the admin log from the node, and find the key (``open(_:keyFile:orDerivedFrom:prompt:)``).
 /// 2. Resolve the operator's arguments, and sign the entries in this process (``sign(as:_:)``).
 /// 3. Compare the states before and after the entries, and get consent for the risks.
 /// 4. Send only the signed entries to the node, which stores and replicates them.
@@ -29,14 +29,18 @@ package struct AdminSession {
     var state: AdminState { mesh.log }
 
     /// - Parameter keyFile: `nil` to look in the key store.
+    /// - Parameter tokens: allows the key of an edgevpn token, for a command that locks no machine out.
     package static func open(
-        _ client: APIClient, keyFile: String?, prompt: Prompt = Prompt(isAssumed: false)
+        _ client: APIClient, keyFile: String?, orDerivedFrom tokens: OwnerKeys? = nil,
+        prompt: Prompt = Prompt(isAssumed: false)
     ) async throws -> AdminSession {
         let given = try keyFile.map { try AdminKeyFile.read($0) }
         let trust = try await client.trust()
         let log = try await client.ask(ShowAdminLog())
         var session: AdminSession
-        if let given {
+        if let given = try given
+            ?? tokens?.derived(for: trust.meshBytes).first(where: { "\($0.id)" == trust.owner })
+        {
             try given.require(meshID: trust.meshID)
             session = try AdminSession(client, trust: trust, log: log, key: given, prompt: prompt)
         } else {
@@ -114,7 +118,7 @@ package struct AdminSession {
         return outcome
     }
 
-    private func requireRoom(for entries: [AdminEntry]) throws(CommandFailure) {
+    func requireRoom(for entries: [AdminEntry]) throws(CommandFailure) {
         var budget = AdminBudget(state)
         for entry in entries {
             if let problem = budget.problem(entry) {

@@ -77,7 +77,7 @@ final class ClusterLab {
     /// The switch.
     let hub: LabHost
     let token: String
-    private let tokenFile: String
+    let tokenFile: String
     /// The path of the admin key file.
     let adminKey: String
 
@@ -235,7 +235,7 @@ final class ClusterNode {
     let host: LabHost
     /// The directory with all of this node's files, which survives a simulated power cut.
     let directory: String
-    private let tokenFile: String
+    let tokenFile: String
     let kind: ClusterLab.Kind
     private var runs: [LabProcess] = []
 

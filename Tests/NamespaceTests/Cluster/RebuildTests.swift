@@ -94,6 +94,7 @@ import Testing
             stolen.killAllProcesses()
             try await old.succeed(
                 ["revoke", stolen.name, "--keep", old.name, "--yes", "--wait", "0"] + key)
+            try await old.succeed(["invite", "--uses", "5", "--token-file", old.tokenFile] + key)
             try await old.succeed(["cluster", "backup", "save", copy])
             old.killAllProcesses()
 
@@ -104,6 +105,9 @@ import Testing
                 try await new.etcdctl(["get", "stock"], at: [rebuilt]).output.contains(
                     "value of n1"))
             #expect(try await new.ask(["admit", stolenID, "--yes"] + key).status == 3)
+            let invitations = try await new.ask(["invite", "list"]).output
+            #expect(
+                invitations.contains("5 of 5") && invitations.contains(new.name), "\(invitations)")
         }
     }
 }

@@ -34,6 +34,10 @@ import Testing
             let stranger = try await nodes[agent].remove(dead.name)
             #expect(stranger.status == 1, "\(stranger.output)")
 
+            let plan = try await asked.ask(["cluster", "leave", "--dry-run"])
+            #expect(plan.status == 0 && plan.output.contains("server slot"), "\(plan.output)")
+            #expect(try await asked.ask(["cluster", "remove", dead.name, "--dry-run"]).status == 3)
+
             dead.killAllProcesses()
             try await dead.daemon?.end(within: .seconds(5))
             try await eventually("its death is known", within: .seconds(60)) {

@@ -56,6 +56,12 @@ struct RemedyTests {
         "set --peer HOST": sites(hub: [.hub], [.init(.destroy, 0)]),
         "set --peer HOST:PORT": sites(hub: [.hub], [.init(.newAddress, 0)]),
         "start or reconnect 45.32.0.10": sites(hub: [.hub, .late]),
+        "cluster init": Deployment(
+            seed: 1, token: .counted, sites: [nil, .firewall, .doubleNAT].map { .init(nat: $0) },
+            machines: [
+                Machine(0, role: .agent, [.late]), Machine(1, site: 1),
+                Machine(2, site: 2, role: .agent),
+            ]),
         "set --relay 10M": sites(hub: [.hub], [.init(.setRelay, 0)]),
         "set --no-metered": sites(hub: [.hub, .metered]),
         "cluster remove n2": site(three, .counted, [.init(.destroy, 2)]),

@@ -36,6 +36,60 @@ struct ReplacementTests {
         #expect(!advice.contains("discards"))
     }
 
+    @Test("After the loss of an invitation's sponsor, the advice hands the invitation over")
+    func lostSponsor() {
+        var machines = (0..<3).map { Deployment.Machine($0, role: .auto) }
+        machines[2].traits = [.invited]
+        let run = DeploymentRun(
+            Deployment(seed: 1, token: .founder, machines: machines, events: [.init(.destroy, 0)]),
+            through: .events)
+        #expect(run.failure == nil, "\(run.report)")
+        #expect(run.remedies.contains { Remedy($0).text.contains("forget") })
+    }
+
+    @Test(
+        "A vote that a server cannot write grants no lease, and does not block the other voters",
+        arguments: [1, 3])
+    func failingDisk(servers: Int) {
+        #expect(
+            run(
+                Array(repeating: .server, count: servers) + [.agent], .founder,
+                .init(.failingDisk, 0)
+            ).isEmpty)
+    }
+
+    @Test("With an edgevpn token, the advice frees the addresses of replaced machines")
+    func fullAddressRange() {
+        let roles: [RolePreference] = [.auto, .auto, .auto] + Array(repeating: .none, count: 9)
+        #expect(
+            run(
+                roles, .edgevpn, options: [.smallAddressRange], .init(.reinstall, 10),
+                .init(.reinstall, 11), .init(.reinstall, 9), .init(.reinstall, 8),
+                .init(.reinstall, 7)
+            ).contains("forget"))
+    }
+
+    @Test("A mesh whose last machine is reinstalled works again", arguments: [1, 2])
+    func lastMachine(size: Int) {
+        var deployment = Deployment(
+            seed: 1, token: .counted, machines: (0..<size).map { Deployment.Machine($0) },
+            events: (1..<size).map { DeploymentEvent(.destroy, $0) } + [
+                .init(.reinstall, 0), .init(.reinstall, 0),
+            ])
+        deployment.access = AccessMatrix(bits: 27_822)
+        let run = DeploymentRun(deployment, through: .events)
+        #expect(run.failure == nil, "\(run.report)")
+    }
+
+    @Test("A rebuild on a machine that cannot vote keeps the number of servers")
+    func serverCount() {
+        let machines = (0..<3).map { Deployment.Machine($0, $0 == 0 ? [] : [.growthToken]) }
+        let run = DeploymentRun(
+            Deployment(seed: 1, token: .counted, machines: machines, events: [.init(.destroy, 0)]),
+            through: .events)
+        #expect(run.failure == nil, "\(run.report)")
+    }
+
     @Test("Without a backup, the advice appoints the founder of an empty cluster")
     func noBackup() {
         #expect(

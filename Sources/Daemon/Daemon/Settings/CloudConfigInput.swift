@@ -30,6 +30,13 @@ package struct CloudConfigInput: Sendable {
         }
     }
 
+    /// The token in the cloud-configs of an installed Kairos. The provider installs only the form that
+    /// it derives from an edgevpn token, which lacks the owner key.
+    static var installedToken: NetworkToken? {
+        let found = ["/oem", "/usr/local/cloud-config"].flatMap { files(in: $0, depth: 0) }
+        return found.isEmpty ? nil : (try? CloudConfigInput(found))?.settings.token
+    }
+
     /// Reads the files in `--cloud-config`, and its directories recursively.
     package init(_ locations: Setting) throws(CommandFailure) {
         var files: [CloudConfigFile] = []

@@ -48,7 +48,8 @@ package func edgevpnTokens(inFile file: String?, network: String?) throws(Comman
             }.first
                 ?? (try? tokenText(inFile: InstalledService.tokenFile, path: "")) ?? ""
         }
-    return [network ?? "", ""].compactMap { try? EdgevpnToken.token(inAnyStyle: text, network: $0) }
+    let tokens = [network ?? "", ""].map { try? EdgevpnToken.token(inAnyStyle: text, network: $0) }
+    return (tokens + [file == nil ? CloudConfigInput.installedToken : nil]).compactMap(\.self)
 }
 
 /// Reads a token from a file or a pipe, which can be read only once. `path` identifies the option

@@ -1,5 +1,6 @@
 import ClusterPlan
 import HTTPAPI
+import MeshNode
 
 /// Starts removing this machine from the datastore permanently.
 package struct LeaveCluster: NodeOperation {
@@ -8,13 +9,15 @@ package struct LeaveCluster: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
+        try await node.runtime.perform { state throws(APIError) in try Self.apply(to: &state) }
+        return await ShowCluster().perform(on: node)
+    }
+
+    static func apply(to node: inout MeshNode.Node) throws(APIError) {
         do throws(ClusterLeaveError) {
-            try await node.runtime.perform { state throws(ClusterLeaveError) in
-                try state.cluster.leave(&state.context)
-            }
+            try node.cluster.leave(&node.context)
         } catch {
             throw APIError(.refused, error.text, fix: error.fix)
         }
-        return await ShowCluster().perform(on: node)
     }
 }

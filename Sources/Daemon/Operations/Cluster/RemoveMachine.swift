@@ -1,5 +1,6 @@
 import ClusterPlan
 import HTTPAPI
+import MeshNode
 
 /// Requests the removal of a failed machine from the datastore. The request is idempotent, and the
 /// removal is complete when the machine is no longer found.
@@ -20,12 +21,16 @@ package struct RemoveMachine: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
         try await node.requireWriteAccess(toClusterMachines: [machine])
-        let listed = await node.runtime.read { $0.cluster.listedName(for: machine, $0.machines) }
+        return Answer(
+            name: try await node.runtime.perform { state throws(APIError) in try apply(to: &state) }
+        )
+    }
+
+    /// - Returns: the machine's name in the datastore.
+    func apply(to node: inout MeshNode.Node) throws(APIError) -> String {
+        let listed = node.cluster.listedName(for: machine, node.machines)
         do throws(ClusterRemoveError) {
-            let name = try await node.runtime.perform { state throws(ClusterRemoveError) in
-                try state.cluster.remove(listed, &state.context)
-            }
-            return Answer(name: name)
+            return try node.cluster.remove(listed, &node.context)
         } catch {
             let (kind, fix): (APIError.Kind, String) =
                 switch error {

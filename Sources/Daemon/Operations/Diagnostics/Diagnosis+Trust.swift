@@ -12,7 +12,10 @@ extension Diagnosis {
                 code: $0.code, section: DoctorCode.tokenOpen.section, level: .problem,
                 text: $0.text, remedy: Remedy(.manual($0.fix)))
         }
-        if trust.status == .pending {
+        // A node that is still joining reports the exact reason.
+        if trust.status == .pending,
+            details?.warnings.contains(where: { $0.has(.notJoined) }) != true
+        {
             findings.append(
                 Diagnostic(
                     .nodePending, .problem,

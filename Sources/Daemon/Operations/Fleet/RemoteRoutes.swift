@@ -22,7 +22,8 @@ package enum RemoteRoutes {
             .write,
             [
                 ChangeConfig.self, ConfirmConfig.self, LeaveCluster.self, ListLogs.self,
-                MoveServers.self, PlanConfig.self, RejoinCluster.self, ReloadConfig.self,
+                MoveServers.self, PlanConfig.self, PlanDeparture.self, RejoinCluster.self,
+                ReloadConfig.self,
                 RemoveMachine.self, SaveSnapshot.self,
             ]
         ),
@@ -39,7 +40,7 @@ package enum RemoteRoutes {
     /// Whether the request changes the machine, or issues a credential.
     static func isChange(_ request: APIRequest) -> Bool {
         requiredAccess(for: request) != .read
-            && ![ListLogs.route, PlanConfig.route, ReadBackup.route].contains(
+            && ![ListLogs.route, PlanConfig.route, PlanDeparture.route, ReadBackup.route].contains(
                 where: request.matches)
     }
 

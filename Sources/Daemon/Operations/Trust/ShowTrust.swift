@@ -40,6 +40,7 @@ extension TrustModel {
                 lastSeenSeconds: max(0, now.wall.seconds &- $0.lastSeen.seconds))
         }
         invitations = log.history.compactMap { log.invitations[$0.hash] }
+            .filter { log.invitation(issuer: $0.terms.issuer)?.hash == $0.hash }
             .map { InvitationModel($0, in: log, at: now.wall) }
         alarms = report.alarms.map(AdminAlarmModel.init)
         for case .awaitingOwner(let key) in report.alarms { awaitedOwner = "\(key)" }

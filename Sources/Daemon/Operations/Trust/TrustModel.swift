@@ -179,7 +179,7 @@ package struct InvitationModel: Codable, Hashable, Sendable {
                 .used
             } else if now.seconds > end { .expired } else { .open }
         expiresUnixSeconds = end == .max ? nil : end
-        sponsors = terms.sponsors.keys.sorted().map { "\($0)" }
+        sponsors = log.sponsors(of: invitation).map { "\($0)" }
         groups = terms.groups.isEmpty ? nil : terms.groups.sorted()
         admin = "\(invitation.admin)"
     }

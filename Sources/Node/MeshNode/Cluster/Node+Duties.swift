@@ -31,9 +31,12 @@ extension Node {
         var facts = GenesisFacts(certified: founding.readyFacts)
         if founding.readyCAHash == nil { facts.closesPorts = true }
         // A token that designates its founder leaves the number of servers to that machine.
-        let usual =
-            configuration.token.grantsVoters || founding.policy?.voterLimit != 1
-            ? founding.policy?.servers : NetworkToken.defaultServerCount
+        var usual = founding.policy?.servers
+        if case .designated? = founding.policy?.mode, founding.policy?.voterLimit == 1,
+            !configuration.token.grantsVoters, founding.readyCAHash == nil
+        {
+            usual = NetworkToken.defaultServerCount
+        }
         facts.servers = facts.servers ?? cluster.wantedServers ?? usual
         (facts.settings, facts.isAdopted) = (nil, false)
         return DutyReport(

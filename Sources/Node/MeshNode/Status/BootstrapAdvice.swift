@@ -123,10 +123,12 @@ struct BootstrapAdvice {
     }
 
     private func wait(for founder: NodeID) -> Remedy {
-        Remedy(
+        let duty = node.cluster.founding.appointment?.duty
+        let work = duty == .rebuild ? "rebuilding" : duty == .adopt ? "adopting" : "bootstrapping"
+        return Remedy(
             .wait(
                 FoundingTiming().hold,
-                because: "\(target([founder]).text) is bootstrapping the cluster"))
+                because: "\(target([founder]).text) is \(work) the cluster"))
     }
 
     /// Appoints another founder, with a backup or without.
@@ -175,7 +177,10 @@ struct BootstrapAdvice {
             let move = Remedy(
                 .manual(
                     "check the datastore data on \(list), move it elsewhere, and restart the node there"
-                ))
+                )
+            ).or(
+                .manual("run `edgevpn-swift cluster adopt` on one of its servers"),
+                "if it is a K3s that you want to keep")
             return Set(allowed).isSubset(of: occupied)
                 ? move : move.or(initialize, "if you want a new cluster anyway")
         }
@@ -209,7 +214,11 @@ struct BootstrapAdvice {
                     "set p2p.minimum_nodes to \(max(1, electors.count)) on every machine, with no more servers than that in p2p.auto.ha, and restart the nodes"
                 ))
         }
-        return remedy.or(startOver, "if you have no more machines")
+        // A backup does not open in a mesh with another token.
+        return remedy.or(
+            .manual("run `edgevpn-swift cluster restore BACKUP` with the owner key"),
+            "if this machine replaces a lost cluster"
+        ).or(startOver, "if you have no more machines")
     }
 
     /// The changes that would let these machines vote and be the founder.

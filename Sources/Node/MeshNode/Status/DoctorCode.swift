@@ -47,6 +47,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case adminQuotaLow = "admin-quota-low"
     case secretsNotReplaced = "secrets-not-replaced"
     case invitationUnused = "invitation-unused"
+    case sponsorsOffline = "sponsors-offline"
 
     case policyActive = "policy-active"
     case policyUnreadable = "policy-unreadable"
@@ -174,7 +175,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
             .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,
             .adminQuotaExceeded, .adminLogFull, .awaitingOwner, .adminQuotaLow, .secretsNotReplaced,
-            .invitationUnused:
+            .invitationUnused, .sponsorsOffline:
             "membership"
         case .policyActive, .policyUnreadable, .policyIsolates, .policyOutdated, .policyDeniesExit,
             .policyNotEnforced, .trafficDenied:

@@ -44,8 +44,8 @@ package struct MeshContact: Sendable {
         }
         isConfinedToLAN =
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
-        guard online.isEmpty, node.hasAdminKey else { return }
-        mayBeRevoked = true
+        guard online.isEmpty else { return }
+        mayBeRevoked = node.hasAdminKey
         let servers = status.cluster.members.map(\.node)
         forgettable = node.members.keys.filter { !servers.contains($0) }.min().map(named)
     }

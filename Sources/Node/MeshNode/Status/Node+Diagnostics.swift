@@ -58,7 +58,7 @@ extension Node {
         if status.cluster.phase == .none, ownStatus == .member {
             status.clusterEntry = BootstrapAdvice(self).entryRemedy
         }
-        status.accessFindings = pendingFindings + accessProblems
+        status.accessFindings = pendingFindings + sponsorFindings + accessProblems
         status.contact = MeshContact(self, status)
     }
 
@@ -84,6 +84,27 @@ extension Node {
                 "\(count == 1 ? "1 node has" : "\(count) nodes have") tried to join with a token "
                     + "or invitation that is no longer valid", remedy: Remedy(.admitPending))
         ]
+    }
+
+    private var sponsorFindings: [Diagnostic] {
+        let log = trust.rules.state
+        guard ownStatus == .member else { return [] }
+        return log.usableInvitations(at: context.now.wall).compactMap { invitation in
+            let sponsors = log.availableSponsors(of: invitation)
+            guard !sponsors.contains(where: { $0 == id || members[$0]?.isPresent == true }),
+                let sponsor = sponsors.first(where: { members[$0] != nil }) ?? sponsors.first
+            else { return nil }
+            // The sponsor's replacement may have its hostname, so the command gets the ID.
+            return Diagnostic(
+                .sponsorsOffline, .note,
+                "invitation \(invitation.terms.issuer.short) cannot admit machines, because none of its sponsors is online",
+                remedy: Remedy(
+                    .start([Remedy.Machine(sponsor, name: hostnames[sponsor] ?? sponsor.short)])
+                )
+                .or(
+                    .run(.forget(Remedy.Machine(sponsor, name: "\(sponsor)")), on: .admin),
+                    "if that machine is gone"))
+        }
     }
 
     private var accessProblems: [Diagnostic] {

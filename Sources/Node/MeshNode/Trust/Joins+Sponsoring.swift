@@ -115,7 +115,7 @@ extension Joins {
         for node: NodeID, with invitation: Invitation, _ log: AdminLogInstance,
         _ members: [NodeID: Member], at now: BootInstant
     ) -> Request? {
-        guard invitation.terms.sponsors[key.publicKey] != nil else { return nil }
+        guard log.state.sponsors(of: invitation).contains(key.publicKey) else { return nil }
         let waited = timeWaited(by: node, at: now)
         guard isSynchronized(log, members, at: now) || waited >= Self.synchronizationTimeout else {
             return nil

@@ -97,6 +97,9 @@ struct Joins: Sendable {
                 "no sponsor of this machine's invitation is online",
                 Remedy(
                     .manual("start one, by default the node on which the invitation was created")
+                ).or(
+                    .manual("run `edgevpn-swift forget SPONSOR` on a member with the admin key"),
+                    "if the sponsor is gone"
                 ).or(replace))
         case .notYetValid?:
             problem(

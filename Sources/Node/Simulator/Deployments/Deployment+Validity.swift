@@ -80,7 +80,7 @@ extension Deployment {
         case .addGuest: !target.has(.ephemeral) && !earlier.contains { $0.kind == .addGuest }
         case .clusterLeave, .clusterRejoin, .clusterRemove, .dropClusterOption: isInCluster(target)
         case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken, .reinstallServers,
-            .reinstallInTurn:
+            .reinstallInTurn, .failingDisk:
             token != .meshOnly
         }
     }

@@ -24,6 +24,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case clusterRejoin
         // Operator commands for which `machine` selects one of the current servers
         case clusterRestore, clusterUpgrade, clusterMove, rotateServerToken
+        /// One of the current servers cannot write its votes while a lease is requested.
+        case failingDisk
 
         var removesFromMesh: Bool {
             [.revoke, .withdraw, .forget, .clusterRemove, .destroy].contains(self)
@@ -34,7 +36,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         /// Whether the command needs a deployment that works, so that no fault overlaps it.
         var isPlanned: Bool {
             needsAdminKey || isMaintenance
-                || [.clusterRemove, .addGuest, .reinstallInTurn].contains(self)
+                || [.forget, .clusterRemove, .addGuest, .reinstallInTurn, .failingDisk].contains(
+                    self)
         }
         /// Whether no node may log a warning about the cluster.
         var isMaintenance: Bool {
@@ -44,7 +47,7 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
             ]
             .contains(self)
         }
-        var needsAdminKey: Bool { [.revoke, .withdraw, .forget, .accessApply].contains(self) }
+        var needsAdminKey: Bool { [.revoke, .withdraw, .accessApply].contains(self) }
         var hasDuration: Bool {
             [.powerCut, .restart, .slowCPU, .sitePowerCut, .isolation, .cut, .oneWayCut].contains(
                 self)

@@ -138,7 +138,14 @@ extension DeploymentRun {
     func forget(_ node: NodeID) throws(DeploymentFailure) {
         let version = simulation.node(of: adminMachine)?.records.ledger.version(of: node) ?? 0
         try handOverVote(of: node, on: adminMachine)
-        try administer { try $0.forget(node, through: version) }
+        let successor = id(of: adminMachine)
+        let members = simulation.node(of: adminMachine)?.trustReport.members.map(\.id) ?? []
+        try administer {
+            let handover = try $0.handOverInvitations(
+                to: successor, staying: Set(members).subtracting([node]))
+            return AdminCommand(
+                entries: try $0.forget(node, through: version).entries + handover.entries)
+        }
     }
 
     func leaveCluster(_ index: Int) throws(DeploymentFailure) {

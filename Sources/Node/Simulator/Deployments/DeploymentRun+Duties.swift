@@ -1,10 +1,11 @@
+import AdminLog
 import ClusterPlan
 import Consensus
 import Cryptography
 import MeshBase
 import MeshNode
 
-/// The owner's appointments, as the commands sign them, and the invariants about leases.
+/// The owner's appointments, as the commands sign them, and the invariants about leases and invitations.
 extension DeploymentRun {
     /// Longer than a restarted or an appointed voter waits, by a clock that may be slow.
     private static let leaseSeconds: Int = 90
@@ -90,11 +91,61 @@ extension DeploymentRun {
         try submit(.endorsement, hash, generation: generation, on: index)
     }
 
+    /// Every invitation with a use left has a running sponsor, or the advice gives it one.
+    func checkInvitations() throws(DeploymentFailure) {
+        var forgotten: Set<NodeID> = []
+        while let problem = sponsorProblem {
+            try wait(seconds: Self.leaseSeconds) { sponsorToForget == nil ? problem : nil }
+            guard let sponsor = sponsorToForget, let node = sponsor.id,
+                forgotten.insert(node).inserted
+            else { throw problem }
+            remedies.append(.run(.forget(sponsor), on: .admin))
+            try forget(node)
+            try converge()
+        }
+    }
+
+    private var sponsorProblem: DeploymentFailure? {
+        guard let log = simulation.node(of: adminMachine)?.adminLog.state else { return nil }
+        return log.usableInvitations(at: simulation.clock(of: adminMachine).wall)
+            .first { log.availableSponsors(of: $0).allSatisfy { index(of: $0) == nil } }
+            .map {
+                DeploymentFailure(.remedy, "invitation \($0.terms.issuer.short) has no sponsor")
+            }
+    }
+
+    private var sponsorToForget: Remedy.Machine? {
+        let steps = diagnostics(on: adminMachine).filter { $0.has(.sponsorsOffline) }.flatMap {
+            editRemedy($0.remedy).steps
+        }
+        for case .run(.forget(let machine), _) in steps.map(\.action)
+        where index(of: machine.id) == nil { return machine }
+        return nil
+    }
+
     var leaseProblem: DeploymentFailure? {
         let voters = servers.first.flatMap(simulation.status)?.leaseVoters ?? []
         guard !voters.isEmpty, voters.count(where: { index(of: $0) != nil }) * 2 <= voters.count
         else { return nil }
         return DeploymentFailure(.leases, "most lease voters are gone")
+    }
+
+    /// The other voters grant the lease if they are a majority. A grant that rests on an unwritten vote
+    /// shows as a repeated fencing number at the end of the run.
+    func requestLease(withFailingDiskOn selection: Int) throws(DeploymentFailure) {
+        guard !servers.isEmpty else { return }
+        try checkLease()
+        let machine = simulation.machines[server(selectedBy: selection)]
+        machine.disk.isFailing = true
+        do throws(DeploymentFailure) {
+            try checkLease()
+        } catch {
+            let voters = simulation.status(of: machine.index)?.leaseVoters ?? []
+            let others = voters.compactMap(index).count { $0 != machine.index }
+            guard error.invariant == .leases, others * 2 <= voters.count else { throw error }
+        }
+        machine.disk.isFailing = false
+        if machine.hasStoppedVoting { simulation.reloadLeases(of: machine) }
     }
 
     /// A machine of the cluster gets a lease, with a higher number than any before. The operator also
@@ -107,9 +158,12 @@ extension DeploymentRun {
         }
         let session = simulation.random.next()
         func request(isOver: Bool) -> LeaseStatus? {
-            simulation.perform(on: index) {
+            let machine = simulation.machines[index]
+            let hadStopped = machine.hasStoppedVoting
+            let status = simulation.perform(on: index) {
                 $0.cluster.lease("check", session: session, isOver: isOver, &$0.context)
             }
+            return hadStopped == machine.hasStoppedVoting ? status : nil
         }
         var status: LeaseStatus?
         try wait(seconds: Self.leaseSeconds) {

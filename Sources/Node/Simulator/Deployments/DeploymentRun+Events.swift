@@ -50,6 +50,7 @@ extension DeploymentRun {
         }
         simulation.heal()
         try run(seconds: Self.observationSeconds)
+        try repeatLostSetup()
         try converge()
         try replaceEmptyCluster()
         restartMonitoring()
@@ -154,6 +155,7 @@ extension DeploymentRun {
             try maintain(on: server(selectedBy: index), needsLease: true) {
                 simulation.upgrade(on: $0)
             }
+        case .failingDisk: try requestLease(withFailingDiskOn: index)
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
     }
@@ -168,6 +170,11 @@ extension DeploymentRun {
         for cluster in simulation.datastores.released
         where !simulation.included.contains(where: { $0.disk.datastore == .server(cluster) }) {
             simulation.datastores.lost.insert(cluster)
+        }
+        if simulation.machines.allSatisfy({
+            $0.isExcluded && !$0.isUp || $0.disk.state.founding == nil
+        }) {
+            simulation.datastores.forgetHistory()
         }
     }
 

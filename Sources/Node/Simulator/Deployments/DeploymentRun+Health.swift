@@ -132,10 +132,8 @@ extension DeploymentRun {
     /// Whether a finding only describes what the operator has planned.
     func isIntended(_ finding: Diagnostic, on index: Int) -> Bool {
         if finding.has(.policyIsolates) { return model.listedRoles[id(of: index)] != nil }
-        // Without an admin key, the last machine cannot forget the others.
-        if finding.has(.peersUnreachable) {
-            return model.present.count == 1 && deployment.token.isDerived
-        }
+        // `checkInvitations()` follows this advice, once the datastore has removed the sponsor.
+        if finding.has(.sponsorsOffline) { return true }
         if finding.has(.exitUnavailable) {
             return stage == .boot && model.exits[index].map(model.absent.contains) == true
         }

@@ -101,7 +101,12 @@ extension DeploymentRun {
             case .run(.clusterRebuild, _) where backupFacts == nil: continue
             case .addMachines: guard canStartMore else { continue }
             case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
-            case .run(.set(.additionalPeer), _) where newHub == nil: continue
+            // This command derives the key of an edgevpn token.
+            case .run(.forget, _): break
+            case .run(.set(.additionalPeer), _) where newHub == nil:
+                // The only machine that every site can reach may not have been started yet.
+                guard canStartMore, !model.isConnected else { continue }
+                return Advice(action: .start([]), machine: reporter)
             case .run(.set(.defaultRelay), let target):
                 machine = resolve(target, reportedBy: reporter)
                 if let machine, simulation.machines[machine].settings.relay != .off { continue }

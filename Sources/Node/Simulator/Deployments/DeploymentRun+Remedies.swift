@@ -190,7 +190,7 @@ extension DeploymentRun {
         let hasRivals = model.present.contains {
             simulation.status(of: $0.index)?.founding.policyRivals.isEmpty == false
         }
-        if simulation.datastores.released.isEmpty,
+        if simulation.datastores.lost.isSuperset(of: simulation.datastores.released),
             isTooLarge || hasRivals || simulation.diskLosses > 0
         {
             replacement = model.deployment.changing {

@@ -99,23 +99,31 @@ extension DeploymentRun {
             deployment.machine($0.machine)
         }
         .first { $0.traits.isDisjoint(with: [.invited, .late]) }
-        try invite(invited.map(\.index), sponsor: sponsor?.index ?? deployment.firstMachine)
+        try invite(
+            invited.map(\.index), sponsor: sponsor?.index ?? deployment.firstMachine, spareUses: 1)
     }
 
-    /// No node can miss a policy whose only copy was lost before the first machine met another.
+    /// No node can miss a policy or a cluster of which every trace was lost.
     func repeatLostSetup() throws(DeploymentFailure) {
-        guard let access = deployment.access,
-            simulation.machines.allSatisfy(\.disk.adminLog.isEmpty)
+        if simulation.included.allSatisfy({
+            !$0.settings.runsDatastore && $0.withNode { $0.cluster.founding.readyCAHash } == nil
+        }) {
+            for machine in model.clusterMachines {
+                try restart(machine.index) { $0.settings.clusterKind = .etcd }
+            }
+        }
+        guard let access = model.deployment.access,
+            simulation.included.allSatisfy(\.disk.adminLog.isEmpty)
         else { return }
         try run(seconds: 1)
         try apply(access)
     }
 
-    func invite(_ machines: [Int], sponsor: Int) throws(DeploymentFailure) {
+    func invite(_ machines: [Int], sponsor: Int, spareUses: Int = 0) throws(DeploymentFailure) {
         let issuer = SigningKey(seed: newSecret())
         try administer {
             try $0.invite(
-                issuer: issuer.publicKey, uses: machines.count, lifetime: nil,
+                issuer: issuer.publicKey, uses: machines.count + spareUses, lifetime: nil,
                 sponsors: [id(of: sponsor)])
         }
         for index in machines {

@@ -99,6 +99,7 @@ package final class DeploymentRun {
             if deployment.events.contains(where: \.kind.mayLoseVoters) { try checkLease() }
             try startFlows()
             try runEvents()
+            try checkInvitations()
             try checkLease()
         case .calm: try checkCalm()
         case .reachability:

@@ -167,25 +167,4 @@ extension AdminSession {
         }
         return outcome
     }
-
-    /// Hides a machine that is gone from lists and DNS, until it returns.
-    package func forget(_ machine: String) async throws -> AdminOutcome {
-        let member = try trust.member(machine, "forget")
-        guard !member.online else {
-            throw CommandFailure.refused(
-                "\(member.label) is online",
-                fix: "stop its node first, or lock it out with `edgevpn-swift revoke \(member.id)`")
-        }
-        if let name = member.datastoreName {
-            throw CommandFailure.refused(
-                "\(member.label) is still in the datastore",
-                fix: "run `edgevpn-swift cluster remove \(name.printable)` on a server first")
-        }
-        let node = try nodeID(member.id, "forget")
-        let command = try sign { signer, _ in try signer.forget(node, through: member.ledgerVersion)
-        }
-        var request = AdminRequest("forgot \(list([member]))", command)
-        request.forgotten = [member.id]
-        return try await perform(request)
-    }
 }

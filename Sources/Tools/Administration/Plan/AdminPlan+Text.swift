@@ -44,9 +44,12 @@ extension AdminPlan {
             return
                 "\(credentialName(id)): still admits any machine that has it; to close it, run `edgevpn-swift \(command)`"
         }
+        let moved: [String] = handovers.map {
+            "\(credentialName($0.invitation)): \($0.sponsor.label) becomes the sponsor of \(counted($0.uses, "use"))"
+        }
         return credentials.removed.map { "\(credentialName($0)): admits no more machines" }
             + newMachines.map { "\(credentialName($0)): admits machines; \($1.text)" }.sorted()
-            + kept
+            + moved + kept
     }
 
     private var keyLines: [String] {

@@ -45,12 +45,20 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
         let isKept: Bool
     }
 
+    /// The uses of an invitation that another sponsor takes over.
+    package struct Handover: Encodable, Hashable, Sendable {
+        let invitation: String
+        let sponsor: AdminOutcome.Machine
+        let uses: Int
+    }
+
     /// Only the machines whose rights change.
     package let machines: [Machine]
     /// `token` and the invitations, as far as they can admit a new machine.
     package let credentials: SetChange
     /// By credential, the rights of the machines that it admits, if they are new or change.
     package let newMachines: [String: MachineRights]
+    package let handovers: [Handover]
     package let settings: [SettingChange]
     package let grants: [GrantChange]
     package let routes: [RouteChange]
@@ -77,6 +85,7 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
             to: after.log.openCredentials(at: now).map(\.text))
         let admitted = before.rightsOfNewMachines(at: now)
         newMachines = after.rightsOfNewMachines(at: now).filter { admitted[$0] != $1 }
+        handovers = Handover.all(from: before, to: after)
         let effects = Comparison(
             before: MemberEffects(before), after: MemberEffects(after), members: before.members)
         (settings, grants, routes) = (effects.settings, effects.grants, effects.routes)
@@ -90,6 +99,23 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
             from: before.log.openExposures.keys.map(\.description),
             to: after.log.openExposures.keys.map(\.description))
         quorum = Quorum(before.trust, excluding: Set(machines.filter(\.isExcluded).map(\.id)))
+    }
+}
+
+extension AdminPlan.Handover {
+    fileprivate static func all(from before: MeshState, to after: MeshState) -> [Self] {
+        let added = after.log.invitations.values.filter {
+            before.log.invitations[$0.hash] == nil
+                && before.log.invitation(issuer: $0.terms.issuer) != nil
+        }
+        return added.sorted { $0.hash < $1.hash }.flatMap { invitation in
+            invitation.terms.sponsors.sorted { $0.key < $1.key }.map { id, uses in
+                Self(
+                    invitation: "\(invitation.terms.issuer)",
+                    sponsor: AdminOutcome.Machine(
+                        id: "\(id)", hostname: before.members[id]?.hostname), uses: Int(uses))
+            }
+        }
     }
 }
 

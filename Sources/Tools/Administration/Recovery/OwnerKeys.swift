@@ -23,10 +23,15 @@ package struct OwnerKeys {
 
     func all(of meshID: [UInt8]) throws -> [AdminKey] {
         let given = try files.map { try AdminKeyFile.read($0) }
-        let derived = try tokens().filter { $0.meshID == meshID }.compactMap(\.derivedOwnerKey)
-        return given.filter { $0.meshID == meshID }
+        return try given.filter { $0.meshID == meshID }
             + AdminKeyStore.current.keys(of: meshID).map(\.key)
-            + derived.map { AdminKey($0, meshID: meshID) }
+            + derived(for: meshID)
+    }
+
+    func derived(for meshID: [UInt8]) throws -> [AdminKey] {
+        try tokens().filter { $0.meshID == meshID }.compactMap(\.derivedOwnerKey).map {
+            AdminKey($0, meshID: meshID)
+        }
     }
 
     func require(owner: String, of meshID: [UInt8]) throws -> AdminKey {

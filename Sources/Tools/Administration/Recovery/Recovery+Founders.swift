@@ -42,6 +42,7 @@ extension Recovery {
             "this machine: becomes the first server, with the data that \(summary.originLabel) saved at \(summary.created)",
             Self.followers,
             "admin log: gets the backup's \(counted(summary.adminLogEntries, "entry", "entries"))",
+            "leases and invitations: move from the machines that are offline to those that are online",
             "not in the backup: later changes, and the contents of volumes",
         ]
         var risks = try await originRisks(of: backup) + replacementRisks
@@ -54,6 +55,7 @@ extension Recovery {
         if let outcome = try approve(plan, risks: risks) { return outcome }
 
         try await importAdminLog(of: backup)
+        for line in try await ownerSession().replaceOfflineSponsors() { prompt.show(line) }
         _ = try await client.ask(prepare(dryRun: false))
         let known = max(duties.generation, manifest.generation)
         let generation = Self.generation(
@@ -117,13 +119,16 @@ extension Recovery {
         _ = try await client.importAdminLog(backup.adminLog)
         try await refresh()
         if trust.status != .member {
-            let session = try await AdminSession(
-                client, trust: trust, log: client.ask(ShowAdminLog()), key: ownerKey(),
-                prompt: Prompt(isAssumed: true))
-            _ = try await session.admit([trust.node], groups: [])
+            _ = try await ownerSession().admit([trust.node], groups: [])
             try await refresh()
         }
         try requireFounderRole()
+    }
+
+    private func ownerSession() async throws -> AdminSession {
+        try await AdminSession(
+            client, trust: trust, log: client.ask(ShowAdminLog()), key: ownerKey(),
+            prompt: Prompt(isAssumed: true))
     }
 
     /// Makes the K3s on this machine the mesh's cluster.
@@ -139,7 +144,7 @@ extension Recovery {
         let plan = [
             "this machine: K3s and its pods restart on the mesh's address, as the Node \(found.nodeName)",
             "data: \(found.storage == "SQLite" ? "moves from SQLite to etcd" : "stays in etcd"); the present data is kept in \(found.previousData)",
-            "other Nodes (\(others ?? "unknown, because the API does not respond")): each restarts with its name once its node runs with --cluster k3s",
+            "other Nodes (\(others ?? "not listed, because K3s is stopped or has no quorum")): each restarts with its name once its node runs with --cluster k3s",
         ]
         guard found.obstacles.isEmpty else {
             if prompt.isDryRun { show(plan, risks: []) }

@@ -104,11 +104,17 @@ package struct Recovery {
         prompt.show("this machine is the founder; waiting for the cluster to start")
         let end = ContinuousClock.now + .seconds(900)
         var lastGood = ContinuousClock.now
+        var shown: Set<String> = []
         while true {
             let cluster = try await client.ask(ShowCluster()).cluster
             if cluster.generation ?? 0 >= Int(generation), cluster.works { return }
             let failure = cluster.findings?.first { $0.code == "founding-failing" }
             if failure == nil || cluster.founder == nil { lastGood = .now }
+            if let failure, ContinuousClock.now - lastGood > .seconds(30),
+                shown.insert(failure.text).inserted
+            {
+                prompt.show("still waiting: \(failure.text.printable)")
+            }
             // The node reports why its previous datastore stopped until the new one has started.
             guard ContinuousClock.now < min(end, lastGood + .seconds(120)) else {
                 throw CommandFailure.operating(

@@ -26,14 +26,23 @@ struct ForgetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "forget",
         abstract: "Remove a retired machine from lists and DNS. Requires the admin key.",
-        discussion: "The machine reappears if its node starts again. To lock it out, use `revoke`.")
+        discussion: """
+            Another machine takes over the invitations that it sponsors. The machine reappears if \
+            its node starts again. To lock it out, use `revoke`.
+            """)
 
     @Argument(help: "The machine's hostname, DNS name, address or node ID.")
     var machine: String
 
-    @OptionGroup var admin: AdminOptions
+    @OptionGroup var options: RecoveryOptions
 
-    func run() async throws { try await admin.run { try await $0.forget(machine) } }
+    func run() async throws {
+        let session = try await AdminSession.open(
+            options.node.client(), keyFile: options.key.key.adminKey,
+            orDerivedFrom: options.key.keys, prompt: options.consent.prompt)
+        let outcome = try await session.forget(machine)
+        try options.output.show(outcome, isProse: true) { outcome.text }
+    }
 }
 
 struct RotateCommand: AsyncParsableCommand {

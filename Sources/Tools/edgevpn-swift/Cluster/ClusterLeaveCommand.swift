@@ -1,4 +1,9 @@
+import Administration
 import ArgumentParser
+import HTTPAPI
+import MeshBase
+import Operations
+import ProcessSupport
 
 extension ClusterCommand {
     struct Leave: AsyncParsableCommand {
@@ -15,9 +20,12 @@ extension ClusterCommand {
 
         @OptionGroup var node: MachineOptions
         @OptionGroup var output: OutputOptions
+        @OptionGroup var plan: DryRunOptions
 
         func run() async throws {
-            let status = try await node.client().leaveCluster()
+            let client = try await node.client()
+            guard try await plan.show(PlanDeparture(nil), client, output) else { return }
+            let status = try await client.leaveCluster()
             try output.show(status) { "\(node.on ?? "this machine") has left the cluster" }
         }
     }
@@ -38,10 +46,32 @@ extension ClusterCommand {
         var machine: String
         @OptionGroup var node: MachineOptions
         @OptionGroup var output: OutputOptions
+        @OptionGroup var plan: DryRunOptions
 
         func run() async throws {
-            let removed = try await node.client().removeFromCluster(machine)
+            let client = try await node.client()
+            guard try await plan.show(PlanDeparture(machine), client, output) else { return }
+            let removed = try await client.removeFromCluster(machine)
             try output.show(removed) { "\(removed.name) was removed from the datastore" }
         }
+    }
+}
+
+extension DryRunOptions {
+    /// - Returns: whether the command continues.
+    fileprivate func show(_ departure: PlanDeparture, _ client: APIClient, _ output: OutputOptions)
+        async throws -> Bool
+    {
+        func lines() async throws -> [String] {
+            try await client.ask(departure).effects.map { "  " + $0.printable }
+        }
+        if dryRun {
+            let outcome = AdminOutcome(notes: try await lines())
+            try output.show(outcome) { outcome.text }
+        } else if !output.json, let plan = try? await lines() {
+            // An earlier release has no plan, and the command itself reports a rejection.
+            for line in ["Plan:"] + plan { printError(line) }
+        }
+        return !dryRun
     }
 }

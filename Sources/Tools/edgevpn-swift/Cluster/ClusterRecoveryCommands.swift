@@ -2,14 +2,14 @@ import Administration
 import ArgumentParser
 import Daemon
 
-/// Where a command that appoints a machine finds the owner key.
+/// Where a command that replaces a machine finds the owner key.
 struct OwnerKeyOptions: ParsableArguments {
     @OptionGroup var key: AdminKeyOptions
 
     @Option(
         help: ArgumentHelp(
             "Derive the owner key from the edgevpn or Kairos token in this file. (default: "
-                + "EDGEVPN_TOKEN, then the installed token)", valueName: "file"))
+                + "EDGEVPN_TOKEN, then the installed token or cloud-config)", valueName: "file"))
     var tokenFile: String?
 
     @Option(
@@ -24,7 +24,7 @@ struct OwnerKeyOptions: ParsableArguments {
     }
 }
 
-/// The options of every command that appoints a machine.
+/// The options of every command that replaces a machine.
 struct RecoveryOptions: ParsableArguments {
     @OptionGroup var consent: ConsentOptions
     @OptionGroup var key: OwnerKeyOptions

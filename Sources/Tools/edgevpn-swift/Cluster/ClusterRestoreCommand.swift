@@ -79,6 +79,11 @@ extension ClusterCommand {
                     "--dry-run", "only a rebuild has a dry run",
                     fix: "specify a backup, or remove the flag")
             }
+            if let path, try await options.node.ask(ShowCluster()).cluster.role != "server" {
+                printError(
+                    "note: \(path) is not a backup, so it is treated as a plain snapshot; to rebuild the cluster from one, add --secrets, or --allow-foreign for etcd"
+                )
+            }
             try await restoreInPlace(path)
         }
 
