@@ -32,9 +32,10 @@ struct AdviceTests {
     @Test("A command that some cluster types reject is suggested only where the type is known")
     func clusterTypes() throws {
         let restricted: [String: Set<String>] = [
-            // HealthTests covers the findings. The others run only during a restore.
+            // HealthTests covers the findings, and BootstrapAdvice checks the type. The others run only during a restore.
             "cluster restore": [
                 "Remedy+Text", "RestoreCoordinator", "RestoreRun", "DatastoreHost+Rebuilding",
+                "BootstrapAdvice",
             ],
             // Only K3s reports a version.
             "cluster upgrade": ["MaintenanceReport", "UpgradeCoordinator"],

@@ -8,14 +8,14 @@ import Synchronization
 /// until it has returned. Operations therefore never reach the disk out of order.
 package final class TimeLimitedFileSystem: FileSystem {
     private struct State {
-        var limit: DispatchTimeInterval?
+        var limit: Duration?
         var isStalled = false
         var hasResumed = false
     }
 
     private final class Call<Value: Sendable>: Sendable {
         let result: Mutex<Result<Value, FileSystemError>?> = Mutex(nil)
-        let end: DispatchSemaphore = DispatchSemaphore(value: 0)
+        let end: Completion = Completion()
     }
 
     private let base: any FileSystem
@@ -30,7 +30,7 @@ package final class TimeLimitedFileSystem: FileSystem {
     }
 
     package func setLimit(_ limit: Duration) {
-        state.withLock { $0.limit = .milliseconds(Int(limit / .milliseconds(1))) }
+        state.withLock { $0.limit = limit }
     }
 
     /// Returns whether a stall has ended since the last call.
@@ -58,7 +58,7 @@ package final class TimeLimitedFileSystem: FileSystem {
             call.result.withLock { $0 = result }
             call.end.signal()
         }
-        _ = call.end.wait(timeout: .now() + limit)
+        call.end.wait(atMost: limit)
         if let result = call.result.withLock({ $0 }) { return try result.get() }
         state.withLock { $0.isStalled = true }
         queue.async { [self] in

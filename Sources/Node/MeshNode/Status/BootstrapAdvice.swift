@@ -215,10 +215,13 @@ struct BootstrapAdvice {
                 ))
         }
         // A backup does not open in a mesh with another token.
-        return remedy.or(
-            .manual("run `edgevpn-swift cluster restore BACKUP` with the owner key"),
-            "if this machine replaces a lost cluster"
-        ).or(startOver, "if you have no more machines")
+        if node.settings.clusterKind.isRestorable {
+            remedy = remedy.or(
+                .manual("run `edgevpn-swift cluster restore BACKUP` with the owner key"),
+                "if this machine replaces a lost cluster"
+            )
+        }
+        return remedy.or(startOver, "if you have no more machines")
     }
 
     /// The changes that would let these machines vote and be the founder.
