@@ -192,6 +192,7 @@ struct TrapTests {
             Place("DNSService/DNSServerLoop.swift", key),
             Place("Runtime/NodeStore.swift", counted),
             Place("Tunnel/TunnelDescription.swift", namesake, times: 3),
+            Place("Storage/Completion.swift", namesake),
             Place("Storage/LedgerFile.swift", counted),
             Place("WireGuard/TunnelDevice+Receive.swift", key, times: 2),
             Place("Enrollment/TokenSummary.swift", widened),
