@@ -76,7 +76,8 @@ import Testing
             try node.start()
             let daemon = try #require(node.daemon)
             try await daemon.waitForOutput("notice: starting")
-            kill(subject == "the node" ? daemon.identifier : try #require(node.helper()), SIGILL)
+            try signalMainThread(
+                of: subject == "the node" ? daemon.identifier : try #require(node.helper()), SIGILL)
             #expect(try await daemon.end(within: waitLimit) != 0)
             let crash = try #require(
                 daemon.output.firstMatch(of: /critical: (the [a-z ]+ crashed: SIGILL .*)/)?.1,
@@ -99,6 +100,16 @@ import Testing
                 cluster.lab.file("report", report),
             ])
             #expect(names.contains("Program.main()"), "\(names)")
+        }
+    }
+
+    /// kill(2) selects another thread while the main thread blocks signals, as it does to create one.
+    private func signalMainThread(of process: Int32, _ signal: Int32) throws {
+        typealias ThreadKill = @convention(c) (Int32, Int32, Int32) -> Int32
+        guard let symbol = dlsym(nil, "tgkill"),
+            unsafeBitCast(symbol, to: ThreadKill.self)(process, process, signal) == 0
+        else {
+            throw LabFailure("cannot signal process \(process)")
         }
     }
 
