@@ -65,7 +65,7 @@ package final class NodeStore {
         // Reject an unreadable certificate before creating any file.
         let hasCertificate = try membership.load() != nil
         // A machine with a certificate may have voted, so a missing register means lost votes. A
-        // bootstrap vote cannot be taken back, so its write has no time limit.
+        // bootstrap vote cannot be undone, so its write has no time limit.
         let (register, damage) = try RegisterFile.openVotes(
             "founding", Self.foundingKind, mayCreate: !hasCertificate, in: unlimited)
         (founding, hasLostVotes) = (register, damage != nil)
