@@ -6,7 +6,7 @@ package struct MeshService: Hashable, Sendable {
     package enum Kind: UInt8, Sendable {
         /// A Service whose address the mesh routes.
         case balanced = 1
-        /// A Service of another load balancer, which only gets names.
+        /// A Service that the mesh does not serve. Its names resolve to another load balancer.
         case external
         case ingress
         /// The range of ClusterIPs, followed by the address of the cluster's DNS server.
@@ -17,6 +17,23 @@ package struct MeshService: Hashable, Sendable {
         package let name: String
         package let isUDP: Bool
         package let number: UInt16
+        /// 0 if Kubernetes has allocated none.
+        package var nodePort: UInt16 = 0
+
+        package init(name: String, isUDP: Bool, number: UInt16, nodePort: UInt16 = 0) {
+            (self.name, self.isUDP, self.number, self.nodePort) = (name, isUDP, number, nodePort)
+        }
+    }
+
+    /// What the hosts need to know to close the Service's NodePorts.
+    package struct Exposure: OptionSet, Hashable, Sendable {
+        package let rawValue: UInt8
+        /// `loadBalancerSourceRanges` is set.
+        package static let restrictedSources: Exposure = Exposure(rawValue: 1)
+        /// Another load balancer serves it too, at ``MeshService/otherAddresses``.
+        package static let otherBalancer: Exposure = Exposure(rawValue: 2)
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
     }
 
     package let kind: Kind
@@ -28,13 +45,18 @@ package struct MeshService: Hashable, Sendable {
     package var ports: [Port] = []
     /// The first eight bytes of the IDs of the machines that can serve it.
     package var machines: [UInt64] = []
+    package var exposure: Exposure = []
+    /// The addresses in another load balancer's status.
+    package var otherAddresses: [IPAddress] = []
 
     package init(kind: Kind, namespace: String, name: String) {
         (self.kind, self.namespace, self.name) = (kind, namespace, name)
     }
 
     /// The limit of each list.
-    static let listLimit: Int = 16
+    static let listLimit: Int = 255
+    /// The alias for every name of one label in the zone.
+    static let wildcard: String = "*"
 
     package var addresses: [IPAddress] { prefixes.map(\.address) }
     /// Relative to the zone.
@@ -44,6 +66,7 @@ package struct MeshService: Hashable, Sendable {
 
     /// Whether `name` consists of host labels, after an optional wildcard, and is outside `svc`.
     static func isValidAlias(_ name: String) -> Bool {
+        guard name != wildcard else { return true }
         let labels = name.dropFirst(name.hasPrefix("*.") ? 2 : 0).split(
             separator: ".", omittingEmptySubsequences: false)
         return name.utf8.count <= 200 && labels.last != "svc" && name == name.lowercased()
@@ -60,13 +83,18 @@ package struct MeshService: Hashable, Sendable {
         writer.write(shortText: namespace, limit: 63)
         writer.write(shortText: name, limit: 253)
         list(prefixes) { writer.write(short: $0.address.bytes + [UInt8(clamping: $0.length)]) }
-        list(aliases) { writer.write(shortText: $0, limit: 255) }
+        // 0.3.0 would skip an item that lists the wildcard.
+        list(aliases.filter { $0 != Self.wildcard }) { writer.write(shortText: $0, limit: 255) }
         list(ports) {
             writer.write(shortText: $0.name, limit: 63)
             writer.write(UInt8($0.isUDP ? 1 : 0))
             writer.write($0.number)
         }
         list(machines) { writer.write($0) }
+        writer.write(UInt8(aliases.contains(Self.wildcard) ? 1 : 0))
+        writer.write(exposure.rawValue)
+        ports.prefix(Self.listLimit).forEach { writer.write($0.nodePort) }
+        list(otherAddresses) { writer.write(short: $0.bytes) }
         var framed = ByteWriter()
         framed.write(long: writer.bytes)
         return framed.bytes
@@ -107,5 +135,16 @@ extension MeshService {
                     number: try reader.readUInt16()))
         }
         for _ in 0..<(try reader.readByte()) { machines.append(try reader.readUInt64()) }
+        // The items of 0.3.0 end here.
+        guard let hasWildcard = try? reader.readByte() else { return }
+        if hasWildcard == 1 { aliases.append(Self.wildcard) }
+        exposure = Exposure(rawValue: try reader.readByte())
+        for index in ports.indices { ports[index].nodePort = try reader.readUInt16() }
+        for _ in 0..<(try reader.readByte()) {
+            guard let address = IPAddress(bytes: try reader.readShortBytes()) else {
+                throw .field("address")
+            }
+            otherAddresses.append(address)
+        }
     }
 }
