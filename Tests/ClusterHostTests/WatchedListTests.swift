@@ -26,7 +26,7 @@ struct WatchedListTests {
         ]
         for byte in events.joined() { _ = try list.read(events: [byte]) }
         #expect(try list.read(events: event("BOOKMARK", "", version: 9)) == false)
-        #expect(list.objects.mapValues(\.size) == ["/b": 7] && list.version == "9")
+        #expect(list.objects.mapValues(\.size) == ["/b": 7] && list.revision == 9)
         _ = try list.read(
             events: event("ERROR", "", version: 10) + event("ADDED", "c", version: 11))
         #expect(list.version == nil && list.objects.count == 1)

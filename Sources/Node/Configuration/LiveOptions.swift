@@ -16,6 +16,7 @@ private let liveOptions: [NodeOption: @Sendable (inout DaemonOptions, DaemonOpti
     .exitNode: { $0.exitNode = $1.exitNode },
     .exitFallback: { $0.exitFallback = $1.exitFallback },
     .clusterNetwork: { $0.routesClusterNetwork = $1.routesClusterNetwork },
+    .loadBalancer: { $0.loadBalancer = $1.loadBalancer },
     .dns: { $0.dns = $1.dns },
     .dnsUpstream: { $0.dnsUpstreams = $1.dnsUpstreams },
     .dnsRoute: { $0.dnsRoutes = $1.dnsRoutes },

@@ -227,6 +227,15 @@ extension NodeOption {
     ) { $0.routesClusterNetwork = $1 }
     .settable(by: .policy)
 
+    package static let loadBalancer = NodeOption(
+        "load-balancer", "all|class",
+        "Choose which LoadBalancer Services get a mesh address: all, or only those with "
+            + "loadBalancerClass edgevpn-swift/mesh. If one server has class, it applies to the "
+            + "whole cluster. (default: all)",
+        takes: "all or class", { LoadBalancerScope(rawValue: $0) }
+    ) { $0.loadBalancer = $1 }
+    .settable(by: .policy)
+
     package static let routeDNS = NodeOption.list(
         "route-dns", "suffix=address",
         "Advertise a DNS server in a --route subnet. Peers that accept the route use it "

@@ -50,10 +50,6 @@ extension Node {
     /// Each machine's hostname in the zone.
     package var hostnames: [NodeID: String] { records.hostnames(among: members) }
 
-    package var serviceEnvironment: ServicePlan.Environment? {
-        cluster.serviceEnvironment(zone: configuration.zone, guests: guests.book, machines)
-    }
-
     /// Accesses the node in place. A read through a class property would copy hundreds of references.
     @inlinable @inline(never)
     package mutating func peek<Value>(_ body: (inout Node) throws -> Value) rethrows -> Value {

@@ -61,11 +61,6 @@ extension Node {
         return true
     }
 
-    /// Publishes this server's Services, and returns how many do not fit.
-    package mutating func publish(services list: [MeshService]) -> Int {
-        Services.publish(list, servers: cluster.servers, records, &context)
-    }
-
     /// Starts to validate a command. Exactly one ``MaintenanceOutput/reply(id:_:)`` follows.
     package mutating func submit(_ command: MaintenanceCommand, id: UInt64) {
         cluster.maintenance.submit(command, id: id, &context)

@@ -61,6 +61,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var acceptedNetworks: [IPPrefix] = []
     /// Whether to route to pods and ClusterIPs, and to resolve `cluster.local`.
     package var routesClusterNetwork: Bool = false
+    package var loadBalancer: LoadBalancerScope = .all
     /// DNS servers on the advertised subnets, at their real addresses.
     package var networkResolvers: [NetworkResolver] = []
     /// Whether this machine advertises itself as an exit node.

@@ -38,6 +38,7 @@ final class SettableOptions: ParsableArguments {
     @Option(.routeMasquerade) var routeMasquerade: Setting?
     @Option(.routeDNS) var routeDNS: [Setting] = []
     @Flag(.clusterNetwork) var clusterNetwork: Bool?
+    @Option(.loadBalancer) var loadBalancer: Setting?
     @Flag(.offerExit) var offerExit: Bool?
     @Option(.exitNode) var exitNode: Setting?
     @Option(.exitFallback) var exitFallback: Setting?

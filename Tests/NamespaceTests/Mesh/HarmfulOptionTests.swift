@@ -20,6 +20,7 @@ extension MeshTests {
             .metered: "--metered", .trustedNetwork: "--trusted-network 10.1.0.0/16",
             .clusterPorts: "--cluster-ports closed",
             .clusterNetwork: "--cluster-network", .route: "--route 10.0.0.0/8",
+            .loadBalancer: "--load-balancer class",
             .acceptRoutes: "--accept-routes all",
             .routeMasquerade: "--route-masquerade off",
             .routeDNS: "--route 192.0.2.0/24 --route-dns example=192.0.2.1",

@@ -66,29 +66,30 @@ extension KubernetesClient {
     }
 
     private func createWatcherRole(for user: String) throws(HostFailure) {
-        let (name, group): (JSONValue, JSONValue) = (
-            "edgevpn-swift:service-watcher", "rbac.authorization.k8s.io"
-        )
+        let group: JSONValue = "rbac.authorization.k8s.io"
+        let name = "edgevpn-swift:service-watcher"
         func rule(
             _ group: JSONValue, _ resource: JSONValue, _ verbs: JSONValue = ["list", "watch"]
         ) -> JSONValue {
             ["apiGroups": [group], "resources": [resource], "verbs": verbs]
         }
-        try create(
-            .clusterRoles,
-            [
-                "metadata": ["name": name],
-                "rules": [
-                    rule("", "services"), rule("", "services/status", ["patch"]),
-                    rule("discovery.k8s.io", "endpointslices"),
-                    rule("networking.k8s.io", "ingresses"),
-                ],
-            ])
+        let role: JSONValue = [
+            "metadata": ["name": .string(name)],
+            "rules": [
+                rule("", "services", ["list", "watch", "create", "patch", "delete"]),
+                rule("", "services/status", ["patch"]), rule("", "events", ["create", "patch"]),
+                rule("discovery.k8s.io", "endpointslices"), rule("networking.k8s.io", "ingresses"),
+                rule("gateway.networking.k8s.io", "gateways"),
+                rule("gateway.networking.k8s.io", "httproutes"),
+            ],
+        ]
+        // The role of an earlier release has fewer rules.
+        if try !create(.clusterRoles, role) { try patch(.clusterRoles, name, role) }
         try create(
             .clusterRoleBindings,
             [
-                "metadata": ["name": name],
-                "roleRef": ["apiGroup": group, "kind": "ClusterRole", "name": name],
+                "metadata": ["name": .string(name)],
+                "roleRef": ["apiGroup": group, "kind": "ClusterRole", "name": .string(name)],
                 "subjects": [["apiGroup": group, "kind": "User", "name": .string(user)]],
             ])
     }

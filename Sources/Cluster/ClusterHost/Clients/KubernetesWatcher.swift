@@ -9,12 +9,27 @@ package final class KubernetesWatcher: Sendable {
         case services = "/api/v1/services"
         case endpointSlices = "/apis/discovery.k8s.io/v1/endpointslices"
         case ingresses = "/apis/networking.k8s.io/v1/ingresses"
+        case gateways = "/apis/gateway.networking.k8s.io/v1/gateways"
+        case httpRoutes = "/apis/gateway.networking.k8s.io/v1/httproutes"
+
+        /// Whether an add-on defines it, which may be installed or removed at any time.
+        var isOptional: Bool { self == .gateways || self == .httpRoutes }
+    }
+
+    package enum Write: Sendable {
+        /// A merge patch (RFC 7386) of the object's status.
+        case patchStatus(JSONValue)
+        /// Creates or updates the object from a manifest, with server-side apply.
+        case apply(String)
+        case delete(version: String)
     }
 
     private let client: HTTPSClient
     private let stopper: Int32
 
     private static let watchSeconds: Int = 300
+    private static let requestLimit: Duration = .seconds(15)
+    private static let optionalRetryMilliseconds: Int32 = 20_000
 
     package init(server address: IPAddress, access: DatastoreAccess) throws(HostFailure) {
         let (key, request) = try KubernetesUser.serviceWatcher.makeRequest()
@@ -41,65 +56,101 @@ package final class KubernetesWatcher: Sendable {
     /// Makes every call throw.
     package func stop() { shutdown(stopper, Int32(SHUT_WR)) }
 
-    /// Passes all objects to `update`, at first and after each change. It ends only by throwing.
+    /// Passes the list to `update` at first and after each event, with whether an object has changed.
+    /// It ends only by throwing.
     package func watch<Object: Decodable & Sendable>(
-        _ resource: Resource, update: ([String: Object]) -> Void
+        _ resource: Resource, update: (WatchedList<Object>, _ hasChanged: Bool) -> Void
     ) throws(HostFailure) {
+        // Whether `update` has last received objects; `nil` before its first call.
+        var hasObjects: Bool?
         while true {
-            var list = WatchedList<Object>()
-            var next: String? = ""
-            while let token = next {
-                next = try list.read(
-                    page: send(
-                        .init(
-                            path: "\(resource.rawValue)?limit=200&continue=\(percentEncode(token))")
-                    ))
-            }
-            update(list.objects)
-            var status: UInt = 200
-            while status == 200, let version = list.version {
-                let path =
-                    "\(resource.rawValue)?watch=true&allowWatchBookmarks=true"
-                    + "&timeoutSeconds=\(Self.watchSeconds)&resourceVersion=\(percentEncode(version))"
-                status = try client.stream(
-                    .init(path: path), limit: .seconds(Self.watchSeconds + 10)
-                ) { bytes throws(HostFailure) in
-                    if try list.read(events: bytes) { update(list.objects) }
+            do throws(HostFailure) {
+                if let list: WatchedList<Object> = try list(resource) {
+                    hasObjects = true
+                    try follow(resource, from: list, update: update)
+                    continue
                 }
-                // A server that ends every watch at once must not cause a busy loop.
-                usleep(200_000)
+                if hasObjects != false { update(WatchedList(), true) }
+                hasObjects = false
+            } catch {
+                // An add-on that fails keeps its last objects, and must not stop the Services.
+                guard resource.isOptional else { throw error }
+                if hasObjects == nil { update(WatchedList(), true) }
+                hasObjects = hasObjects ?? false
             }
-            guard [200, 410].contains(status) else {
-                throw HostFailure("watch \(resource.rawValue): HTTP status \(status)")
+            var stop = pollfd(fd: client.interrupt, events: Int16(POLLIN), revents: 0)
+            guard poll(&stop, 1, Self.optionalRetryMilliseconds) <= 0 else {
+                throw HostFailure("the watch was stopped")
             }
         }
     }
 
-    /// Does nothing if the Service has changed since `version`, because a watch then reports that.
-    package func assign(
-        _ address: IPAddress, hostname: String, toService name: String, in namespace: String,
-        version: String
+    /// Returns `nil` if the cluster does not define an optional resource.
+    private func list<Object>(_ resource: Resource) throws(HostFailure) -> WatchedList<Object>? {
+        var list = WatchedList<Object>()
+        var next: String? = ""
+        while let token = next {
+            let response = try client.send(
+                .init(path: "\(resource.rawValue)?limit=200&continue=\(percentEncode(token))"),
+                limit: Self.requestLimit)
+            if response.status == 404, resource.isOptional { return nil }
+            guard response.isSuccess else {
+                throw HostFailure(KubernetesClient.message(in: response))
+            }
+            next = try list.read(page: response.body)
+        }
+        return list
+    }
+
+    /// Returns when a new list is needed.
+    private func follow<Object>(
+        _ resource: Resource, from first: WatchedList<Object>,
+        update: (WatchedList<Object>, Bool) -> Void
     ) throws(HostFailure) {
-        let patch: JSONValue = [
-            "metadata": ["resourceVersion": .string(version)],
-            "status": [
-                "loadBalancer": ["ingress": [["ip": "\(address)", "hostname": .string(hostname)]]]
-            ],
-        ]
-        let path =
-            "/api/v1/namespaces/\(percentEncode(namespace))/services/\(percentEncode(name))/status"
-        _ = try send(
-            .init(method: "PATCH", path: path, body: ("application/merge-patch+json", patch.text)),
-            tolerating: [404, 409])
+        var (list, status): (WatchedList<Object>, UInt) = (first, 200)
+        update(list, true)
+        while status == 200, let version = list.version {
+            let path =
+                "\(resource.rawValue)?watch=true&allowWatchBookmarks=true"
+                + "&timeoutSeconds=\(Self.watchSeconds)&resourceVersion=\(percentEncode(version))"
+            status = try client.stream(.init(path: path), limit: .seconds(Self.watchSeconds + 10)) {
+                bytes throws(HostFailure) in
+                let hasChanged = try list.read(events: bytes)
+                update(list, hasChanged)
+            }
+            // A server that ends every watch at once must not cause a busy loop.
+            usleep(200_000)
+        }
+        guard [200, 404, 410].contains(status) else {
+            throw HostFailure("watch \(resource.rawValue): HTTP status \(status)")
+        }
     }
 
-    private func send(_ request: HTTPSClient.Request, tolerating statuses: [UInt] = [])
-        throws(HostFailure) -> [UInt8]
+    /// Writes an object of the core API group, and returns the response's status and error message.
+    package func write(_ write: Write, to collection: String, _ name: String, in namespace: String)
+        throws(HostFailure) -> (status: UInt, message: String)
     {
-        let response = try client.send(request, limit: .seconds(15))
-        guard response.isSuccess || statuses.contains(response.status) else {
-            throw HostFailure(KubernetesClient.message(in: response))
+        // Without a name, the request would address the whole collection.
+        guard !name.isEmpty else { return (404, "") }
+        let path =
+            "/api/v1/namespaces/\(percentEncode(namespace))/\(collection)/\(percentEncode(name))"
+        let request: HTTPSClient.Request
+        switch write {
+        case .patchStatus(let patch):
+            request = .init(
+                method: "PATCH", path: path + "/status",
+                body: ("application/merge-patch+json", patch.text))
+        case .apply(let manifest):
+            request = .init(
+                method: "PATCH", path: path + "?fieldManager=edgevpn-swift&force=true",
+                body: ("application/apply-patch+yaml", manifest))
+        case .delete(let version):
+            let options: JSONValue = ["preconditions": ["resourceVersion": .string(version)]]
+            request = .init(method: "DELETE", path: path, body: ("application/json", options.text))
         }
-        return response.body
+        let response = try client.send(request, limit: Self.requestLimit)
+        let message = response.isSuccess ? "" : KubernetesClient.message(in: response)
+        guard response.status != 401 else { throw HostFailure(message) }
+        return (response.status, message)
     }
 }

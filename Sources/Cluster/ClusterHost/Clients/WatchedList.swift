@@ -37,6 +37,8 @@ package struct WatchedList<Object: Decodable & Sendable>: Sendable {
     package private(set) var objects: [String: Object] = [:]
     /// Where the next watch starts; `nil` if a new list is needed.
     package private(set) var version: String?
+    /// ``version`` as a number, which grows with every write to the cluster; 0 if it is unknown.
+    package var revision: UInt64 { version.flatMap { UInt64($0, radix: 10) } ?? 0 }
     private var line: [UInt8] = []
 
     private static var objectLimit: Int { 20_000 }

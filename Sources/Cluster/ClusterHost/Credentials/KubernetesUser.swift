@@ -3,7 +3,7 @@ import MeshBase
 /// An identity for which a server issues client certificates. Its names start with `mesh:`, so it has
 /// no rights until RBAC grants them.
 package enum KubernetesUser: Codable, Hashable, Sendable {
-    /// Watches Services, and writes their status.
+    /// Watches Services, and writes their status, their companions and Events.
     case serviceWatcher
     case machine(NodeID, hostname: String, groups: [String])
 

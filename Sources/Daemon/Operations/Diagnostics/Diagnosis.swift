@@ -28,7 +28,7 @@ package struct Diagnosis: Sendable {
         var dnsUpstreams: [DNSUpstream] = []
         var httpProxyFailure: String?
         var serviceFailure: String?
-        var omittedServices: Int?
+        var serviceOutcomes: [ServiceOutcome] = []
         package var clusterPorts: ClusterPortMode = .auto
 
         package init() {}

@@ -56,7 +56,7 @@ extension RunningNode {
         details.dnsUpstreams = options.dnsUpstreams ?? []
         details.httpProxyFailure = runtime.httpProxyFailure
         details.serviceFailure = await serviceController?.failure
-        details.omittedServices = await serviceController?.omitted
+        details.serviceOutcomes = await serviceController?.outcomes ?? []
         details.warnings.insert(contentsOf: await settings?.findings ?? [], at: 0)
         return await Diagnosis(
             collectingFrom: self, status: await statusModel(status), details: details,

@@ -1,4 +1,5 @@
 import ClusterHost
+import LinuxIO
 import Logging
 import MeshBase
 import MeshNode
@@ -7,13 +8,27 @@ import Synchronization
 
 /// Watches the Kubernetes API while this machine is a ready server, and carries out the ``ServicePlan``.
 actor ServiceController: Service {
-    private typealias Objects = [KubernetesWatcher.Resource: [String: ServiceObject]]
-
     /// Passes the watched objects from their threads.
     private final class Inbox: Sendable {
-        let objects = Mutex<Objects>([:])
+        struct Contents {
+            var objects: [KubernetesWatcher.Resource: [String: ServiceObject]] = [:]
+            var revision: UInt64 = 0
+            var hasChanged: Bool = false
+        }
+
+        let contents = Mutex(Contents())
         let wakeups = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        let hasChanged = Atomic(false)
+
+        /// Returns `nil` until every resource has been listed.
+        func take() -> Contents? {
+            contents.withLock { contents in
+                guard contents.objects.count == KubernetesWatcher.Resource.allCases.count else {
+                    return nil
+                }
+                defer { contents.hasChanged = false }
+                return contents
+            }
+        }
     }
 
     nonisolated let access: DatastoreAccess
@@ -21,28 +36,29 @@ actor ServiceController: Service {
     private let logger: Logger
     /// Why this server does not follow the Services.
     private(set) var failure: String?
-    /// How many Services exceed a limit.
-    private(set) var omitted: Int = 0
+    private var writes: ServiceWrites = ServiceWrites()
+    /// When this server may next list the objects again because its list seems to be outdated.
+    private var earliestRelist: ContinuousClock.Instant = .now
 
     private static let checkInterval: Duration = .seconds(5)
-    /// Lets another load balancer claim the cluster's first Service.
+    /// Lets another load balancer claim a new Service.
     private static let claimDelay: Duration = .seconds(2)
+    /// Servers with different zones never agree, and must not list again all the time.
+    private static let relistInterval: Duration = .seconds(60)
 
     init(runtime: NodeRuntime, access: DatastoreAccess, logger: Logger) {
         (self.runtime, self.access, self.logger) = (runtime, access, logger)
     }
 
+    var outcomes: [ServiceOutcome] { writes.outcomes }
+
     func run() async throws {
         var pause = Self.checkInterval
         while true {
             try await Task.sleep(for: failure == nil ? .seconds(2) : pause)
-            guard
-                let address = await runtime.read({
-                    $0.cluster.coordinator.readyServers.contains($0.configuration.identity.node)
-                        ? $0.ipv4 : nil
-                })
+            guard let address = await runtime.read({ $0.serviceEnvironment == nil ? nil : $0.ipv4 })
             else {
-                (failure, omitted) = (nil, 0)
+                (failure, writes) = (nil, ServiceWrites())
                 continue
             }
             do {
@@ -60,9 +76,10 @@ actor ServiceController: Service {
         }
     }
 
-    /// Returns when the watcher's certificate is due for renewal.
+    /// Returns when the watcher's certificate is due for renewal, or the objects must be listed again.
     private func watchServices(with watcher: KubernetesWatcher) async throws {
         let inbox = Inbox()
+        let publisher = await runtime.read { $0.servicePublisher }
         try await withThrowingTaskGroup(of: Void.self) { group in
             defer {
                 watcher.stop()
@@ -71,15 +88,19 @@ actor ServiceController: Service {
             for resource in KubernetesWatcher.Resource.allCases {
                 group.addTask {
                     try await runBlocking { () throws(HostFailure) in
-                        try watcher.watch(resource) { (objects: [String: ServiceObject]) in
-                            inbox.objects.withLock { $0[resource] = objects }
-                            inbox.hasChanged.store(true, ordering: .releasing)
-                            inbox.wakeups.continuation.yield()
+                        try watcher.watch(resource) {
+                            (list: WatchedList<ServiceObject>, hasChanged) in
+                            inbox.contents.withLock {
+                                $0.objects[resource] = list.objects
+                                $0.revision = max($0.revision, list.revision)
+                                $0.hasChanged = $0.hasChanged || hasChanged
+                            }
+                            if hasChanged { inbox.wakeups.continuation.yield() }
                         }
                     }
                 }
             }
-            group.addTask { try await self.reconcile(inbox, watcher) }
+            group.addTask { try await self.reconcile(inbox, watcher, publisher) }
             group.addTask {
                 let end =
                     ContinuousClock.now + .seconds(KubernetesCertificate.lifetimeSeconds) * 3 / 4
@@ -92,46 +113,75 @@ actor ServiceController: Service {
         }
     }
 
-    private func reconcile(_ inbox: Inbox, _ watcher: KubernetesWatcher) async throws {
-        var last: (environment: ServicePlan.Environment, plan: ServicePlan)?
+    private func reconcile(_ inbox: Inbox, _ watcher: KubernetesWatcher, _ first: ServicePublisher)
+        async throws
+    {
+        var publisher = first
+        var last: (environment: ServicePlan.Environment, services: [MeshService])?
+        var outdatedSince: ContinuousClock.Instant?
         for await _ in inbox.wakeups.stream {
             guard let environment = await runtime.read({ $0.serviceEnvironment }) else { return }
-            if inbox.hasChanged.exchange(false, ordering: .acquiring)
-                || last?.environment != environment
-            {
-                let objects = inbox.objects.withLock { $0 }.mapValues { Array($0.values) }
-                guard let services = objects[.services], let slices = objects[.endpointSlices],
-                    let ingresses = objects[.ingresses]
-                else { continue }
-                last = (
-                    environment,
-                    ServicePlan(
-                        services: services, slices: slices, ingresses: ingresses, in: environment)
-                )
+            guard let contents = inbox.take() else { continue }
+            if contents.hasChanged || last?.environment != environment {
+                let plan = ServicePlan(
+                    ServicePlan.Objects(contents.objects), in: environment, claims: writes.claims)
+                writes.adopt(plan)
+                last = (environment, plan.services)
             }
-            guard let plan = last?.plan else { continue }
-            // An unchanged plan is published too, in case a failing server has replaced it.
-            omitted =
-                await plan.omitted
-                + runtime.perform { $0.publish(services: plan.services) }
+            publisher.revision = contents.revision
+            let isCurrent: Bool
+            // An unchanged plan is published too, in case the ledger has changed.
+            (isCurrent, publisher) = await runtime.perform { [publisher, last] node in
+                var publisher = publisher
+                return (node.publish(services: last?.services ?? [], with: &publisher), publisher)
+            }
             failure = nil
-            try await assign(plan.assignments, watcher)
+            if isCurrent {
+                outdatedSince = nil
+                if try await write(watcher) { inbox.wakeups.continuation.yield() }
+            } else if let since = outdatedSince {
+                guard ContinuousClock.now < max(since + Self.checkInterval, earliestRelist) else {
+                    earliestRelist = .now + Self.relistInterval
+                    return
+                }
+            } else {
+                outdatedSince = .now
+            }
             // Every member receives each change, so a burst is published in batches.
             try await Task.sleep(for: .milliseconds(500))
         }
     }
 
-    private func assign(_ assignments: [ServicePlan.Assignment], _ watcher: KubernetesWatcher)
-        async throws
-    {
-        guard !assignments.isEmpty else { return }
-        if assignments.contains(where: \.isTentative) { try await Task.sleep(for: Self.claimDelay) }
-        try await runBlocking { () throws(HostFailure) in
-            for item in assignments.prefix(50) {
-                let metadata = item.service.metadata
-                try watcher.assign(
-                    item.address, hostname: item.hostname, toService: metadata.name,
-                    in: metadata.namespace, version: metadata.resourceVersion ?? "")
+    /// Sends the next batch of changes and Events, and returns whether there was any.
+    private func write(_ watcher: KubernetesWatcher) async throws -> Bool {
+        let changes = writes.dueChanges(at: SystemClock.boot())
+        if changes.contains(where: \.isTentative) { try await Task.sleep(for: Self.claimDelay) }
+        for change in changes {
+            let response = try await runBlocking { () throws(HostFailure) in
+                try watcher.perform(change)
+            }
+            writes.record(response, to: change, at: SystemClock.boot())
+            guard response == .accepted, case .deleteCompanion = change.action else { continue }
+            logger.info("deleted the companion \(change.subject.label), which is not needed")
+        }
+        let events = writes.takeEvents(at: SystemClock.boot())
+        for outcome in events {
+            try await runBlocking { () throws(HostFailure) in try watcher.report(outcome) }
+        }
+        return !changes.isEmpty || !events.isEmpty
+    }
+}
+
+extension ServicePlan.Objects {
+    fileprivate init(_ lists: [KubernetesWatcher.Resource: [String: ServiceObject]]) {
+        self.init()
+        for (resource, list) in lists {
+            switch resource {
+            case .services: services = Array(list.values)
+            case .endpointSlices: slices = Array(list.values)
+            case .ingresses: ingresses = Array(list.values)
+            case .gateways: gateways = Array(list.values)
+            case .httpRoutes: routes = Array(list.values)
             }
         }
     }

@@ -6,7 +6,7 @@ import ProcessSupport
 package struct ServiceModel: Codable, Hashable, Sendable {
     /// `NAMESPACE/NAME`.
     package var id: String
-    /// `Service` or `Ingress`.
+    /// `Service`, `Ingress` or `HTTPRoute`.
     package var kind: String
     package var names: [String]
     package var addresses: [String]
@@ -20,7 +20,7 @@ package struct ServiceModel: Codable, Hashable, Sendable {
     init(_ status: ServiceStatus, names hostnames: [NodeID: String]) {
         let service = status.service
         id = "\(service.namespace)/\(service.name)"
-        kind = service.kind == .ingress ? "Ingress" : "Service"
+        kind = service.kind != .ingress ? "Service" : service.isRoute ? "HTTPRoute" : "Ingress"
         names = status.names
         addresses = service.addresses.map(\.description)
         ports = service.ports.map { "\($0.isUDP ? "udp" : "tcp")/\($0.number)" }
@@ -60,13 +60,6 @@ extension Diagnosis {
                         "check that the Kubernetes API is healthy; the published names keep resolving"
                 ))
         }
-        if let count = details?.omittedServices, count > 0 {
-            findings.append(
-                Diagnostic(
-                    .serviceLimit, .problem,
-                    "\(counted(count, "Service")) cannot be published, because a limit is reached",
-                    fix: "put several Services behind one Ingress"))
-        }
-        return findings
+        return findings + serviceOutcomeFindings
     }
 }

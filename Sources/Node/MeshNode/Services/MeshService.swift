@@ -46,6 +46,8 @@ package struct MeshService: Hashable, Sendable {
     /// The first eight bytes of the IDs of the machines that can serve it.
     package var machines: [UInt64] = []
     package var exposure: Exposure = []
+    /// Whether an item of kind ``Kind/ingress`` is an HTTPRoute.
+    package var isRoute: Bool = false
     /// The addresses in another load balancer's status.
     package var otherAddresses: [IPAddress] = []
 
@@ -56,7 +58,7 @@ package struct MeshService: Hashable, Sendable {
     /// The limit of each list.
     static let listLimit: Int = 255
     /// The alias for every name of one label in the zone.
-    static let wildcard: String = "*"
+    package static let wildcard: String = "*"
 
     package var addresses: [IPAddress] { prefixes.map(\.address) }
     /// Relative to the zone.
@@ -73,7 +75,7 @@ package struct MeshService: Hashable, Sendable {
             && labels.allSatisfy { MachineRecord.isValidHostname(String($0)) }
     }
 
-    var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         func list<Item>(_ items: [Item], _ write: (Item) -> Void) {
             writer.write(UInt8(clamping: min(items.count, Self.listLimit)))
@@ -91,7 +93,7 @@ package struct MeshService: Hashable, Sendable {
             writer.write($0.number)
         }
         list(machines) { writer.write($0) }
-        writer.write(UInt8(aliases.contains(Self.wildcard) ? 1 : 0))
+        writer.write((aliases.contains(Self.wildcard) ? 1 : 0) | (isRoute ? 2 : 0) as UInt8)
         writer.write(exposure.rawValue)
         ports.prefix(Self.listLimit).forEach { writer.write($0.nodePort) }
         list(otherAddresses) { writer.write(short: $0.bytes) }
@@ -136,8 +138,9 @@ extension MeshService {
         }
         for _ in 0..<(try reader.readByte()) { machines.append(try reader.readUInt64()) }
         // The items of 0.3.0 end here.
-        guard let hasWildcard = try? reader.readByte() else { return }
-        if hasWildcard == 1 { aliases.append(Self.wildcard) }
+        guard let flags = try? reader.readByte() else { return }
+        if flags & 1 != 0 { aliases.append(Self.wildcard) }
+        isRoute = flags & 2 != 0
         exposure = Exposure(rawValue: try reader.readByte())
         for index in ports.indices { ports[index].nodePort = try reader.readUInt16() }
         for _ in 0..<(try reader.readByte()) {

@@ -15,25 +15,6 @@ package struct ServiceStatus: Sendable {
 }
 
 extension Services {
-    /// Publishes this server's list.
-    ///
-    /// - Returns: how many Services do not fit.
-    static func publish(
-        _ list: [MeshService], servers: [NodeID], _ records: Records, _ context: inout StepContext
-    ) -> Int {
-        let (contents, omitted) = ServiceShard.contents(of: list)
-        for (key, content) in zip(ServiceShard.keys, contents) {
-            let newest = ServiceShard.newest(key, of: servers, in: records.ledger)
-            guard newest != nil || !content.isEmpty else { continue }
-            // Every server keeps a copy, which outlives the removal of the others.
-            let counter = (newest?.counter ?? 0) &+ (newest?.content == content ? 0 : 1)
-            context.emit(
-                .clusterFact(
-                    key: key, value: ServiceShard(counter: counter, content: content).encoded))
-        }
-        return omitted
-    }
-
     func nextHopCandidates(_ machines: MachineDirectory, _ paths: PathFinder, at now: BootInstant)
         -> [UInt64: RouteCandidate]
     {
@@ -96,25 +77,5 @@ extension Services {
                 readyMachines: service.machines.compactMap { present[$0] },
                 nextHop: service.addresses.first.flatMap { nextHops[$0]?.machine })
         }
-    }
-}
-
-extension Cluster {
-    /// What a ready server plans its Services with; `nil` on any other machine.
-    func serviceEnvironment(zone: String, guests: GuestTable, _ machines: MachineDirectory)
-        -> ServicePlan.Environment?
-    {
-        guard coordinator.readyServers.contains(node), hold == nil else { return nil }
-        let view = coordinator.view
-        var environment = ServicePlan.Environment(zone: zone, range: machines.ipv4Range)
-        environment.reserved = machines.reservedIPv4s.union(guests.ipv4s)
-        for server in view.members { environment.machines[server.name] = server.node }
-        for agent in view.agents { environment.machines[agent.name] = agent.node }
-        for (name, listed) in coordinator.adoptedNames {
-            environment.machines[name] = environment.machines[listed]
-        }
-        environment.servers = servers
-        environment.clusterIPs = kind.serviceRange
-        return environment
     }
 }

@@ -159,6 +159,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case serviceUnready = "service-unready"
     case servicesUnwatched = "services-unwatched"
     case serviceLimit = "service-limit"
+    case serviceRefused = "service-refused"
 
     case otherEtcd = "other-etcd"
 
@@ -206,7 +207,9 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .dhtOff, .dhtConnected, .dhtNoBootstrap, .dhtUnreachable, .dhtServing, .dhtClientOnly,
             .externalAddress:
             "dht"
-        case .servicePublished, .serviceUnready, .servicesUnwatched, .serviceLimit: "services"
+        case .servicePublished, .serviceUnready, .servicesUnwatched, .serviceLimit,
+            .serviceRefused:
+            "services"
         case .clusterHealthy, .clusterRefused, .clusterPending, .clusterLeft, .datastoreUnmanaged,
             .clusterPortsOpen, .clusterPortsClosed:
             "cluster"

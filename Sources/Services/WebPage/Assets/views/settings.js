@@ -25,6 +25,7 @@ const choices = {
   "route-masquerade": switches,
   "birthday-punching": switches,
   "cluster-ports": ["auto", "open", "closed"],
+  "load-balancer": ["all", "class"],
   "exit-fallback": ["block", "direct"],
   "dns-integration": ["auto", "off", "resolved", "resolvconf", "file"],
   "log-level": ["trace", "debug", "info", "notice", "warning", "error", "critical"],
