@@ -18,16 +18,17 @@ final class Endpoint {
     let socket: Int32
     let address: SocketAddress
 
-    init(mtu: Int = 1420, hasDevice: Bool = true) throws {
+    init(mtu: Int = 1420, hasDevice: Bool = true, flowFile: String? = nil) throws {
         let (device, kernel) = try devicePair("pair")
         self.kernel = kernel
         self.device = device.descriptor
         let socket = try UDPSocket(port: 0)
         self.socket = socket.descriptor
-        plane = try PacketPlane(
-            DataPlaneConfiguration(
-                device: hasDevice ? device : nil, socket: socket, mtu: mtu, ringCapacity: 256,
-                peerCapacity: 64))
+        var configuration = DataPlaneConfiguration(
+            device: hasDevice ? device : nil, socket: socket, mtu: mtu, ringCapacity: 256,
+            peerCapacity: 64)
+        if let flowFile { configuration.openFlowFile = { open(flowFile, O_RDWR) } }
+        plane = try PacketPlane(configuration)
         address = SocketAddress(ip: .v4(0x7F00_0001), port: socket.port)
     }
 

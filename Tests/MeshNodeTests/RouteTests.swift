@@ -53,7 +53,19 @@ struct RouteTests {
         arguments: [
             ("nobody is there", [], nil, nil),
             ("bert in doubt, nobody else", [.init(bert, isResponsive: false)], bert, bert),
-            ("bert in doubt", [.init(anna), .init(bert, isResponsive: false)], anna, anna),
+            (
+                "both may be cut off", [heard(anna, at: 99), .init(bert, isResponsive: false)],
+                bert, bert
+            ),
+            (
+                "bert in doubt", [heard(anna, at: 100), .init(bert, isResponsive: false)], anna,
+                anna
+            ),
+            (
+                "only rosa has responded",
+                [heard(anna, at: 99), heard(rosa, at: 100), .init(bert, isResponsive: false)], rosa,
+                rosa
+            ),
             ("bert is gone", [.init(rosa), .init(anna)], anna, anna),
             ("alike", [.init(anna, roundTrip: .milliseconds(20)), reached(bert, 25)], bert, bert),
             ("a little slower", [reached(anna, 100), reached(bert, 120)], bert, bert),
@@ -70,6 +82,24 @@ struct RouteTests {
         carrier = RouteNextHop.choose(
             among: candidates, current: carrier, at: start + RouteNextHop.holdDown)
         #expect(carrier?.machine == later, "\(label)")
+    }
+
+    private static func heard(_ machine: NodeID, at second: Int) -> RouteCandidate {
+        RouteCandidate(machine, lastResponse: .zero + .seconds(second))
+    }
+
+    @Test("A silent next hop waits for another router's response, however late it is")
+    func silence() {
+        let (start, silent) = (
+            BootInstant.zero + .seconds(100), RouteCandidate(Self.bert, isResponsive: false)
+        )
+        var hop = RouteNextHop.choose(among: [.init(Self.bert)], current: nil, at: start)
+        hop = RouteNextHop.choose(
+            among: [silent, Self.heard(Self.anna, at: 99)], current: hop, at: start)
+        #expect(hop?.machine == Self.bert && hop?.awaited == [Self.anna])
+        hop = RouteNextHop.choose(
+            among: [silent, Self.heard(Self.anna, at: 103)], current: hop, at: start + .seconds(9))
+        #expect(hop?.machine == Self.anna && hop?.awaited == [])
     }
 
     private static func reached(
@@ -122,7 +152,7 @@ struct RouteTests {
         }
         #expect(
             MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [
-                .ephemeral, .homeRelay, .voterCandidate,
+                .ephemeral, .homeRelay, .voterCandidate, .routesWithoutNAT,
             ])
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
         // A node with these facts is not in a cluster, so it has no pods.

@@ -19,6 +19,8 @@ package protocol NodePrivileges: Sendable {
     func podNetworks(stateDirectory: String) -> [IPPrefix]
     /// Returns a descriptor for a ``BoundedTextFile``.
     func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32
+    /// Returns a descriptor for the table of pinned flows.
+    func openFlowFile(interface: String) throws(SystemCallError) -> Int32
     func startDeviceGuard(_ interface: String, pinFile: String?) throws(SystemCallError)
         -> PersistentDevice.Release
     /// - Parameter intent: `nil` for a node without an interface.
@@ -47,6 +49,10 @@ package struct OwnPrivileges: NodePrivileges {
 
     package func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32 {
         try BoundedTextFile.create(path)
+    }
+
+    package func openFlowFile(interface: String) throws(SystemCallError) -> Int32 {
+        try RunDirectory.openFlowFile(interface: interface)
     }
 
     package func startDeviceGuard(

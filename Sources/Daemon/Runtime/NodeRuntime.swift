@@ -379,6 +379,7 @@ package actor NodeRuntime {
             var snapshot = ForwardingSnapshot(
                 node.forwarding, relaying: node.relaying,
                 budget: node.configuration.settings.relayBudget)
+            snapshot.anycastRoutes = node.anycastRoutes
             snapshot.filter = node.packetFilter(reusing: filter)
             meshChanges.continuation.yield()
             if snapshot.filter !== filter {

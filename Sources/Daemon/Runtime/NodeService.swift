@@ -192,12 +192,14 @@ package final class NodeService: Service {
             try SocketBridge(proxyVariables: config.httpProxy.mapValues(\.text))
         }
         self.socketBridge = socketBridge
-        plane = try wrapSystem { () throws(SystemCallError) in
-            try PacketPlane(
-                DataPlaneConfiguration(
-                    devices: queues, sockets: sockets, mtu: Int(token.mtu),
-                    workerName: "evpn-packets", roamsEndpoints: false))
+        var planeConfiguration = DataPlaneConfiguration(
+            devices: queues, sockets: sockets, mtu: Int(token.mtu), workerName: "evpn-packets",
+            roamsEndpoints: false)
+        // Without an interface, the connections end with this process.
+        if let name = config.interfaceName {
+            planeConfiguration.openFlowFile = { try? privileges.openFlowFile(interface: name) }
         }
+        plane = try wrapSystem { () throws(SystemCallError) in try PacketPlane(planeConfiguration) }
         let interface: PersistentDevice?
         let changes: NetlinkEvents
         let pinFile = config.devicePinFile(stateDirectory: store.directory.path)

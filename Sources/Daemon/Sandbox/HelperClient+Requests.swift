@@ -29,6 +29,10 @@ extension HelperClient: NodeSandbox, KernelBroker {
     func removeAPISocket(at path: String) { _ = try? call(.removeAPISocket) }
     func openTunDevice() throws(SystemCallError) -> Int32 { try descriptor(.openTunDevice) }
 
+    func openFlowFile(interface: String) throws(SystemCallError) -> Int32 {
+        try descriptor(.openFlowFile)
+    }
+
     func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32 {
         try descriptor(.createFoundingLog)
     }

@@ -26,6 +26,7 @@ package enum HelperRequest: Codable, Sendable {
     case createFoundingLog
 
     case openTunDevice
+    case openFlowFile
     /// Carries a UDP and a TCP socket, which then get port 53 of the address.
     case steerDNS(IPAddress)
     case startDeviceGuard

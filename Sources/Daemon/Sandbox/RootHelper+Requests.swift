@@ -63,6 +63,8 @@ extension RootHelper {
         case .openTunDevice:
             _ = try require(options.interfaceName)
             return descriptor(try TunDevice.openControlDevice())
+        case .openFlowFile:
+            return descriptor(try own.openFlowFile(interface: require(options.interfaceName)))
         case .steerDNS(let address):
             guard descriptors.count == 2 else { throw rejection("a request without its sockets") }
             _ = try require(options.interfaceName)

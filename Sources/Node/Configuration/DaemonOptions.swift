@@ -60,8 +60,6 @@ package struct DaemonOptions: Hashable, Sendable {
     package var relaysOverTLS = false
     /// Whether to configure the host firewall to accept traffic from the mesh interface.
     package var opensFirewall = false
-    /// Whether to apply source NAT to traffic forwarded to advertised subnets.
-    package var masqueradesRoutes = true
     package var trustedNetworks: [IPPrefix] = []
     package var clusterPorts: ClusterPortMode = .auto
     /// Whether the datastore's own configuration named addresses outside the mesh at startup.

@@ -14,6 +14,22 @@ extension Node {
         return members.keys.sorted().compactMap { forwarding(to: $0, machines) } + otherForwarding
     }
 
+    /// The destinations whose flows stay with their machine; publish them with ``forwarding``.
+    package var anycastRoutes: [AnycastRoute] {
+        routes.anycastRoutes + services.anycastRoutes + [cluster.api.route].compactMap { $0 }
+    }
+
+    /// Selects the next hops of the Services and of the Kubernetes API.
+    mutating func routeServices() {
+        let (machines, now) = (machines, context.now.boot)
+        services.route(besides: guests.book, machines, reachability.paths, at: now)
+        cluster.routeAPI(machines, reachability.paths, at: now)
+        let hops = Array(services.nextHops.values) + [cluster.api.nextHop].compactMap { $0 }
+        let hasPeers = !services.anycastRoutes.isEmpty || cluster.api.route?.isLocal == false
+        let check = services.probes.send(for: hops, &context)
+        services.deadline = check ?? (hasPeers ? machines.nextFlowChange(after: now) : nil)
+    }
+
     /// Returns the ``forwarding`` entry of the member or guest that owns a session.
     package func forwarding(ofSession localIndex: UInt32) -> ForwardingPeer? {
         if let member = membership.member(ofSession: localIndex) {

@@ -155,7 +155,7 @@ extension Node {
     }
 
     private mutating func runPeriodicWork() {
-        stale.invalidateDue(records.zoneContent, forgetting, context)
+        stale.invalidateDue(records.zoneContent, forgetting, services, context)
         guard membership.beginSearch(at: context.now.boot) else { return }
         membership.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)

@@ -230,6 +230,6 @@ package struct Node {
                 earlier(earlier(trust.deadline, records.deadline), cluster.deadline),
                 earlier(
                     earlier(routes.deadline, routes.exit.deadline),
-                    earlier(guests.deadline, calls.deadline))))
+                    earlier(earlier(guests.deadline, calls.deadline), services.deadline))))
     }
 }

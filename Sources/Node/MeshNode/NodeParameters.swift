@@ -57,6 +57,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var offeredNetworks: [IPPrefix] = []
     /// The real LAN of each ``offeredNetworks`` entry advertised under another prefix (1:1 NAT).
     package var mappedNetworks: [IPPrefix: IPPrefix] = [:]
+    /// Whether to apply source NAT to traffic forwarded to advertised subnets.
+    package var masqueradesRoutes: Bool = true
     /// Subnet routes from other members are accepted if they lie within one of these prefixes.
     package var acceptedNetworks: [IPPrefix] = []
     /// Whether to route to pods and ClusterIPs, and to resolve `cluster.local`.

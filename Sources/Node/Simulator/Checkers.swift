@@ -40,7 +40,7 @@ extension Simulation {
         }
         let current = ForwardingSample(
             snapshot: machine.snapshots, peers: node.forwarding, relaying: node.relaying,
-            internet: node.internetPath)
+            internet: node.internetPath, anycastRoutes: node.anycastRoutes)
         if let last = machine.forwardingSample, last.snapshot == current.snapshot, last != current {
             report("\(machine.name) has changed its forwarding without publishing it")
         }
@@ -297,4 +297,5 @@ struct ForwardingSample: Equatable {
     let peers: [ForwardingPeer]
     let relaying: ForwardingChannels
     let internet: InternetPath
+    let anycastRoutes: [AnycastRoute]
 }

@@ -41,6 +41,7 @@ extension EchoPacket {
 struct SimulatedDataPlane {
     var snapshot = -1
     var peers: [ForwardingPeer] = []
+    var anycastRoutes: [AnycastRoute] = []
     var filter: PacketFilter?
     /// A decrypted packet that has not been delivered yet.
     var received: (packet: EchoPacket, peer: ForwardingPeer)?
@@ -112,11 +113,12 @@ extension Simulation {
     }
 
     /// Like the runtime, this reads the node only after it has reported a change.
-    private func refreshDataPlane(of machine: SimulatedMachine) {
+    func refreshDataPlane(of machine: SimulatedMachine) {
         guard machine.dataPlane.snapshot != machine.snapshots else { return }
         let former = machine.dataPlane.filter
         machine.dataPlane.snapshot = machine.snapshots
         machine.dataPlane.peers = machine.withNode { $0.forwarding } ?? []
+        machine.dataPlane.anycastRoutes = machine.withNode { $0.anycastRoutes } ?? []
         machine.dataPlane.filter = machine.withNode { $0.packetFilter(reusing: former) }
     }
 

@@ -9,14 +9,16 @@ package struct ForwardingSnapshot: Sendable {
     package var channels: ForwardingChannels
     /// The access policy, compiled for the addresses of ``peers``. `nil` allows all traffic.
     package var filter: PacketFilter?
+    package var anycastRoutes: [AnycastRoute]
 
     package init(
         peers: [ForwardingPeer] = [], channels: ForwardingChannels = ForwardingChannels(),
-        filter: PacketFilter? = nil
+        filter: PacketFilter? = nil, anycastRoutes: [AnycastRoute] = []
     ) {
         self.peers = peers
         self.channels = channels
         self.filter = filter
+        self.anycastRoutes = anycastRoutes
     }
 }
 

@@ -13,14 +13,18 @@ final class ForwardingTable: @unchecked Sendable {
     private let sessions: [TransportSession]
     /// Retains what `view.access` points to.
     private let filter: (compiled: PacketFilter, flows: UDPFlowMemory)?
+    /// Retains what `view.anycast` points to.
+    private let pins: PinnedFlowMemory?
 
     /// - Parameters:
     ///   - slots: The slot and generation of each peer in the snapshot.
     ///   - slotCount: Greater than the highest slot index.
     ///   - flows: Evaluated only if the snapshot has a filter.
+    ///   - pins: Evaluated only if the snapshot has anycast routes.
     init(
         _ snapshot: ForwardingSnapshot, slots: [PeerSlot], slotCount: Int, epoch: UInt64,
-        mtu: Int, flows: @autoclosure () -> UDPFlowMemory
+        mtu: Int, flows: @autoclosure () -> UDPFlowMemory,
+        pins: @autoclosure () -> PinnedFlowMemory
     ) {
         self.epoch = epoch
         filter = snapshot.filter.map { ($0, flows()) }
@@ -56,8 +60,13 @@ final class ForwardingTable: @unchecked Sendable {
         // Of two equal prefixes the later one wins, so subnet routes take precedence over exit
         // routes.
         let all = exits + routes
+        let memory = snapshot.anycastRoutes.isEmpty ? nil : pins()
+        self.pins = memory
+        let anycast = memory.map { AnycastTable(snapshot, slots: slots, ordinary: all, memory: $0) }
+        let ordinary = RouteTable(all)
         view = ForwardingView(
-            routes: RouteTable(all),
+            matches: anycast?.matches ?? ordinary, routes: ordinary,
+            anycast: anycast.map { PacketMemory.prefaulted(1, of: $0) },
             routesWithoutExit: hasGuests && !exits.isEmpty ? RouteTable(routes) : nil,
             standbys: StandbyTable(standbys, routed: routes.map(\.0), slotCount: slotCount),
             peers: peers, peerCount: slotCount, sessions: SessionTable(entries),
@@ -68,6 +77,8 @@ final class ForwardingTable: @unchecked Sendable {
 
     deinit {
         view.routes.deallocate()
+        view.anycast?.pointee.deallocate()
+        view.anycast?.deallocate()
         view.routesWithoutExit?.deallocate()
         view.standbys?.deallocate()
         view.guestDestinations?.deallocate()
@@ -87,7 +98,10 @@ struct PeerSlot: Hashable, Sendable, BitwiseCopyable {
 
 /// Unretained pointers into a ``ForwardingTable``, for a packet loop.
 struct ForwardingView: BitwiseCopyable {
+    /// The same as ``routes``, except for the prefixes of ``anycast``.
+    let matches: RouteTable
     let routes: RouteTable
+    let anycast: UnsafeMutablePointer<AnycastTable>?
     /// The routes that guests may use, or `nil` if they may use all of ``routes``.
     let routesWithoutExit: RouteTable?
     let standbys: StandbyTable?

@@ -7,6 +7,7 @@ enum ICMPError: BitwiseCopyable {
     /// "Communication administratively prohibited" (RFC 1812 section 5.2.7.1, RFC 4443 section
     /// 3.1).
     case prohibited
+    case portUnreachable
 
     /// The maximum size of an error. ICMPv6 quotes as much as fits the minimum MTU.
     static let capacity = 1280
@@ -30,6 +31,7 @@ enum ICMPError: BitwiseCopyable {
             (message[0], message[1]) = isIPv6 ? (2, 0) : (3, 4)
             message.storeNetwork(UInt16(truncatingIfNeeded: mtu), at: 6)
         case .prohibited: (message[0], message[1]) = isIPv6 ? (1, 1) : (3, 13)
+        case .portUnreachable: (message[0], message[1]) = isIPv6 ? (1, 4) : (3, 3)
         }
         memcpy(message + 8, packet, length - 8)
         let pseudo =

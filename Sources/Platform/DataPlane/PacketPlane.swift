@@ -26,6 +26,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var peerCapacity: Int
     /// Whether a peer's endpoint roams at once to the source of its latest authenticated packet.
     package var roamsEndpoints: Bool
+    /// Opens the file in which pinned flows outlive this process. It should be on a tmpfs.
+    package var openFlowFile: @Sendable () -> Int32? = { nil }
 
     package init(
         devices: [TunDevice], sockets: [UDPSocket], mtu: Int = 1420,
@@ -69,6 +71,14 @@ package final class PacketPlane: Sendable {
         var isRunning = false
         /// Allocated with the first access policy.
         lazy var flows = UDPFlowMemory()
+        /// Allocated with the first anycast route.
+        var pins: PinnedFlowMemory?
+
+        mutating func pinnedFlows(_ openFile: () -> Int32?) -> PinnedFlowMemory {
+            let memory = pins ?? PinnedFlowMemory(file: openFile())
+            pins = memory
+            return memory
+        }
     }
 
     private final class ThreadHandle: @unchecked Sendable {
@@ -100,7 +110,7 @@ package final class PacketPlane: Sendable {
         self.bell = bell
         let empty = ForwardingTable(
             ForwardingSnapshot(), slots: [], slotCount: 0, epoch: 1, mtu: configuration.mtu,
-            flows: UDPFlowMemory())
+            flows: UDPFlowMemory(), pins: PinnedFlowMemory(file: nil))
         var made: [WorkerShared] = []
         for (index, socket) in configuration.sockets.enumerated() {
             let device = index < configuration.devices.count ? configuration.devices[index] : nil
@@ -167,7 +177,8 @@ package final class PacketPlane: Sendable {
     @discardableResult
     package func publish(_ snapshot: ForwardingSnapshot) -> [StaticPublicKey] {
         control.withLock { control in
-            var accepted = ForwardingSnapshot(channels: snapshot.channels, filter: snapshot.filter)
+            var accepted = snapshot
+            accepted.peers = []
             var slots: [PeerSlot] = []
             var refused: [StaticPublicKey] = []
             control.slots.release(except: Set(snapshot.peers.map(\.key)))
@@ -182,7 +193,8 @@ package final class PacketPlane: Sendable {
             let epoch = (control.tables.last?.epoch ?? 0) + 1
             let table = ForwardingTable(
                 accepted, slots: slots, slotCount: control.slots.count, epoch: epoch,
-                mtu: configuration.mtu, flows: control.flows)
+                mtu: configuration.mtu, flows: control.flows,
+                pins: control.pinnedFlows(configuration.openFlowFile))
             control.tables.append(table)
             for worker in workers { worker.publish(table) }
             release(&control)

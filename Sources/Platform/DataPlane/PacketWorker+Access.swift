@@ -63,7 +63,11 @@ extension PacketWorker {
         let verdict = policy.pointee.classifier.verdict(for: parsed, direction)
         switch verdict {
         case .allow:
-            if parsed.isQuoted, sender >= 0 { passes = mayReport(parsed, in: packet, from: sender) }
+            if parsed.isQuoted, sender >= 0 {
+                passes =
+                    mayReport(parsed, in: packet, from: sender)
+                    || isAboutPinnedFlow(parsed, of: sender)
+            }
         case .udpRequest:
             if isProtectedHere(sender) { policy.pointee.flows.record(parsed, at: now) }
         case .udpResponse:

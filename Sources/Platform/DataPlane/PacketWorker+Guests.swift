@@ -15,15 +15,25 @@ extension PacketWorker {
             drop(.forbiddenDestination)
             return true
         }
-        guard let slot = destination(packet, count: count), slot >= 0,
-            isFromGuest || view.peers[Int(slot)].isGuest
-        else { return false }
+        guard var slot = destination(packet, count: count, in: view.matches) else { return false }
+        var isPinned = false
+        if isFromGuest, slot < RouteTable.none {
+            switch steer(packet, count: count, match: slot, from: current.slot) {
+            case .pinned(let pinned): (slot, isPinned) = (pinned, true)
+            case .unpinned: slot = slots(of: packet, in: view.routes).target
+            case .consumed: return true
+            }
+        }
+        guard slot >= 0, isFromGuest || view.peers[Int(slot)].isGuest else { return false }
         if let routes = view.routesWithoutExit {
             let (source, target) = slots(of: packet, in: routes)
             // The exit routes cover subnets that this machine advertises, so the kernel routes
             // these packets.
-            guard target == slot else { return false }
-            guard source == current.slot || isFromStandby(packet) else {
+            guard isPinned || target == slot else { return false }
+            // Unless the sender was accepted as the exit node, it is a standby or has the flow.
+            guard
+                source == current.slot || slots(of: packet, in: view.routes).source != current.slot
+            else {
                 drop(.wrongSource)
                 return true
             }

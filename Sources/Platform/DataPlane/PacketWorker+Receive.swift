@@ -101,19 +101,20 @@ extension PacketWorker {
                 drop(.malformedPayload)
                 return
             }
-            source = view.routes.slot4(bytes.network32(12))
+            source = view.matches.slot4(bytes.network32(12))
         case 6:
             length = count >= 40 ? bytes.network16(4) &+ 40 : 0
             guard length >= 40, length <= count else {
                 drop(.malformedPayload)
                 return
             }
-            source = view.routes.slot6(bytes.network128(8))
+            source = view.matches.slot6(bytes.network128(8))
         default:
             deliverNonIP(packet, count: count, counter: counter, mark: mark)
             return
         }
-        guard source == current.slot || isFromStandby(packet) else {
+        guard source == current.slot || acceptsSource(of: packet, count: length, match: source)
+        else {
             drop(.wrongSource)
             return
         }

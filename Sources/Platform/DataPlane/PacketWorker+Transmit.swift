@@ -31,13 +31,20 @@ extension PacketWorker {
     private mutating func transmit(_ count: Int) {
         let packet = readBuffer + VirtioHeader.count
         let length = count &- VirtioHeader.count
-        guard length >= 20, let slot = destination(packet, count: length) else {
+        guard length >= 20, var slot = destination(packet, count: length, in: view.matches) else {
             drop(.malformedFromDevice)
             return
         }
-        guard slot >= 0 else {
-            drop(.noRoute)
-            return
+        if slot < 0 {
+            switch steer(packet, count: length, match: slot, from: RouteTable.none) {
+            case .pinned(let pinned): slot = pinned
+            case .unpinned: slot = slots(of: packet, in: view.routes).target
+            case .consumed: return
+            }
+            guard slot >= 0 else {
+                drop(.noRoute)
+                return
+            }
         }
         if view.access != nil, !isAllowed(packet, count: length, from: RouteTable.none, to: slot) {
             return
@@ -50,10 +57,10 @@ extension PacketWorker {
     }
 
     @inline(__always)
-    func destination(_ packet: UnsafePointer<UInt8>, count: Int) -> Int32? {
+    func destination(_ packet: UnsafePointer<UInt8>, count: Int, in routes: RouteTable) -> Int32? {
         switch packet[0] >> 4 {
-        case 4: return view.routes.slot4(packet.network32(16))
-        case 6 where count >= 40: return view.routes.slot6(packet.network128(24))
+        case 4: return routes.slot4(packet.network32(16))
+        case 6 where count >= 40: return routes.slot6(packet.network128(24))
         default: return nil
         }
     }

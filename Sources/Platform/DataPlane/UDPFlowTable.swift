@@ -17,15 +17,12 @@ package struct UDPFlowTable: BitwiseCopyable, @unchecked Sendable {
     private static var timeMask: UInt64 { 0xFF_FFFF }
 
     private let records: UnsafeMutablePointer<Atomic<UInt64>>
-    /// Secret, so that a peer cannot compute a flow that collides with a recorded one.
-    private let keys: (UInt64, UInt64, UInt64, UInt64)
+    private let hasher = FlowHash()
 
     /// The caller must call ``deallocate()``.
     package init() {
         records = PacketMemory.prefaulted(Self.capacity * 8)
             .bindMemory(to: Atomic<UInt64>.self, capacity: Self.capacity)
-        let key = { UInt64.random(in: 0...UInt64.max) }
-        keys = (key(), key(), key(), key())
     }
 
     package func deallocate() {
@@ -108,16 +105,7 @@ package struct UDPFlowTable: BitwiseCopyable, @unchecked Sendable {
     @inline(__always)
     private func hash(client: (UInt128, UInt16), server: (UInt128, UInt16), isIPv6: Bool) -> UInt64
     {
-        let ports = UInt64(client.1) << 16 | UInt64(server.1) | (isIPv6 ? 1 << 32 : 0)
-        let first = mix(client.0.high ^ keys.0, client.0.low ^ keys.1)
-        let second = mix(server.0.high ^ keys.2, server.0.low ^ keys.3)
-        return mix(mix(first ^ ports, second ^ keys.0), keys.2 | 1)
-    }
-
-    @inline(__always)
-    private func mix(_ first: UInt64, _ second: UInt64) -> UInt64 {
-        let (high, low) = first.multipliedFullWidth(by: second)
-        return high ^ low
+        hasher.hash(client, server, transport: TransportProtocol.udp, isIPv6: isIPv6)
     }
 }
 
@@ -128,11 +116,4 @@ final class UDPFlowMemory: Sendable {
     deinit {
         table.deallocate()
     }
-}
-
-extension UInt128 {
-    @inline(__always)
-    fileprivate var high: UInt64 { UInt64(truncatingIfNeeded: self >> 64) }
-    @inline(__always)
-    fileprivate var low: UInt64 { UInt64(truncatingIfNeeded: self) }
 }

@@ -29,8 +29,8 @@ package struct Cluster: Sendable {
     let log: NodeLog?
     /// The bootstrap summary last passed to the coordinator.
     var summary: FoundingSummary?
-    /// The server to which this node routes the Kubernetes API's virtual IP.
-    var serviceServer: NodeID?
+    /// How this node routes the Kubernetes API's virtual IP.
+    var api = APIRouting()
     /// The part of this machine's site that its settings and interfaces determine.
     var localSite: SiteFact?
     /// Set while the node checks whether it is a clone.

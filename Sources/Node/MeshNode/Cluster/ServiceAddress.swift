@@ -1,6 +1,15 @@
 import ClusterPlan
 import MeshBase
 import NetAddress
+import PathDiscovery
+import WireGuard
+
+struct APIRouting: Sendable {
+    /// The servers that have the address.
+    var servers: [NodeID] = []
+    var nextHop: RouteNextHop?
+    var route: AnycastRoute?
+}
 
 /// A virtual IPv4 address for the Kubernetes API that every node routes to a healthy server.
 ///
@@ -36,28 +45,37 @@ extension Cluster {
 
     /// The address as a prefix if this node routes it to `server`, and otherwise nothing.
     package func servicePrefixes(of server: NodeID, _ machines: MachineDirectory) -> [IPPrefix] {
-        guard server == serviceServer, let address = routedServiceAddress(machines) else {
+        guard server == api.nextHop?.machine, let address = routedServiceAddress(machines) else {
             return []
         }
         return [IPPrefix(host: address)]
     }
 
-    /// Reselects the server after the servers or their health changed.
-    mutating func chooseServiceServer(in plan: IPPrefix) {
+    mutating func updateAPIServers(in plan: IPPrefix) {
         guard kind == .none || serviceAddress(in: plan) != nil else { return }
-        let servers = coordinator.readyServers
         // `kubeadm init` connects to this address before any server is ready.
         let isBootstrapping = summary?.phase == .starting && summary?.isOwner == true
-        serviceServer =
-            if servers.contains(node) || isBootstrapping {
-                node
-            } else if let serviceServer, servers.contains(serviceServer) {
-                serviceServer
-            } else if servers.isEmpty {
-                nil
-            } else {
-                // Spread nodes over the servers by node ID.
-                servers[Int(node.bytes.prefix64 % UInt64(servers.count))]
-            }
+        api.servers = isBootstrapping ? [node] : coordinator.readyServers
+    }
+
+    /// Selects a server, as for a subnet with several routers.
+    mutating func routeAPI(_ machines: MachineDirectory, _ paths: PathFinder, at now: BootInstant) {
+        let servers = api.servers
+        var candidates =
+            servers.contains(node)
+            ? [RouteCandidate(node)]
+            : servers.flatMap { machines.routeCandidate($0, paths, at: now) }
+        // Packets to an absent server start a search for it.
+        if candidates.isEmpty {
+            candidates = servers.map { RouteCandidate($0, isResponsive: false) }
+        }
+        api.nextHop = RouteNextHop.choose(among: candidates, current: api.nextHop, at: now)
+        api.route = nil
+        guard api.nextHop != nil, let address = routedServiceAddress(machines) else { return }
+        // A server that is no longer ready has removed the address, but an absent one may have it.
+        let absent = self.servers.filter { machines.members[$0]?.isPresent == false }
+        api.route = machines.anycastRoute(
+            IPPrefix(host: address), via: api.nextHop,
+            keepers: machines.keepers(among: Set(servers + absent), at: now), at: now)
     }
 }

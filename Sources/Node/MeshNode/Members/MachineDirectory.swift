@@ -85,7 +85,8 @@ package struct MachineDirectory: Sendable {
         return [
             RouteCandidate(
                 node, isResponsive: member.state == .alive && path?.state != .broken,
-                isDirect: path?.address.isDirect ?? false, roundTrip: path?.roundTrip)
+                isDirect: path?.address.isDirect ?? false, roundTrip: path?.roundTrip,
+                lastResponse: member.activity?.received)
         ]
     }
 }

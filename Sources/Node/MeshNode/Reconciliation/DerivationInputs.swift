@@ -28,6 +28,9 @@ struct DerivationInputs: Sendable {
         let restrictedTunnels: [ForwardingPeer]
         let channels: UInt32
         let services: [NodeID: [IPPrefix]]
+        let subnetRoutes: [AnycastRoute]
+        let serviceRoutes: [AnycastRoute]
+        let apiRoute: AnycastRoute?
     }
 
     let revisions: Revisions
@@ -44,6 +47,7 @@ struct DerivationInputs: Sendable {
     let guests: GuestTable
     let publishedServices: [MeshService]
     let usableServices: [MeshService]
+    let apiServers: [NodeID]
     let hasRetiredMachines: Bool
     let hasMachinesForgottenByPeers: Bool
     let sparesListedMachines: Bool
@@ -69,6 +73,7 @@ struct DerivationInputs: Sendable {
         isVoter = node.configuration.certificate.roles.contains(.voter)
         guests = node.guests.book
         (publishedServices, usableServices) = (node.services.published, node.services.usable)
+        apiServers = node.cluster.api.servers
         hasRetiredMachines = !node.trust.rules.state.forgotten.isEmpty
         hasMachinesForgottenByPeers = !node.forgetting.forgottenByPeers.isEmpty
         sparesListedMachines = node.forgetting.sparesListedMachines
@@ -83,11 +88,13 @@ struct DerivationInputs: Sendable {
             facts: node.records.facts, subnets: node.routes.networks,
             standbys: node.routes.standbys,
             exit: node.routes.exit.machine, exitFamilies: node.routes.exit.state.families,
-            bypassesExit: node.routes.exit.bypassEnd != nil, apiServer: node.cluster.serviceServer,
+            bypassesExit: node.routes.exit.bypassEnd != nil,
+            apiServer: node.cluster.api.nextHop?.machine,
             closesPorts: node.cluster.coordinator.closesPortsByDefault,
             guestTunnels: node.guests.tunnels, guestAddresses: node.guests.addresses,
             restrictedTunnels: node.restricted.forwarding, channels: revisions.channels,
-            services: node.services.prefixes)
+            services: node.services.prefixes, subnetRoutes: node.routes.anycastRoutes,
+            serviceRoutes: node.services.anycastRoutes, apiRoute: node.cluster.api.route)
     }
 }
 

@@ -90,7 +90,9 @@ extension StaleState {
         }
         if old.revisions.summary != new.revisions.summary { insert(.site) }
         if old.revisions.services != new.revisions.services { insert(.services) }
-        if old.revisions.paths != new.revisions.paths { insert(.serviceRoutes) }
+        if old.revisions.paths != new.revisions.paths || old.apiServers != new.apiServers {
+            insert(.serviceRoutes)
+        }
         if old.publishedServices != new.publishedServices { insert(.serviceRoutes, .routes) }
         if old.usableServices != new.usableServices { insert(.names, .forwarding) }
         if old.nextSearch != new.nextSearch {
@@ -118,10 +120,11 @@ extension StaleState {
 
     /// Invalidates the state whose computation was postponed until now.
     mutating func invalidateDue(
-        _ zone: ZoneContent, _ forgetting: Forgetting, _ context: StepContext
+        _ zone: ZoneContent, _ forgetting: Forgetting, _ services: Services, _ context: StepContext
     ) {
         if context.isDue(zone.scanDue) { insert(.memberScan) }
         if context.isDue(zone.tableDue) { insert(.names) }
+        if context.isDue(services.deadline) { insert(.serviceRoutes) }
         if context.isDue(forgetting.deadline) { insert(.forgotten) }
     }
 }

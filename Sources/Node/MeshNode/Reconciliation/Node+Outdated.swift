@@ -67,9 +67,9 @@ extension Node {
             return keeps(state) { $0.membership.election } && cluster.summary == summary
                 && hasNoEffects
         case .datastoreResult:
-            let (priority, server) = (records.address.priority, cluster.serviceServer)
+            let (priority, servers) = (records.address.priority, cluster.api.servers)
             return keeps(state) { $0.cluster.leases.voterCandidates }
-                && (priority, server) == (records.address.priority, cluster.serviceServer)
+                && (priority, servers) == (records.address.priority, cluster.api.servers)
         case .site:
             guard settings.runsDatastore || settings.site != nil else { return true }
             return keeps(state) { $0.cluster.localSite }

@@ -104,8 +104,7 @@ extension Node {
             if context.revisions.services > 0 {
                 services.read(records.ledger, servers: cluster.servers)
             }
-        case .serviceRoutes:
-            services.route(besides: guests.book, machines, reachability.paths, at: now)
+        case .serviceRoutes: routeServices()
         case .names: records.updateNames(mesh, &context)
         case .ownFacts: publishFacts()
         case .routes: routes.reconsider(settings, at: now)
@@ -137,7 +136,7 @@ extension Node {
             cluster.beginLeases(&context)
         case .datastoreResult:
             records.raiseClaimPriority(cluster, &context)
-            cluster.chooseServiceServer(in: records.plans.current)
+            cluster.updateAPIServers(in: records.plans.current)
             cluster.updateElectorate(among: members, &context)
             records.updateControlPlane(mesh, &context)
         case .site: cluster.publishSite(settings, reachability, membership, &context)

@@ -35,6 +35,8 @@ package struct MachineFacts: Hashable, Sendable {
         case homeRelay = 11
         /// Present, with an empty value, on a machine that may become a voter for the bootstrap.
         case voterCandidate = 12
+        /// Present, with an empty value, on a subnet router that does not masquerade.
+        case routesWithoutNAT = 13
     }
 
     private var values: [UInt8: [UInt8]] = [:]

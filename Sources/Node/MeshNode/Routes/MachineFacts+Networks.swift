@@ -7,6 +7,11 @@ import NetAddress
 ///
 /// Unknown families and bytes after the address are skipped.
 extension MachineFacts {
+    var routesWithoutNAT: Bool {
+        get { self[.routesWithoutNAT] != nil }
+        set { self[.routesWithoutNAT] = newValue ? [] : nil }
+    }
+
     /// The maximum number of subnets that a machine advertises, which leaves room for other facts.
     package static let networkLimit = 16
     /// Kubernetes assigns a machine one pod CIDR per family.

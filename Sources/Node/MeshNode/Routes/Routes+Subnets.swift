@@ -3,6 +3,7 @@ import Membership
 import MeshBase
 import NetAddress
 import PathDiscovery
+import WireGuard
 
 /// Selects and reports subnet routes.
 extension Routes {
@@ -16,21 +17,54 @@ extension Routes {
     ) {
         let now = context.now.boot
         var offers: [IPPrefix: [RouteCandidate]] = [:]
+        var routers: [IPPrefix: [NodeID]] = [:]
         for (node, member) in machines.members {
             let networks = member.facts.offeredNetworks.filter {
                 machines.settings.accepts($0) && machines.mayAdvertise($0, node)
             }
             guard !networks.isEmpty else { continue }
             let candidate = machines.routeCandidate(node, paths, at: now)
-            for network in networks { offers[network, default: []] += candidate }
+            for network in networks {
+                offers[network, default: []] += candidate
+                routers[network, default: []].append(node)
+            }
         }
         let clusterOffers = services.clusterNetworkOffers(cluster, machines, paths, at: now)
         clusterNetworks = Set(clusterOffers.keys)
         offers.merge(clusterOffers) { $1 }
         update(offers, routeRules(machines, paths), name: machines.label, &context)
+        if let service = services.clusterIPs, let range = service.prefixes.first,
+            clusterOffers[range] != nil
+        {
+            routers[range] = machines.members.keys.filter {
+                service.machines.contains($0.bytes.prefix64)
+            }
+        }
+        anycastRoutes = routers.sorted { $0.key < $1.key }.compactMap {
+            anycastRoute(to: $0.key, through: $0.value, machines, at: now)
+        }
         updateResolvers(
             services.clusterResolver(routedSubnets: routedSubnets, machines)
                 + machines.resolverRoutes(for: routedSubnets, outside: names), &context)
+    }
+
+    /// Returns `nil` if the subnet's flows need not be pinned.
+    ///
+    /// - Parameter routers: including the absent ones.
+    private func anycastRoute(
+        to network: IPPrefix, through routers: [NodeID], _ machines: MachineDirectory,
+        at now: BootInstant
+    ) -> AnycastRoute? {
+        // Without NAT, any router can take over a connection.
+        let hasState =
+            clusterNetworks.contains(network)
+            || routers.contains { !machines.facts(of: $0).routesWithoutNAT }
+        guard hasState, refusals[network] == nil else { return nil }
+        let route = machines.anycastRoute(
+            network, via: nextHops[network], keepers: machines.keepers(among: routers, at: now),
+            at: now)
+        // Just after a start, a second router may still be unknown.
+        return routers.count > 1 || !route.movesFlows ? route : nil
     }
 
     private func routeRules(_ machines: MachineDirectory, _ paths: PathFinder) -> RouteRules {

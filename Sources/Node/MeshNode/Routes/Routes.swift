@@ -1,6 +1,7 @@
 import DNS
 import MeshBase
 import NetAddress
+import WireGuard
 
 /// The node component that selects subnet routes and their next hops.
 ///
@@ -35,6 +36,9 @@ struct Routes: Sendable {
     /// The subnets for which each member is a standby router. Their hosts may send through any
     /// router.
     private(set) var standbys: [NodeID: [IPPrefix]] = [:]
+    /// The subnets whose flows stay with their router.
+    var anycastRoutes: [AnycastRoute] = []
+    private var probes = FailoverProbes()
     private(set) var refusals: [IPPrefix: RouteRejection] = [:]
     /// The DNS servers for the routed subnets.
     private(set) var resolvers: [ResolverRoute] = []
@@ -81,6 +85,9 @@ struct Routes: Sendable {
         if !pods.local.networks.isEmpty { facts.isVoterCandidate = false }
         facts.networkResolvers = settings.networkResolvers
         facts.offeredExit = settings.offersExit ? internet.intersection(forwardable) : nil
+        facts.routesWithoutNAT = !settings.masqueradesRoutes && !settings.offeredNetworks.isEmpty
+        // It only speeds up a failover, so it yields to the other facts.
+        if facts.encoded.count > MachineFacts.encodedLimit { facts.routesWithoutNAT = false }
     }
 
     /// Returns the subnets routed via a member.
@@ -143,6 +150,7 @@ struct Routes: Sendable {
                 standbys[candidate.machine, default: []].append(network)
             }
         }
+        if let check = probes.send(for: nextHops.values, &context) { deadline = check }
         let machines = nextHops.mapValues(\.machine)
         let formerMachines = former.mapValues(\.machine)
         guard machines != formerMachines || standbys != formerStandbys else { return }

@@ -1,6 +1,7 @@
 import MeshBase
 import NetAddress
 import PathDiscovery
+import WireGuard
 
 extension Services {
     /// Selects a machine for each address, as for a subnet with several routers.
@@ -9,24 +10,45 @@ extension Services {
         at now: BootInstant
     ) {
         guard !published.isEmpty || !usable.isEmpty else { return }
-        let (node, range) = (machines.id, machines.ipv4Range)
-        let candidates = nextHopCandidates(machines, paths, at: now)
-        var taken = machines.reservedIPv4s.union(guests.ipv4s)
-        usable = published.filter { service in
-            service.kind != .balanced
-                || service.addresses.allSatisfy { range.contains($0) && taken.insert($0).inserted }
-        }
+        let holders = assignAddresses(
+            in: machines.ipv4Range, besides: machines.reservedIPv4s.union(guests.ipv4s))
+        var candidates = nextHopCandidates(machines, paths, at: now)
+        candidates[machines.id.bytes.prefix64] = RouteCandidate(machines.id)
+        // A machine that is no longer ready still forwards the connections that it has.
+        let keepers = machines.keepers(among: machines.members.keys, at: now)
+        let gone = Set(
+            machines.members.filter { !machines.keepsFlows($1, at: now) }.keys.map(\.bytes.prefix64)
+        )
         let former = nextHops
-        (nextHops, prefixes) = ([:], [:])
-        for service in usable where service.kind == .balanced {
-            let ready =
-                service.machines.contains(node.bytes.prefix64)
-                ? [RouteCandidate(node)] : service.machines.compactMap { candidates[$0] }
-            guard let address = service.addresses.first,
-                let hop = RouteNextHop.choose(among: ready, current: former[address], at: now)
-            else { continue }
+        (nextHops, prefixes, anycastRoutes) = ([:], [:], [])
+        for (address, all) in holders.sorted(by: { $0.key < $1.key }) {
+            var served = all
+            served.removeServices(onlyOn: gone)
+            let ready = served.machines { candidates[$0] != nil }.compactMap { candidates[$0] }
+            let own = ready.filter { $0.machine == machines.id }
+            let hop = RouteNextHop.choose(
+                among: own.isEmpty ? ready : own, current: former[address], at: now)
+            let prefix = IPPrefix(host: address)
             nextHops[address] = hop
-            prefixes[hop.machine, default: []].append(IPPrefix(host: address))
+            if let hop { prefixes[hop.machine, default: []].append(prefix) }
+            var route = machines.anycastRoute(prefix, via: hop, keepers: keepers, at: now)
+            route.ports = served.ports
+            anycastRoutes.append(route)
         }
+    }
+
+    /// Updates ``usable``, and returns the Services at each address.
+    private mutating func assignAddresses(in range: IPPrefix, besides reserved: Set<IPAddress>)
+        -> [IPAddress: ServedAddress]
+    {
+        var holders: [IPAddress: ServedAddress] = [:]
+        usable = published.filter { service in
+            guard service.kind == .balanced, let address = service.addresses.first else {
+                return true
+            }
+            return service.addresses.allSatisfy { range.contains($0) && !reserved.contains($0) }
+                && holders[address, default: ServedAddress()].add(service)
+        }
+        return holders
     }
 }

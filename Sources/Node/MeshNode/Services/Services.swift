@@ -1,6 +1,7 @@
 import Ledger
 import MeshBase
 import NetAddress
+import WireGuard
 
 /// The node component that resolves and routes Kubernetes Services.
 ///
@@ -17,6 +18,10 @@ struct Services: Sendable {
     var nextHops: [IPAddress: RouteNextHop] = [:]
     /// The inverse of ``nextHops``.
     var prefixes: [NodeID: [IPPrefix]] = [:]
+    var anycastRoutes: [AnycastRoute] = []
+    var probes = FailoverProbes()
+    /// When to route the Services and the Kubernetes API again.
+    var deadline: BootInstant?
 
     var clusterIPs: MeshService? { published.first { $0.kind == .clusterIPs } }
     var addresses: Set<IPAddress> {

@@ -31,6 +31,11 @@ extension DeploymentRun {
             isFirstFault && event.seconds >= Self.failoverSeconds ? try publishService() : nil
         if event.kind.isMaintenance { watchLogs() }
         simulation.tell("event: \(event)")
+        if !event.kind.sparesConnections {
+            connections = []
+        } else if isFirstFault {
+            openConnections()
+        }
         isDisturbed = true
         try begin(event)
         simulation.cuts = model.cuts
@@ -50,6 +55,8 @@ extension DeploymentRun {
         }
         simulation.heal()
         try run(seconds: Self.observationSeconds)
+        // The operator may change anything from here on.
+        connections = []
         try repeatLostSetup()
         try converge()
         try replaceEmptyCluster()

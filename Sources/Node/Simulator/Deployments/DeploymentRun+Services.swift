@@ -30,14 +30,18 @@ extension DeploymentRun {
     /// - Returns: its address; `nil` without a cluster or a free address.
     func publishService() throws(DeploymentFailure) -> IPAddress? {
         guard !servers.isEmpty, let address = freeAddress else { return nil }
+        publishService(at: address, on: backends)
+        try wait(seconds: 120) { routeProblem(to: address) }
+        return address
+    }
+
+    private func publishService(at address: IPAddress, on backends: [Deployment.Machine]) {
         var service = MeshService(kind: .balanced, namespace: "default", name: "web")
         service.prefixes = [IPPrefix(host: address)]
         service.machines = backends.map { id(of: $0.index).bytes.prefix64 }
         for server in servers {
             _ = simulation.perform(on: server) { $0.publish(services: [service]) }
         }
-        try wait(seconds: 120) { routeProblem(to: address) }
-        return address
     }
 
     private var backends: [Deployment.Machine] { Array(model.clusterMachines.prefix(2)) }
@@ -59,6 +63,7 @@ extension DeploymentRun {
 
     func checkFailover(of address: IPAddress) throws(DeploymentFailure) {
         try wait(seconds: 10) { routeProblem(to: address) }
+        connections.removeAll { $0.prefix == IPPrefix(host: address) }
         for server in servers { _ = simulation.perform(on: server) { $0.publish(services: []) } }
     }
 
@@ -76,6 +81,11 @@ extension DeploymentRun {
                 return records?.map(\.data) != (hasAccess ? [.address(address)] : [])
             }.map { DeploymentFailure(.dns, "n\($0.index) has the wrong records for a Service") }
         }
+        // One machine is drained.
+        openConnections()
+        publishService(at: address, on: Array(backends.suffix(1)))
+        try run(seconds: 4)
+        connections = []
     }
 
     /// A call between two machines that the fault spares gets a response.

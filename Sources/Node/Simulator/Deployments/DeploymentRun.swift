@@ -8,7 +8,7 @@ import NetAddress
 package struct DeploymentFailure: Error, Hashable, Sendable {
     package enum Invariant: String, Sendable {
         case safety, mesh, cluster, doctor, reachability, dns, outage, stability, command, leases,
-            remedy
+            remedy, connections
     }
 
     package let invariant: Invariant
@@ -50,6 +50,7 @@ package final class DeploymentRun {
     private(set) var stage = Stage.boot
     var model: DeploymentModel
     var flows: [MonitoredFlow] = []
+    var connections: [OpenConnection] = []
     var nextFlow: UInt32 = 0
     let token: NetworkToken
     let adminKey: SigningKey
@@ -166,6 +167,7 @@ package final class DeploymentRun {
                 throw DeploymentFailure(.safety, violation)
             }
             try checkOutages()
+            try checkConnections()
             if ticks.isMultiple(of: 2) { try checkLogs() }
         }
     }

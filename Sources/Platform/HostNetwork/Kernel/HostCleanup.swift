@@ -1,3 +1,4 @@
+import Glibc
 import LinuxIO
 
 /// Removes what a process left on the host because it was killed.
@@ -49,6 +50,7 @@ package enum HostCleanup {
         let prefixes =
             NFTable.prefixes + [
                 Journal.sysctlPrefix, Journal.exitClaim(""), PersistentDevice.mark(""),
+                RunDirectory.flowsPrefix,
             ]
         var names = Set([interface].compactMap { $0 })
         for prefix in prefixes {
@@ -64,6 +66,7 @@ package enum HostCleanup {
                 continue
             }
             ResolverIntegration.removeLeftovers(interface: name)
+            unlink(RunDirectory.file(RunDirectory.flowsPrefix + name))
             let kept = PersistentDevice.find(name, among: links)
             if let kept { try netlink.removeLink(kept.index) }
             var convergence = Convergence()

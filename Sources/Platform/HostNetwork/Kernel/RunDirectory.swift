@@ -24,6 +24,17 @@ package enum RunDirectory {
         if stat(path, &status) == 0 { chmod(path, status.st_mode & 0o7777 | 0o011) }
     }
 
+    static let flowsPrefix: String = "flows."
+
+    /// Opens the file in which an interface's pinned flows outlive the node.
+    package static func openFlowFile(interface: String) throws(SystemCallError) -> Int32 {
+        try SystemFile.makeDirectory(path)
+        let name = file(flowsPrefix + interface)
+        let descriptor = open(name, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+        guard descriptor >= 0 else { throw SystemCallError("open \(name)") }
+        return descriptor
+    }
+
     static func write(_ text: String, to name: String) throws(SystemCallError) {
         try SystemFile.makeDirectory(path)
         let draft = file(name) + ".new"
