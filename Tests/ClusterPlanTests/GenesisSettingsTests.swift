@@ -30,6 +30,10 @@ struct GenesisSettingsTests {
         // Unknown tags and truncated facts are ignored.
         let later: [UInt8] = [0, 1, 9] + facts.encoded + [7, 2, 1, 1]
         #expect(GenesisFacts(certified: later) == facts)
+        var closed = facts
+        closed.setPorts(closed: true)
+        #expect(GenesisFacts(certified: closed.encoded) == closed)
+        #expect(!GenesisFacts(certified: [4, 0]).closesNodePorts, "as 0.3.0 writes it")
         #expect(GenesisFacts(certified: Array(facts.encoded.dropLast())) == GenesisFacts())
         #expect(GenesisFacts(certified: [1, 2, 3, 4]) == GenesisFacts())
     }

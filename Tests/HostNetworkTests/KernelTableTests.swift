@@ -21,6 +21,7 @@ import Testing
         }
         var ingress = IngressIntent(ranges: intent.addresses.map(\.prefix))
         (ingress.hasKubernetes, ingress.closedPorts) = (true, [2379, 6443])
+        (ingress.tcpNodePorts, ingress.udpNodePorts) = (Set(30_000...32_767), [30_053, 30_054])
         ingress.dnsClients = [
             try prefix("192.168.1.0/25"), try prefix("192.168.1.128/26"), try prefix("192.168.3.9"),
         ]

@@ -28,6 +28,18 @@ struct DiagnosisTests {
     private let ignoredRoute: String =
         #", "routes": [{"network": "192.0.2.0/24", "state": "ignored", "offeredBy": ["b"]}]"#
 
+    @Test("A restricted Service that another load balancer serves is reported")
+    func exposedService() throws {
+        func codes(_ fields: String) throws -> [String?] {
+            let service = #""id": "n/web", "kind": "Service", "names": [], "addresses": []"#
+            return try diagnosis(#", "services": [{\#(service), "ports": [], \#(fields)}]"#)
+                .report.findings.map(\.code)
+        }
+        let (other, restricted) = (#""otherAddresses": ["10.1.0.2"]"#, #""restrictsSources": true"#)
+        #expect(try codes("\(other), \(restricted)").contains("service-exposed"))
+        #expect(try !(codes(other) + codes(restricted)).contains("service-exposed"))
+    }
+
     @Test("Direct and idle paths share one finding, and an idle mesh has no problem")
     func paths() throws {
         var diagnosis = try diagnosis()

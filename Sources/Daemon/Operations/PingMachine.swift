@@ -1,3 +1,4 @@
+import DNS
 import HTTPAPI
 import MeshBase
 import MeshNode
@@ -25,6 +26,12 @@ package struct PingMachine: NodeOperation, Codable {
                 fix: "use 1 to 60000 milliseconds")
         }
         guard let target = await asked.runtime.read({ $0.machines.member(named: node) }) else {
+            if let owner = await asked.runtime.read({ $0.names.owner(ofName: node) }) {
+                throw APIError(
+                    .notFound, "\(node.prefix(80)) is not a node: the name belongs to \(owner)",
+                    fix: "connect to one of its ports instead; `edgevpn-swift status` lists the "
+                        + "ports and the ready machines, which you can ping")
+            }
             throw APIError(
                 .notFound, "unknown node \(node.prefix(80))",
                 fix: "run `edgevpn-swift peers` to list the nodes")

@@ -109,6 +109,10 @@ extension IngressIntent {
         {
             closedPorts = kind.privatePorts
         }
+        guard hasKubernetes else { return }
+        let ports = node.portsWithClosedNodePorts
+        tcpNodePorts = Set(ports.filter { !$0.isUDP }.map(\.nodePort))
+        udpNodePorts = Set(ports.filter(\.isUDP).map(\.nodePort))
     }
 }
 

@@ -38,7 +38,7 @@ extension Node {
     package var recentDenials: [RecentDenial] { access.denials.recent.reversed() }
     package var accessRoster: AccessRoster {
         let directory = AccessDirectory(machines, routes, services, guests, cluster)
-        return AccessRoster(directory, machines, guests.book, records)
+        return AccessRoster(directory, machines, guests.book, records, services)
     }
 
     package var routedSubnets: [IPPrefix] { routes.routedSubnets }

@@ -25,6 +25,7 @@ extension Node {
         let now = context.now.boot
         let address = records.freeAddress(for: NodeID(key.bytes), mesh, at: now)
         try guests.validate(name.lowercased(), key, allowsExit: allowsExit, machines, membership)
+        guard names.owner(ofName: name) == nil else { throw .taken(name.lowercased()) }
         let entry = GuestEntry.added(name: name.lowercased(), ipv4: address, allowsExit: allowsExit)
         do throws(LedgerWriteError) {
             try records.put(

@@ -20,12 +20,14 @@ package struct AccessExplanation: Hashable, Sendable {
 package struct AccessExplainer: Sendable {
     /// One end of a request.
     package struct Party: Sendable {
-        let label: String
+        var label: String
         let endpoint: AccessEndpoint
         /// The group or network that the request named, which a proposed rule must cover.
         var named: AccessSelector?
         /// The address or prefix outside the mesh that the request named.
         var range: String?
+        /// Set if the filter identified the party by an address.
+        var address: IPAddress?
     }
 
     package let scope: PolicyScope
@@ -72,8 +74,9 @@ package struct AccessExplainer: Sendable {
         let endpoint = filter.endpoint(at: address)
         return Party(
             label: scope.roster.name(at: address) ?? "\(address)", endpoint: endpoint,
-            range: endpoint.selectors.contains(.everyone) || endpoint.isService ? nil : "\(address)"
-        )
+            range: endpoint.selectors.contains(.everyone) || endpoint.isService
+                ? nil : "\(address)",
+            address: address)
     }
 
     /// Returns a party for each kind of endpoint that the selector matches.
@@ -137,15 +140,28 @@ package struct AccessExplainer: Sendable {
     package func explain(
         from sources: [Party], to destinations: [Party], _ service: AccessService
     ) -> AccessExplanation {
-        let pairs = pairs(sources, destinations)
-        let denied = pairs.first {
-            !evaluator.explain(from: $0.endpoint, to: $1.endpoint, service).isAllowed
+        let requests = pairs(sources, destinations).flatMap { source, destination in
+            parts(of: service, at: destination).map { (from: source, to: $0.0, service: $0.1) }
         }
-        guard let (source, destination) = denied ?? pairs.first else {
+        let denied = requests.first {
+            !evaluator.explain(from: $0.from.endpoint, to: $0.to.endpoint, $0.service).isAllowed
+        }
+        guard let request = denied ?? requests.first else {
             return AccessExplanation(
                 isAllowed: true, text: "traffic within one machine is not filtered")
         }
-        return explain(source, destination, service)
+        return explain(request.from, request.to, request.service)
+    }
+
+    /// Where Services share an address, the port selects one of them.
+    private func parts(of service: AccessService, at party: Party) -> [(Party, AccessService)] {
+        guard let address = party.address, let owners = filter.portOwners(at: address, of: service)
+        else { return [(party, service)] }
+        return owners.map { port, owner in
+            var part = Party(label: "the shared address \(address)", endpoint: owner)
+            if case .network(let name)? = part.selector, !name.hasSuffix("*") { part.label = name }
+            return (part, port)
+        }
     }
 
     /// Describes a request that is allowed for at least one pair of parties and one port.

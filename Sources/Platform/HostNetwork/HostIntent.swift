@@ -66,6 +66,9 @@ package struct IngressIntent: Codable, Hashable, Sendable {
     package var dnsClients: [IPPrefix] = []
     /// The TCP ports of the cluster, if they are closed.
     package var closedPorts: [UInt16] = []
+    /// The NodePorts of the Services that only the mesh may reach.
+    package var tcpNodePorts: Set<UInt16> = []
+    package var udpNodePorts: Set<UInt16> = []
     /// Whether the node runs Kubernetes, which listens on every address and outlives the node.
     package var hasKubernetes: Bool = false
     package var serviceRange: IPPrefix?

@@ -52,11 +52,13 @@ package struct AccessDirectory: Hashable, Sendable {
         /// As in a rule.
         package let name: String
         package let prefix: IPPrefix
-        /// Whether the local machine receives its packets.
+        /// One port each. They tell apart the Services that share an address.
+        package let ports: [AccessService]
+        /// Whether the local machine may receive its packets. A peer always may.
         package let isLocal: Bool
 
-        package init(name: String, prefix: IPPrefix, isLocal: Bool) {
-            (self.name, self.prefix, self.isLocal) = (name, prefix, isLocal)
+        package init(name: String, prefix: IPPrefix, ports: [AccessService] = [], isLocal: Bool) {
+            (self.name, self.prefix, self.ports, self.isLocal) = (name, prefix, ports, isLocal)
         }
     }
 
@@ -93,7 +95,7 @@ struct AddressOwners: Sendable {
 
     init(
         _ machines: [AccessDirectory.Machine], guests: [(IPAddress, AccessEndpoint)],
-        services: [AccessDirectory.Service],
+        services: [ServiceGroup],
         _ evaluator: AccessEvaluator
     ) {
         var exits: [IPPrefix: Owner] = [:]
@@ -109,9 +111,7 @@ struct AddressOwners: Sendable {
             for prefix in machine.exitPrefixes { exits[prefix] = exit }
         }
         for (address, guest) in guests { assign(IPPrefix(host: address), to: .endpoint(guest)) }
-        for service in services {
-            assign(service.prefix, to: .endpoint(AccessEndpoint(service: service.name)))
-        }
+        for group in services { assign(group.prefix, to: .endpoint(group.endpoint)) }
         owners.merge(exits) { specific, _ in specific }
         lengths = Set(owners.keys.map(\.length)).sorted(by: >)
     }

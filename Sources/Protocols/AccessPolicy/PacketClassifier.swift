@@ -27,6 +27,7 @@ package struct PacketClassifier: BitwiseCopyable {
     /// The addresses behind the interface, and those behind the tunnels.
     let local: AddressTable
     let remote: AddressTable
+    let portOwners: PortOwners
     /// The first row belongs to the unknown endpoint.
     let rows: UnsafePointer<UInt64>
     let rowLength: Int
@@ -36,6 +37,7 @@ package struct PacketClassifier: BitwiseCopyable {
     func deallocate() {
         local.deallocate()
         remote.deallocate()
+        portOwners.ranges.deallocate()
         rows.deallocate()
     }
 
@@ -86,7 +88,8 @@ package struct PacketClassifier: BitwiseCopyable {
         _ client: RuleIndex.Row, _ server: RuleIndex.Row, _ transport: UInt8, _ port: UInt16
     ) -> Bool {
         let key = AccessService.key(transport, port: port)
-        return index.firstRule(from: client, to: server + rowLength, key: key) != nil
+        let owner = rows + portOwners.row(for: server - rows, service: key)
+        return index.firstRule(from: client, to: owner + rowLength, key: key) != nil
     }
 }
 
@@ -98,6 +101,23 @@ struct AddressTable: BitwiseCopyable {
     func deallocate() {
         ipv4.deallocate()
         ipv6.deallocate()
+    }
+}
+
+/// Maps the rows of an address that Services share to those of the Service that has a port.
+struct PortOwners: BitwiseCopyable {
+    /// The rows from this offset on do not depend on the port.
+    let end: Int
+    let ranges: RangeTable<UInt64>
+
+    @inline(__always)
+    static func key(row: Int, service: UInt32) -> UInt64 {
+        UInt64(truncatingIfNeeded: row) << 32 | UInt64(truncatingIfNeeded: service)
+    }
+
+    @inline(__always)
+    func row(for offset: Int, service: UInt32) -> Int {
+        offset < end ? ranges.value(at: Self.key(row: offset, service: service)) : offset
     }
 }
 

@@ -11,6 +11,7 @@ package final class PacketFilter: @unchecked Sendable {
 
     private let local: AddressOwners
     private let remote: AddressOwners
+    private let sharedAddresses: [ServiceGroup]
 
     package init(_ evaluator: AccessEvaluator, directory: AccessDirectory) {
         self.evaluator = evaluator
@@ -24,17 +25,18 @@ package final class PacketFilter: @unchecked Sendable {
             let endpoint = evaluator.guest(guest.key, servedBy: server ?? .unknown)
             return guest.addresses.map { ($0, endpoint) }
         }
+        let services = ServiceGroup.groups(of: directory.services)
+        let shared = services.filter(\.isShared)
         local = AddressOwners(
-            [directory.local], guests: [], services: directory.services.filter(\.isLocal), evaluator
-        )
-        remote = AddressOwners(
-            directory.peers, guests: guests, services: directory.services.filter { !$0.isLocal },
-            evaluator)
+            [directory.local], guests: [], services: services.filter(\.isLocal), evaluator)
+        remote = AddressOwners(directory.peers, guests: guests, services: services, evaluator)
+        sharedAddresses = shared
 
         var compiler = FilterCompiler(evaluator: evaluator, reserved: directory.reserved)
+        let portOwners = compiler.portOwners(of: shared)
         let (inner, outer) = (compiler.table(for: local), compiler.table(for: remote))
         classifier = PacketClassifier(
-            local: inner, remote: outer, rows: .copy(of: compiler.rows),
+            local: inner, remote: outer, portOwners: portOwners, rows: .copy(of: compiler.rows),
             rowLength: evaluator.rules(from: .unknown).words.count, index: evaluator.index)
     }
 
@@ -53,6 +55,20 @@ package final class PacketFilter: @unchecked Sendable {
         return host.selectors.contains(.internet) && directory.reserved.contain(address)
             ? .unknown : host
     }
+
+    /// Splits `service` among the Services that share `address`. Returns `nil` for any other address.
+    ///
+    /// If it includes ports that none of them lists, the last element has the whole of `service`.
+    package func portOwners(at address: IPAddress, of service: AccessService)
+        -> [(port: AccessService, owner: AccessEndpoint)]?
+    {
+        guard let group = sharedAddresses.first(where: { $0.prefix.contains(address) }) else {
+            return nil
+        }
+        var parts = group.ports.filter { service.keys.overlaps($0.port.keys) }
+        if parts.count < service.keys.count { parts.append((service, group.common)) }
+        return parts
+    }
 }
 
 /// Flattens address owners into tables of rule sets.
@@ -66,6 +82,24 @@ private struct FilterCompiler {
     init(evaluator: AccessEvaluator, reserved: [IPPrefix]) {
         (self.evaluator, self.reserved) = (evaluator, reserved)
         _ = offset(of: .unknown)
+    }
+
+    /// Call it first, so that the shared addresses get the first rows.
+    mutating func portOwners(of groups: [ServiceGroup]) -> PortOwners {
+        let offsets = groups.map { offset(of: $0.endpoint) }
+        let end = groups.isEmpty ? 0 : rows.count
+        var starts: [UInt64: Int] = [0: 0]
+        for (group, row) in zip(groups, offsets) {
+            let common = offset(of: group.common)
+            starts[PortOwners.key(row: row, service: 0)] = common
+            for (port, owner) in group.ports {
+                let key = PortOwners.key(row: row, service: port.keys.lowerBound)
+                starts[key] = offset(of: owner)
+                starts[key + 1] = common
+            }
+        }
+        let ranges = starts.sorted { $0.key < $1.key }.map { (start: $0.key, value: $0.value) }
+        return PortOwners(end: end, ranges: RangeTable(ranges))
     }
 
     mutating func table(for side: AddressOwners) -> AddressTable {

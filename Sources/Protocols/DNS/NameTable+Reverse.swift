@@ -51,17 +51,18 @@ extension NameTable {
         }
         let first = reverseHosts.partitioningIndex { $0.address >= prefix.address }
         let isHost = prefix.length == prefix.address.bitWidth
+        let hosts = reverseHosts[first...].prefix { isHost && $0.address == prefix.address }
+            .filter { !hides($0.address, named: $0.name, from: client) }
         guard first < reverseHosts.count, prefix.contains(reverseHosts[first].address),
-            !isHost || isHidden?(prefix.address, client) != true
+            !isHost || !hosts.isEmpty
         else {
             answer.code = .nameError
             answer.needsAuthority = true
             return
         }
-        if isHost, question.type == .ptr || question.type == .any {
-            for host in reverseHosts[first...].prefix(while: { $0.address == prefix.address }) {
-                answer.answers.append(
-                    ResourceRecord(question.name, .ptr(host.name), ttl: NameTable.positiveTTL))
+        if question.type == .ptr || question.type == .any {
+            answer.answers += hosts.map {
+                ResourceRecord(question.name, .ptr($0.name), ttl: NameTable.positiveTTL)
             }
         }
         answer.needsAuthority = answer.answers.isEmpty

@@ -10,6 +10,7 @@ package struct NameTable: Sendable {
     package let zone: DNSName
     /// Hostnames that could not be added to the zone, to report in a warning.
     package let rejectedHosts: [String]
+    package let reserved: ReservedNames
     let reverseZones: [ReverseZone]
     let reverseHosts: [ReverseHost]
     /// The overlay's prefixes.
@@ -22,7 +23,8 @@ package struct NameTable: Sendable {
     private let startOfAuthority: StartOfAuthority
     private let nameServer: DNSName
     /// Whether an address is omitted from the responses to a client, which is `nil` on this machine.
-    package var isHidden: (@Sendable (IPAddress, _ client: IPAddress?) -> Bool)?
+    /// `owner` is what the address's name is reserved for, because Services can share an address.
+    package var isHidden: (@Sendable (IPAddress, _ owner: String?, _ client: IPAddress?) -> Bool)?
 
     /// The TTL of positive answers in seconds. It is short because machines join and leave.
     package static let positiveTTL: UInt32 = 20
@@ -44,9 +46,11 @@ package struct NameTable: Sendable {
     ///   - hosts: Names relative to the zone, with their overlay addresses.
     ///   - records: Other records in the zone (services, aliases, `*.` wildcards).
     ///   - patterns: Records for names that match no host, record or wildcard.
+    ///   - reserved: The caller omits the members' records at these names.
     package init(
         zone: DNSName, nameServer: String, serial: UInt32, prefixes: [IPPrefix],
-        hosts: [HostEntry], records: [ResourceRecord] = [], patterns: [PatternRecords] = []
+        hosts: [HostEntry], records: [ResourceRecord] = [], patterns: [PatternRecords] = [],
+        reserved: ReservedNames = ReservedNames()
     ) {
         var builder = NameTableBuilder(zone: zone)
         for host in hosts { builder.add(host) }
@@ -61,6 +65,7 @@ package struct NameTable: Sendable {
             refresh: 3600, retry: 600, expire: 86_400, minimum: NameTable.negativeTTL)
         owners = builder.owners
         self.patterns = patterns
+        self.reserved = reserved
         self.prefixes = prefixes
         reverseZones = prefixes.sorted().flatMap(ReverseZone.zones)
         reverseHosts = builder.reverse.sorted()
@@ -114,12 +119,14 @@ package struct NameTable: Sendable {
         var patternInput = 0
         for _ in 0..<NameTable.maximumAliases {
             var found = lookUp(name)
-            if found == nil, !patterns.isEmpty {
+            if found == nil, !patterns.isEmpty, reserved.owner(of: name) == nil {
                 patternInput += name.wire.count
                 guard patternInput <= NameTable.maximumPatternInput else { break }
                 found = matchPattern(name)
             }
-            guard let records = found.flatMap({ visible($0, to: client) }) else {
+            guard let records = found.flatMap({ visible($0, to: client) }),
+                !records.isEmpty || !isAttributeOfHiddenHost(name, to: client)
+            else {
                 answer.code = .nameError
                 answer.needsAuthority = true
                 return
@@ -156,6 +163,7 @@ package struct NameTable: Sendable {
         while let candidate = ancestor, candidate.isWithin(zone) {
             let wildcard = candidate.prepending([UInt8(ascii: "*")])
             if let wildcard, let records = owners[wildcard] {
+                guard reserved.applies(wildcard, to: name, in: zone) else { return nil }
                 return records.map {
                     ResourceRecord(name, $0.data, ttl: $0.ttl, recordClass: $0.recordClass)
                 }
@@ -170,22 +178,37 @@ package struct NameTable: Sendable {
     /// Omits hidden addresses and the records that point to a hidden host. Returns `nil` if the name
     /// has no other records, so that it appears not to exist.
     private func visible(_ records: [ResourceRecord], to client: IPAddress?) -> [ResourceRecord]? {
-        guard let isHidden, !records.isEmpty else { return records }
-        func isShown(_ record: ResourceRecord) -> Bool {
-            if case .address(let address) = record.data { !isHidden(address, client) } else { true }
-        }
-        func isShown(host: DNSName) -> Bool {
-            let records = owners[host] ?? []
-            return records.isEmpty || records.contains(where: isShown)
-        }
+        guard isHidden != nil, !records.isEmpty else { return records }
         let shown = records.filter { record in
             switch record.data {
-            case .srv(let service): isShown(host: service.target)
-            case .cname(let name), .mx(_, let name): isShown(host: name)
-            case .address, .ns, .ptr, .soa, .txt, .opaque: isShown(record)
+            case .address(let address): !hides(address, named: record.name, from: client)
+            case .srv(let service): !hides(host: service.target, from: client)
+            case .cname(let name), .mx(_, let name): !hides(host: name, from: client)
+            case .ns, .ptr, .soa, .txt, .opaque: true
             }
         }
         return shown.isEmpty ? nil : shown
+    }
+
+    func hides(_ address: IPAddress, named name: DNSName, from client: IPAddress?) -> Bool {
+        isHidden?(address, reserved.owner(of: name), client) == true
+    }
+
+    /// Whether the name has addresses, and all of them are hidden.
+    private func hides(host: DNSName, from client: IPAddress?) -> Bool {
+        var hasAddress = false
+        for record in owners[host] ?? [] {
+            guard case .address(let address) = record.data else { continue }
+            guard hides(address, named: host, from: client) else { return false }
+            hasAddress = true
+        }
+        return hasAddress
+    }
+
+    /// The empty name `_tcp.HOST` would reveal that the host exists.
+    private func isAttributeOfHiddenHost(_ name: DNSName, to client: IPAddress?) -> Bool {
+        guard isHidden != nil, name.isUnderscored, let host = name.parent else { return false }
+        return hides(host: host, from: client)
     }
 
     private func matchPattern(_ name: DNSName) -> [ResourceRecord]? {

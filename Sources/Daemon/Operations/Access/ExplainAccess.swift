@@ -29,8 +29,7 @@ package struct ExplainAccess: NodeOperation {
                 explainer.explain(
                     from: try explainer.parties(
                         named: canonicalMachineName(path[0], zone: node.zone)),
-                    to: try explainer.parties(
-                        named: canonicalMachineName(path[1], zone: node.zone)), service))
+                    to: try explainer.destinations(named: path[1], zone: node.zone), service))
         } catch {
             throw APIError(.invalid, error.message, fix: error.fix)
         }

@@ -1,3 +1,4 @@
+import DNS
 import HTTPAPI
 import MeshNode
 import NetAddress
@@ -18,7 +19,9 @@ package struct ListNames: NodeOperation {
                 NameModel($0, [peer.ipv4, peer.ipv6], id: "\(peer.id)", in: node.zone)
             }
         }
-        return ([own] + others).sorted { ($0.name, $0.id ?? "") < ($1.name, $1.id ?? "") }
+        let zone = await node.runtime.read { $0.names }
+        let served = others.filter { zone.owner(ofName: $0.name) == nil }
+        return ([own] + served).sorted { ($0.name, $0.id ?? "") < ($1.name, $1.id ?? "") }
     }
 }
 

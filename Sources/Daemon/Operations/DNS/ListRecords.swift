@@ -26,6 +26,8 @@ package struct NameRecordModel: Codable, Hashable, Sendable {
     package var owner: String
     /// Whether the record is currently served.
     package var served: Bool
+    /// Present if the record is not served because the name belongs to the cluster.
+    package var shadowedBy: String?
     /// Why members may be unable to reach the record's address, and how to fix it.
     package var warning: String?
 
@@ -36,6 +38,7 @@ package struct NameRecordModel: Codable, Hashable, Sendable {
         ttl = record.record.ttl
         owner = "\(record.author)"
         served = record.isServed
+        shadowedBy = record.shadowedBy
     }
 }
 
@@ -45,7 +48,11 @@ extension RunningNode {
         let doubts = await runtime.doubts(about: records)
         return zip(records, doubts).map { record, doubt in
             var model = NameRecordModel(record)
-            model.warning = doubt.map { "\(model.name) is \(model.data), and \($0.words)" }
+            let shadow = record.shadowedBy.map {
+                "\(record.name) belongs to \($0), so the record is not served: delete the record"
+            }
+            model.warning =
+                shadow ?? doubt.map { "\(model.name) is \(model.data), and \($0.words)" }
             return model
         }
     }
@@ -81,6 +88,11 @@ extension APIError {
                 APIError(
                     .invalid, "\(name) is the name of another machine or of the control plane",
                     fix: "choose another name, or publish it on that machine")
+            case .reserved(let name, let owner):
+                APIError(
+                    .invalid,
+                    "\(name) belongs to \(owner), and the cluster's names take precedence",
+                    fix: "choose another name, or remove the name from the cluster first")
             case .alias(let name):
                 APIError(
                     .invalid,

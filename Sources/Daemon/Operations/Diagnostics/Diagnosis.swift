@@ -16,6 +16,7 @@ package struct Diagnosis: Sendable {
         /// See ``NodeStatus/accessFindings``.
         var accessFindings: [Diagnostic] = []
         var backupFindings: [Diagnostic] = []
+        var nameConflicts: [Diagnostic] = []
         var exitRemedy: Remedy = Remedy()
         var contact: MeshContact?
         /// The values of `--peer` and `--accept-routes`.
@@ -59,7 +60,7 @@ package struct Diagnosis: Sendable {
             pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
-            serviceFindings, details?.backupFindings ?? [],
+            serviceFindings, serviceAccessFindings, details?.backupFindings ?? [],
             trustFindings, details?.accessFindings ?? [], policyFindings, sandboxFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.

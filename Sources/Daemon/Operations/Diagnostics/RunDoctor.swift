@@ -52,6 +52,7 @@ extension RunningNode {
         details.deniedRoutes = status.routes.filter { $0.state == .denied }.map { "\($0.network)" }
         details.hasInterface = options.interfaceName != nil
         details.ingress = await runtime.read { IngressIntent(options, $0) }
+        details.nameConflicts = await runtime.read { $0.nameConflicts }
         details.clusterPorts = options.clusterPorts
         details.dnsUpstreams = options.dnsUpstreams ?? []
         details.httpProxyFailure = runtime.httpProxyFailure

@@ -118,7 +118,8 @@ extension APIError {
                     fix: "use at most 63 letters, digits and hyphens")
             case .taken(let name):
                 APIError(
-                    .invalid, "the name \(name) is already used by a node or another guest",
+                    .invalid,
+                    "the name \(name) is already used by a node, a Service or another guest",
                     fix: "choose another name, or remove that guest first")
             case .key:
                 APIError(

@@ -16,6 +16,10 @@ package struct ServiceModel: Codable, Hashable, Sendable {
     package var readyMachines: [String]?
     /// The machine to which this node sends its packets.
     package var via: String?
+    /// Present if another load balancer serves it. `svc/` rules do not apply at these addresses.
+    package var otherAddresses: [String]?
+    /// Present if it has `loadBalancerSourceRanges`.
+    package var restrictsSources: Bool?
 
     init(_ status: ServiceStatus, names hostnames: [NodeID: String]) {
         let service = status.service
@@ -24,6 +28,12 @@ package struct ServiceModel: Codable, Hashable, Sendable {
         names = status.names
         addresses = service.addresses.map(\.description)
         ports = service.ports.map { "\($0.isUDP ? "udp" : "tcp")/\($0.number)" }
+        if service.kind == .external {
+            otherAddresses = addresses
+        } else if service.exposure.contains(.otherBalancer) {
+            otherAddresses = service.otherAddresses.map(\.description)
+        }
+        if service.exposure.contains(.restrictedSources) { restrictsSources = true }
         guard service.kind == .balanced else { return }
         readyMachines = status.readyMachines.map { hostnames[$0] ?? $0.short }.sorted()
         via = status.nextHop.map { hostnames[$0] ?? $0.short }

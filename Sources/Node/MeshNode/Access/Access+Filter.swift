@@ -47,20 +47,23 @@ extension AccessDirectory {
             reserved: machines.meshPrefixes + routes.pods.routed + attached)
         // An operator may route the ClusterIPs as an ordinary subnet.
         let subnets = Set(local.subnets + peers.flatMap(\.subnets))
-        self.services = services.directory(of: id).filter {
+        self.services = services.directory(of: id, isInCluster: cluster.runsDatastore).filter {
             !subnets.contains(where: $0.prefix.overlaps)
         }
     }
 }
 
 extension NameTable {
-    /// Returns the table without the machines and guests that have no traffic with each client.
+    /// Returns the table without the machines, guests and Services that have no traffic with each client.
     package func filtered(by filter: PacketFilter?, at ownAddress: IPAddress) -> NameTable {
         guard let filter else { return self }
         var table = self
         let own = filter.endpoint(at: ownAddress)
-        table.isHidden = { address, client in
-            let target = filter.endpoint(at: address)
+        table.isHidden = { address, owner, client in
+            var target = filter.endpoint(at: address)
+            if let owner, target.selectors.contains(.network(owner)) {
+                target = AccessEndpoint(service: owner)
+            }
             guard target.selectors.contains(.everyone) || target.isService, address != client else {
                 return false
             }

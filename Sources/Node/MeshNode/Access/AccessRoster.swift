@@ -1,4 +1,5 @@
 import AccessPolicy
+import DNS
 import MeshBase
 import NetAddress
 
@@ -10,6 +11,9 @@ package struct AccessRoster: Sendable {
     /// The names that were requested, which differ from ``names`` after a conflict.
     package var requestedNames: [Bytes32: String]
     package var offline: Set<NodeID> = []
+    /// The Services that have addresses, and the DNS zone. Only a running node knows them.
+    package var services: [MeshService] = []
+    package var zone: NameTable?
 
     package init(
         directory: AccessDirectory, names: [Bytes32: String],
@@ -22,9 +26,11 @@ package struct AccessRoster: Sendable {
 
     init(
         _ directory: AccessDirectory, _ machines: MachineDirectory, _ guests: GuestTable,
-        _ records: Records
+        _ records: Records, _ services: Services
     ) {
         self.init(directory: directory, names: [:])
+        self.services = services.usable
+        zone = records.names
         let hostnames = machines.hostnames
         offline = Set(machines.members.filter { !$1.isPresent }.keys)
         for (node, name) in hostnames {
@@ -42,15 +48,20 @@ package struct AccessRoster: Sendable {
 
     package var machines: [AccessDirectory.Machine] { [directory.local] + directory.peers }
 
-    /// Returns the name of the machine or guest that has `address`.
+    /// Returns the addresses of a DNS name, and whether the name belongs to the cluster.
+    package func resolve(_ name: String) -> (addresses: [IPAddress], isReserved: Bool) {
+        (zone?.addresses(ofName: name) ?? [], zone?.owner(ofName: name) != nil)
+    }
+
+    /// Returns the name of the machine, guest or Service that has `address`.
     package func name(at address: IPAddress) -> String? {
         let machine = machines.first {
             $0.addresses.contains(address) || $0.workloads.contains { $0.contains(address) }
         }
         let key =
             machine?.id.bytes ?? directory.guests.first { $0.addresses.contains(address) }?.key
-        return key.flatMap { names[$0] }
-            ?? directory.services.first { $0.prefix == IPPrefix(host: address) }?.name
+        let served = directory.services.filter { $0.prefix == IPPrefix(host: address) }.map(\.name)
+        return key.flatMap { names[$0] } ?? (served.isEmpty ? nil : served.joined(separator: ", "))
     }
 
     /// Describes a denied flow, such as `tcp/22 from alpha (10.1.0.1) to 192.168.7.9`.

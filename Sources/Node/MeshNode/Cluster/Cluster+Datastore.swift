@@ -59,7 +59,7 @@ extension Cluster {
     ) {
         let settings = facts.settings
         var facts = GenesisFacts(servers: wantedServers)
-        facts.closesPorts = true
+        facts.setPorts(closed: true)
         if let appointment = founding.appointment {
             facts = GenesisFacts(certified: appointment.facts)
         }

@@ -29,7 +29,7 @@ extension Node {
         let (founding, health) = (cluster.founding, clusterHealth(at: now))
         let online = health.machines.filter { $1.presence == .here }
         var facts = GenesisFacts(certified: founding.readyFacts)
-        if founding.readyCAHash == nil { facts.closesPorts = true }
+        if founding.readyCAHash == nil { facts.setPorts(closed: true) }
         // A token that designates its founder leaves the number of servers to that machine.
         var usual = founding.policy?.servers
         if case .designated? = founding.policy?.mode, founding.policy?.voterLimit == 1,

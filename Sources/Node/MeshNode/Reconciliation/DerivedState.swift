@@ -94,7 +94,11 @@ extension StaleState {
             insert(.serviceRoutes)
         }
         if old.publishedServices != new.publishedServices { insert(.serviceRoutes, .routes) }
-        if old.usableServices != new.usableServices { insert(.names, .forwarding) }
+        if old.usableServices != new.usableServices
+            || old.publishedServices != new.publishedServices
+        {
+            insert(.names, .forwarding)
+        }
         if old.nextSearch != new.nextSearch {
             insert(
                 .ownFacts, .homeRelay, .neighbors, .probePlan, .discovery, .site, .forgotten,

@@ -63,6 +63,8 @@ struct ZoneContent: Sendable {
     var serviceRecords: [ResourceRecord] = []
     /// The addresses that ``Node/controlPlaneName`` resolves to.
     var controlPlane: [IPAddress] = []
+    /// The machines whose hostnames win over the cluster's names.
+    var servers: [NodeID] = []
 }
 
 /// Builds the mesh's DNS zone from machines, the control plane and published records.
@@ -100,68 +102,68 @@ extension Records {
         zoneContent.published.allocateBudget(from: ledger, zone: names.zone) { [node] in
             $0 == node || mesh.members[$0]?.isPresent == true
         }
-        var publications: [Publication] = []
-        for (author, (id, _)) in machines.enumerated() {
-            publications += zoneContent.published[id].sorted { $0.key < $1.key }
-                .map { Publication(author: author, content: $0.value) }
-        }
-        zoneContent.recordRebuild(
-            of: publications.reduce(machines.count + mesh.services.usable.count) {
-                $0 + $1.content.records.count
-            },
-            at: context.now.boot)
         // Guests keep their names while idle. They go last, because authors are machine indexes.
         let guests = guestNames(mesh.guests.book, besides: hostnames).sorted { $0.key < $1.key }
             .map { key, name in
                 PublishedMachine(
                     name: name, addresses: mesh.guests.addresses[key] ?? [], isAlive: true)
             }
-        let all = machines.map(\.1) + guests
-        let published = PublishedZone(
-            zone: names.zone, machines: all, publications: publications)
-        var hosts = all.filter(\.isAlive)
-            .map { HostEntry(name: $0.name, addresses: $0.addresses) }
+        let (zone, all) = (names.zone, machines.map(\.1) + guests)
         zoneContent.controlPlane = controlPlane(mesh)
+        zoneContent.servers = serversWithPrecedence(mesh)
+        let taken = Set(
+            zoneContent.servers.compactMap { hostnames[$0]?.lowercased() }
+                + [Cluster.controlPlaneName])
+        let reserved = reservedNames(mesh.services, besides: taken, machines: all)
+        var publications: [Publication] = []
+        for (author, (id, _)) in machines.enumerated() {
+            publications += zoneContent.published[id].sorted { $0.key < $1.key }
+                .map { Publication(author: author, content: $0.value) }
+        }
+        zoneContent.recordRebuild(
+            of: publications.reduce(machines.count + mesh.services.published.count) {
+                $0 + $1.content.records.count
+            },
+            at: context.now.boot)
+        let published = PublishedZone(
+            zone: zone, machines: all,
+            publications: publications.filter {
+                reserved.owner(ofPublished: $0.content.owner) == nil
+            })
+        var hosts = all.filter {
+            $0.isAlive && DNSName($0.name)?.appending(zone).flatMap(reserved.owner(of:)) == nil
+        }.map { HostEntry(name: $0.name, addresses: $0.addresses) }
         if !zoneContent.controlPlane.isEmpty {
             hosts.append(
                 HostEntry(
                     name: Cluster.controlPlaneName, addresses: zoneContent.controlPlane,
                     isAlias: true))
         }
-        let zone = names.zone
-        let reserved =
-            mesh.services.usable.isEmpty
-            ? []
-            : published.records.map(\.name)
-                + (all.map(\.name) + [Cluster.controlPlaneName]).compactMap {
-                    DNSName($0)?.appending(zone)
-                }
-        let services = mesh.services.records(in: zone, besides: Set(reserved))
+        let services = mesh.services.records(in: zone, besides: taken)
         guard
             hosts != zoneContent.hosts || published != zoneContent.zone
+                || reserved != names.reserved
                 || services != (zoneContent.serviceHosts, zoneContent.serviceRecords)
         else { return }
         (zoneContent.serviceHosts, zoneContent.serviceRecords) = services
-        // A member must not add its own address to a Service's name.
-        let owned = Set(
-            services.hosts.compactMap { DNSName($0.name)?.appending(zone) }
-                + services.records.map(\.name))
         zoneContent.hosts = hosts
         zoneContent.zone = published
         zoneContent.serial &+= 1
         names = NameTable(
-            zone: names.zone, nameServer: hostnames[node] ?? hostname,
-            serial: zoneContent.serial,
+            zone: zone, nameServer: hostnames[node] ?? hostname, serial: zoneContent.serial,
             prefixes: [plans.current, MeshAddressing.prefix(meshID: token.meshID)],
-            hosts: hosts + services.hosts,
-            records: services.records + published.records.filter { !owned.contains($0.name) },
-            patterns: published.patterns)
+            hosts: hosts + services.hosts, records: services.records + published.records,
+            patterns: published.patterns, reserved: reserved)
         context.act(.namesChanged)
     }
 
     /// Rebuilds the table if the datastore's servers changed.
     mutating func updateControlPlane(_ mesh: RecordInputs, _ context: inout StepContext) {
-        if zoneContent.controlPlane != controlPlane(mesh) { updateNames(mesh, &context) }
+        if zoneContent.controlPlane != controlPlane(mesh)
+            || zoneContent.servers != serversWithPrecedence(mesh)
+        {
+            updateNames(mesh, &context)
+        }
     }
 
     /// Returns the sorted addresses of the ready servers, or of all present servers if none is

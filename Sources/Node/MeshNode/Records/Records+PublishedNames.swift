@@ -11,6 +11,8 @@ package enum NameProblem: Error, Hashable, Sendable {
     case ttl
     /// The name is another machine's hostname.
     case hostName(String)
+    /// The name belongs to the cluster.
+    case reserved(String, owner: String)
     /// A CNAME cannot coexist with other records of the same name.
     case alias(String)
     /// The name already has ``PublishedName/maximumRecords`` records.
@@ -28,6 +30,8 @@ package struct NameRecord: Hashable, Sendable {
     package var author: NodeID
     /// Whether the DNS server currently serves the record.
     package var isServed: Bool
+    /// What the cluster has reserved the name for, if it has.
+    package var shadowedBy: String?
 }
 
 /// Manages the DNS records that users publish.
@@ -75,8 +79,9 @@ extension Records {
         guard case .name(let name) = owner else { return }
         let key = PublishedName.key(owner, zone: names.zone)
         if name == names.zone, type == .cname { throw .alias("@") }
+        if key == Cluster.controlPlaneName { throw .hostName(key) }
+        if let holder = names.reserved.owner(of: name) { throw .reserved(key, owner: holder) }
         guard let machine = hostnames.first(where: { DNSName($0.value) == DNSName(key) }) else {
-            if key == Cluster.controlPlaneName { throw .hostName(key) }
             return
         }
         guard machine.key == node else { throw .hostName(key) }
@@ -148,7 +153,8 @@ extension Records {
                 result += content.records.map {
                     NameRecord(
                         name: key, record: $0, author: author,
-                        isServed: served[content.owner]?.contains($0.data) ?? false)
+                        isServed: served[content.owner]?.contains($0.data) ?? false,
+                        shadowedBy: names.reserved.owner(ofPublished: content.owner))
                 }
             }
         }

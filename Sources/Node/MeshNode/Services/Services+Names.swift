@@ -3,14 +3,31 @@ import MeshBase
 import NetAddress
 
 extension Services {
-    /// - Parameter reserved: the names that an alias cannot have.
-    func records(in zone: DNSName, besides reserved: Set<DNSName>) -> (
+    /// Includes the unusable Services, so that a member gains no name by taking their address.
+    ///
+    /// - Parameter taken: the names that an alias cannot have.
+    func reservedNames(in zone: DNSName, besides taken: Set<String>) -> ReservedNames {
+        var reserved = ReservedNames()
+        func reserve(_ text: String?, for owner: String) {
+            guard let text, !taken.contains(text), let name = DNSName(text)?.appending(zone)
+            else { return }
+            reserved.reserve(name, in: zone, for: owner)
+        }
+        if !published.isEmpty { reserve("*.svc", for: "the cluster's Services") }
+        for service in published {
+            reserve(service.dnsName, for: service.nameOwner)
+            for alias in service.aliases { reserve(alias, for: service.nameOwner) }
+        }
+        return reserved
+    }
+
+    /// - Parameter taken: the names that an alias cannot have.
+    func records(in zone: DNSName, besides taken: Set<String>) -> (
         hosts: [HostEntry], records: [ResourceRecord]
     ) {
         var (hosts, records) = ([HostEntry](), [ResourceRecord]())
         for service in usable where service.kind != .clusterIPs && !service.prefixes.isEmpty {
-            for alias in service.aliases
-            where DNSName(alias)?.appending(zone).map(reserved.contains) == false {
+            for alias in service.aliases where !taken.contains(alias) {
                 hosts.append(HostEntry(name: alias, addresses: service.addresses, isAlias: true))
             }
             guard let name = service.dnsName, let target = DNSName(name)?.appending(zone) else {
@@ -33,5 +50,12 @@ extension Services {
             }
         }
         return (hosts, records)
+    }
+}
+
+extension MeshService {
+    /// What its names are reserved for, in messages and for the access policy.
+    var nameOwner: String {
+        policyName ?? "the \(isRoute ? "HTTPRoute" : "Ingress") \(namespace)/\(name)".printable
     }
 }

@@ -155,6 +155,9 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case clusterPortsOpen = "cluster-ports-open"
     case clusterPortsClosed = "cluster-ports-closed"
 
+    case serviceExposed = "service-exposed"
+    case nameConflict = "name-conflict"
+    case searchDomainsHidden = "search-domains-hidden"
     case servicePublished = "service-published"
     case serviceUnready = "service-unready"
     case servicesUnwatched = "services-unwatched"
@@ -178,6 +181,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .adminQuotaExceeded, .adminLogFull, .awaitingOwner, .adminQuotaLow, .secretsNotReplaced,
             .invitationUnused, .sponsorsOffline:
             "membership"
+        case .serviceExposed, .nameConflict, .searchDomainsHidden: "services"
         case .policyActive, .policyUnreadable, .policyIsolates, .policyOutdated, .policyDeniesExit,
             .policyNotEnforced, .trafficDenied:
             "access"

@@ -6,9 +6,10 @@ import NetAddress
 /// ports. Linux would accept a packet for any local address on any interface.
 ///
 /// 1. `addresses` runs before destination NAT, so published ports and NodePorts pass.
-/// 2. `services` runs after it, because a ClusterIP can lead to the API.
-/// 3. `ports` covers the machine's other addresses.
-/// 4. `output` and `forward` drop what a route would send to the LAN instead of the tunnel.
+/// 2. `nodeports` also runs before it, and closes the NodePorts of the mesh's own Services.
+/// 3. `services` runs after it, because a ClusterIP can lead to the API.
+/// 4. `ports` covers the machine's other addresses.
+/// 5. `output` and `forward` drop what a route would send to the LAN instead of the tunnel.
 ///
 /// With br_netfilter, the prerouting hook also sees the frames that a bridge passes between other
 /// hosts. Most checks for a bridge therefore wait for `ports` or `forward`.
@@ -37,6 +38,7 @@ struct IngressPlan {
             families == [.ipv4] ? .ip : .inet, NFTable.ingressPrefix + intent.interface,
             [
                 chain("addresses", .prerouting, -140, addresses),
+                chain("nodeports", .prerouting, -139, nodePorts),
                 chain(
                     "services", .prerouting, -90, [closingPorts(on: .destination(networks.ranges))]),
                 chain(
@@ -74,6 +76,31 @@ struct IngressPlan {
             ],
         ]
         return forgedSources(on: plain) + exemptions(on: networks.outside) + closed
+    }
+
+    /// kube-proxy serves a NodePort at every local address, and at no other.
+    private var nodePorts: Rules {
+        let closed: [(NFRule.Transport, Set<UInt16>)] = [
+            (.tcp, wanted.tcpNodePorts), (.udp, wanted.udpNodePorts),
+        ]
+        guard closed.contains(where: { !$0.1.isEmpty }) else { return [] }
+        let origins: Rules = [
+            [.from(networks.outside), .source(not: wanted.trusted)],
+            // A rule for a subnet must not open the Services of the router's own address in it.
+            [
+                .from([intent.interface]),
+                .destination(not: networks.meshAddresses + networks.localPods),
+            ],
+        ]
+        // Masquerading can select a NodePort's number as the source port of a pod's connection.
+        var rules: Rules = [[.connection(.reply), .accept]]
+        for (transport, ports) in closed {
+            let drop: [NFRule.Statement] = [
+                .port(transport, .destination, ports), .localAddress(.destination), .drop,
+            ]
+            rules += origins.map { $0 + drop }
+        }
+        return rules
     }
 
     private var forward: Rules {

@@ -398,6 +398,7 @@ package struct ClusterCoordinator: Sendable {
 
     /// See ``GenesisFacts/closesPorts``.
     package var closesPortsByDefault: Bool { mesh.founding.facts.closesPorts }
+    package var closesNodePortsByDefault: Bool { mesh.founding.facts.closesNodePorts }
 
     /// See ``Observation/adoptedNames``.
     package var adoptedNames: [String: String] { lifecycle.observed.last?.adoptedNames ?? [:] }

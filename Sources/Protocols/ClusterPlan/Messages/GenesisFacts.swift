@@ -10,6 +10,7 @@ import MeshBase
 ///     tag 3   index (1) of the mesh's IPv4 address range, if it differs from the token's
 ///     tag 4   empty; the cluster's ports are closed outside the mesh by default
 ///     tag 5   empty; the cluster existed before, and its other machines follow the founder
+///     tag 6   empty; the NodePorts of Services that only the mesh serves are closed outside it
 package struct GenesisFacts: Codable, Hashable, Sendable {
     /// ``K3sPlan/hash(ofSettings:)`` of the founder's settings; `nil` if the datastore has none, or
     /// if an older release wrote the record.
@@ -22,21 +23,29 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
     package var closesPorts: Bool = false
     /// Whether a K3s with the cluster's CA that no node manages yet is taken over.
     package var isAdopted: Bool = false
+    /// `false` for a cluster that was adopted, or that a release before 0.4.0 bootstrapped.
+    package var closesNodePorts: Bool = false
 
     private static let settingsTag: UInt8 = 1
     private static let serversTag: UInt8 = 2
     private static let addressRangeTag: UInt8 = 3
     private static let closedPortsTag: UInt8 = 4
     private static let adoptedTag: UInt8 = 5
+    private static let closedNodePortsTag: UInt8 = 6
 
     package init(settings: Bytes32? = nil, servers: Int? = nil) {
         self.settings = settings
         self.servers = servers
     }
 
-    /// At most 44 bytes; the outcome has room for 64.
+    /// Sets the defaults of a new cluster, or those of one whose clients may be on the LAN.
+    package mutating func setPorts(closed: Bool) {
+        (closesPorts, closesNodePorts) = (closed, closed)
+    }
+
+    /// At most 46 bytes; the outcome has room for 64.
     package var encoded: [UInt8] {
-        var writer = ByteWriter(capacity: 44)
+        var writer = ByteWriter(capacity: 46)
         if let settings {
             writer.write(GenesisFacts.settingsTag)
             writer.write(short: settings.bytes)
@@ -57,6 +66,10 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
             writer.write(GenesisFacts.adoptedTag)
             writer.write(short: [])
         }
+        if closesNodePorts {
+            writer.write(GenesisFacts.closedNodePortsTag)
+            writer.write(short: [])
+        }
         return writer.bytes
     }
 
@@ -73,6 +86,7 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
             if tag == GenesisFacts.addressRangeTag, value.count == 1 { addressPlan = Int(value[0]) }
             if tag == GenesisFacts.closedPortsTag { closesPorts = true }
             if tag == GenesisFacts.adoptedTag { isAdopted = true }
+            if tag == GenesisFacts.closedNodePortsTag { closesNodePorts = true }
         }
     }
 }

@@ -157,8 +157,9 @@ extension Recovery {
             return outcome
         }
         var facts = duties.facts
+        facts.isAdopted = true
         // Its clients reach it over the LAN.
-        (facts.isAdopted, facts.closesPorts) = (true, false)
+        facts.setPorts(closed: false)
         try await submit(.adopt, trust.node, generation: duties.generation + 1, facts: facts)
         try await waitForCluster(generation: duties.generation + 1)
         return AdminOutcome("the cluster is adopted; its other machines follow by themselves")
@@ -176,7 +177,7 @@ extension Recovery {
         let plan = ["\(founder.label): bootstraps an empty cluster at once", Self.followers]
         if let outcome = try approve(plan, risks: releaseRisks) { return outcome }
         var facts = duties.facts
-        facts.closesPorts = true
+        facts.setPorts(closed: true)
         try await submit(.bootstrap, founder.id, generation: duties.generation + 1, facts: facts)
         return AdminOutcome("appointed \(founder.label) as the founder")
     }

@@ -26,7 +26,8 @@ package func recordTable(_ records: [NameRecordModel]) -> String {
     table(
         ["NAME", "TTL", "TYPE", "OWNER", "SERVED", "DATA"],
         records.map {
-            [$0.name, "\($0.ttl)", $0.type, shortID($0.owner), $0.served ? "yes" : "no", $0.data]
+            let served = $0.served ? "yes" : $0.shadowedBy == nil ? "no" : "shadowed"
+            return [$0.name, "\($0.ttl)", $0.type, shortID($0.owner), served, $0.data]
         })
 }
 

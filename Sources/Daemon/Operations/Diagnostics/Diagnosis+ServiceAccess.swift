@@ -1,0 +1,43 @@
+import HostNetwork
+import MeshBase
+import MeshNode
+
+/// Where a Service is reachable in spite of a restriction, and which names the cluster takes.
+extension Diagnosis {
+    private static let exposedServiceLimit: Int = 5
+
+    var serviceAccessFindings: [Diagnostic] {
+        [exposedServices, hiddenSearchDomains].compactMap { $0 } + (details?.nameConflicts ?? [])
+    }
+
+    private var exposedServices: Diagnostic? {
+        let exposed = (status.services ?? []).filter {
+            $0.otherAddresses != nil && (access?.policy != nil || $0.restrictsSources == true)
+        }
+        guard !exposed.isEmpty else { return nil }
+        let listed = exposed.prefix(Self.exposedServiceLimit).map { service -> String in
+            let address = service.otherAddresses?.first.map { " at \($0)" }
+            return service.id + (address ?? "")
+        }
+        let more = exposed.count > listed.count ? " and \(exposed.count - listed.count) more" : ""
+        return Diagnostic(
+            .serviceExposed, .note,
+            "another load balancer also serves \(listed.joined(separator: ", "))\(more); its "
+                + "addresses and the NodePorts stay open to the LAN, and no svc/ rule applies there",
+            fix: "to serve a Service only in the mesh, create it again with "
+                + "`loadBalancerClass: \(ServicePlan.loadBalancerClass)`")
+    }
+
+    /// The zone comes first in the search list, so its wildcard resolves the LAN's short names too.
+    private var hiddenSearchDomains: Diagnostic? {
+        let search = (probes.resolver?.search ?? []).filter { $0 != "." }
+        let names = Set((status.services ?? []).flatMap(\.names))
+        guard let zone = search.first(where: { names.contains("*.\($0)") }),
+            let other = search.last, other != zone
+        else { return nil }
+        return Diagnostic(
+            .searchDomainsHidden, .note,
+            "the cluster's host *.\(zone) resolves every short name before \(other) is searched",
+            fix: "use full names such as NAME.\(other), or change that host to *.apps.\(zone)")
+    }
+}

@@ -1,0 +1,65 @@
+import DNS
+import MeshBase
+
+/// Decides between the cluster's names and those that members choose. Any member can choose a
+/// hostname, add a guest or report itself as an agent, so only a server's hostname wins.
+extension Records {
+    func serversWithPrecedence(_ mesh: RecordInputs) -> [NodeID] {
+        mesh.services.published.isEmpty ? [] : mesh.cluster.servers
+    }
+
+    func reservedNames(
+        _ services: Services, besides taken: Set<String>, machines: [PublishedMachine]
+    ) -> ReservedNames {
+        let zone = names.zone
+        var reserved = services.reservedNames(in: zone, besides: taken)
+        if !services.published.isEmpty || !zoneContent.controlPlane.isEmpty,
+            let api = DNSName(Cluster.controlPlaneName)?.appending(zone)
+        {
+            reserved.reserve(api, in: zone, for: "the control plane")
+        }
+        if services.published.contains(where: { $0.aliases.contains(MeshService.wildcard) }) {
+            reserved.absentHosts = Set(
+                machines.filter { !$0.isAlive }.compactMap { DNSName($0.name)?.appending(zone) })
+        }
+        return reserved
+    }
+}
+
+extension Node {
+    private static let nameConflictLimit: Int = 10
+
+    /// Reports the machines and guests that have the name of a Service or an Ingress.
+    package var nameConflicts: [Diagnostic] {
+        var owners: [String: String] = [:]
+        for service in services.published {
+            for alias in service.aliases { owners[alias] = service.nameOwner }
+        }
+        guard !owners.isEmpty else { return [] }
+        let hostnames = hostnames
+        var findings: [Diagnostic] = []
+        func report(_ name: String, of device: String, isOwn: Bool = false, fix: String) {
+            guard let owner = owners[name.lowercased()] else { return }
+            let isLost = names.owner(ofName: name) != nil
+            findings.append(
+                Diagnostic(
+                    .nameConflict, isLost && isOwn ? .problem : .note,
+                    "\(device) and \(owner) both use the name \(name), which resolves to "
+                        + (isLost ? owner : device),
+                    fix: isLost ? fix : "give \(owner) another name"))
+        }
+        for (machine, name) in hostnames.sorted(by: { $0.key < $1.key })
+        where machine == id || members[machine]?.isInZone == true {
+            report(
+                name, of: machine == id ? "this machine" : "machine \(machine.short)",
+                isOwn: machine == id,
+                fix: "change the machine's `hostname` option, or the name in the cluster")
+        }
+        for name in records.guestNames(guests.book, besides: hostnames).values.sorted() {
+            report(
+                name, of: "a guest",
+                fix: "add the guest again under another name, or change the name in the cluster")
+        }
+        return Array(findings.prefix(Self.nameConflictLimit))
+    }
+}
