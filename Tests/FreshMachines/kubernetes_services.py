@@ -30,9 +30,15 @@ def services(cluster):
     policy(cluster, laptop, sensor)
     idle_cost(cluster, laptop)
     for machine in (laptop, sensor):
-        machine.run("systemctl stop edgevpn-swift")
-        cluster.machines["beta"].run("edgevpn-swift withdraw " + machine.name.split("-")[0] + ADMIN)
-        machine.cut_power()
+        dismiss(cluster, machine)
+
+
+def dismiss(cluster, machine):
+    beta = cluster.machines["beta"]
+    machine.run("systemctl stop edgevpn-swift")
+    beta.write("/root/owner.key", cluster.owner_key)
+    beta.run("chmod 600 owner.key; edgevpn-swift withdraw " + machine.name.split("-")[0] + ADMIN)
+    machine.cut_power()
 
 
 def boot(cluster, name):
@@ -183,6 +189,10 @@ def policy(cluster, laptop, sensor):
     for host in others:
         require(not fetch(sensor, host), "the sensor reaches " + host)
         require(fetch(laptop, host, 5), "the laptop does not reach " + host)
+    for machine in cluster.machines.values():
+        host = "192.168.77.%d:%d" % (machine.number, spec["ports"][0]["nodePort"])
+        require(not fetch(sensor, host), "the sensor reaches the NodePort " + host)
+    require(laptop.run("edgevpn-swift access explain laptop store tcp/80").startswith("allowed"), "explain takes no short name")
     report("the sensor reaches its one Service and no other", start)
 
     start = time.monotonic()
