@@ -9,6 +9,7 @@ import Testing
         "InboundIn", "channelRead", "userInboundEventTriggered", "errorCaught",  // NIO
         "checkIsolated", "unownedExecutor", "debugDescription",  // Swift
         "Default", "PlaceHolder",  // fields that Kairos reads
+        "allocateLoadBalancerNodePorts",  // a field that Kubernetes reads
         "Program",  // @main
     ]
 

@@ -27,7 +27,8 @@ extension Node {
             environment.machines[name] = environment.machines[listed]
         }
         let hostnames = machines.hostnames
-        environment.reservedNames = Set(hostnames.values).union([Cluster.controlPlaneName])
+        environment.reservedNames = Set(
+            cluster.servers.compactMap { hostnames[$0]?.lowercased() } + [Cluster.controlPlaneName])
         environment.servers = cluster.servers
         environment.clusterIPs = cluster.kind.serviceRange
         environment.classOnlyServers = environment.servers.filter {

@@ -153,7 +153,7 @@ extension ServicePlan {
 
     private func obstacle(to alias: String, besides granted: [String]) -> String? {
         if !MeshService.isValidAlias(alias) { return "is not a valid name outside svc" }
-        if environment.reservedNames.contains(alias) { return "belongs to a machine or the API" }
+        if environment.reservedNames.contains(alias) { return "belongs to a server or the API" }
         if let owner = aliasOwners[alias] { return "belongs to the \(owner.object.label)" }
         return granted.count < MeshService.listLimit
             ? nil : "exceeds the limit of \(MeshService.listLimit) names"

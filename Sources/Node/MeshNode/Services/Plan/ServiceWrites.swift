@@ -14,7 +14,7 @@ package struct ServiceWrites: Sendable {
     package private(set) var claims: [ObjectReference: String] = [:]
     private var changes: [ServicePlan.Change] = []
     private var planned: [ServiceOutcome] = []
-    private var attempts: [ServicePlan.Change: (time: BootInstant, response: Response)] = [:]
+    private var attempts: [ServicePlan.Change: (madeAt: BootInstant, response: Response)] = [:]
     private var reports: [ServiceOutcome: BootInstant] = [:]
 
     /// Few enough that a burst of writes does not delay a failover by more than a moment.
@@ -47,7 +47,7 @@ package struct ServiceWrites: Sendable {
 
     package func dueChanges(at now: BootInstant) -> [ServicePlan.Change] {
         let due = changes.filter {
-            attempts[$0].map { now - $0.time >= Self.retryInterval } ?? true
+            attempts[$0].map { now - $0.madeAt >= Self.retryInterval } ?? true
         }
         return Array(due.prefix(Self.batchLimit))
     }
