@@ -14,20 +14,20 @@ struct OpenConnection {
 
 /// The invariant about open connections.
 extension DeploymentRun {
-    /// Opens a connection from every machine to each subnet and Service that it routes to a peer.
-    func openConnections() {
+    /// Opens a connection from every machine to the subnet and the Service, if it routes them.
+    func openConnections(service: IPAddress?) {
         connections = []
         for client in model.present.map(\.index) {
             let machine = simulation.machines[client]
             simulation.refreshDataPlane(of: machine)
-            for route in machine.dataPlane.anycastRoutes
-            where route.ports != nil || route.prefix.contains(Deployment.subnetHost) {
-                guard let key = machine.dataPlane.nextHop(of: route.prefix),
-                    let server = simulation.machines.first(where: { $0.staticKey == key })?.id
+            for address in [Deployment.subnetHost, service].compactMap({ $0 }) {
+                guard let peer = machine.dataPlane.peer(for: address),
+                    let prefix = peer.prefixes.first(where: { $0.contains(address) }),
+                    let server = simulation.machines.first(where: { $0.staticKey == peer.key })?.id
                 else { continue }
                 connections.append(
                     OpenConnection(
-                        client: client, prefix: route.prefix, server: server, serverKey: key))
+                        client: client, prefix: prefix, server: server, serverKey: peer.key))
             }
         }
     }
@@ -38,9 +38,8 @@ extension DeploymentRun {
         for connection in connections where simulation.machines[connection.client].isUp {
             let machine = simulation.machines[connection.client]
             simulation.refreshDataPlane(of: machine)
-            guard let key = machine.dataPlane.nextHop(of: connection.prefix),
-                key != connection.serverKey
-            else { continue }
+            let nextHop = machine.dataPlane.peers.last { $0.prefixes.contains(connection.prefix) }
+            guard let nextHop, nextHop.key != connection.serverKey else { continue }
             let route = machine.dataPlane.anycastRoutes.first { $0.prefix == connection.prefix }
             if let route, route.keepers.contains(connection.serverKey) || !route.movesFlows {
                 continue
@@ -62,12 +61,6 @@ extension DeploymentRun {
             return member.state == .dead || member.state == .left
         }
         return isLost == true
-    }
-}
-
-extension SimulatedDataPlane {
-    fileprivate func nextHop(of prefix: IPPrefix) -> StaticPublicKey? {
-        peers.last { $0.prefixes.contains(prefix) }?.key
     }
 }
 

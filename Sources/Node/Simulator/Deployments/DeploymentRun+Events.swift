@@ -34,7 +34,7 @@ extension DeploymentRun {
         if !event.kind.sparesConnections {
             connections = []
         } else if isFirstFault {
-            openConnections()
+            openConnections(service: service)
         }
         isDisturbed = true
         try begin(event)

@@ -82,7 +82,7 @@ extension DeploymentRun {
             }.map { DeploymentFailure(.dns, "n\($0.index) has the wrong records for a Service") }
         }
         // One machine is drained.
-        openConnections()
+        openConnections(service: address)
         publishService(at: address, on: Array(backends.suffix(1)))
         try run(seconds: 4)
         connections = []
