@@ -29,6 +29,21 @@ struct DeploymentRegressionTests {
         expectPasses(Deployment(seed: seed, token: .counted, machines: machines), through: .boot)
     }
 
+    @Test("Open connections survive a restart and an outage of their client")
+    func openConnections() {
+        let machines = [
+            Machine(0, [.hub, .subnetRouter]), Machine(1, [.hub, .subnetRouter]),
+            Machine(2, site: 1, role: .none, [.acceptsRoutes]),
+        ]
+        let events: [DeploymentEvent] = [
+            .init(.restart, 2, seconds: 2), .init(.isolation, 2, seconds: 5),
+        ]
+        let sites = [Site(nat: nil), Site(nat: .portRestricted)]
+        expectPasses(
+            Deployment(seed: 1, token: .meshOnly, sites: sites, machines: machines, events: events),
+            through: .events)
+    }
+
     @Test("Relayed traffic fails over at once when its relay is revoked")
     func revokedRelay() { expectPasses(.revokedRelay, through: .events) }
 
