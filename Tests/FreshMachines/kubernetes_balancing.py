@@ -88,7 +88,7 @@ def requests(cluster, laptop):
     for name in ("one", "two"):
         wait(name + " responds", lambda each=name: fetch(laptop, each + ".mesh.internal"))
     wait("the refused name has an Event", lambda: "MeshNameRefused" in events(cluster, "first"))
-    require("default/first" in cluster.machines["beta"].try_run("edgevpn-swift doctor | grep ^problem")[1], "doctor omits it")
+    require("default/first" in cluster.machines["beta"].try_run("edgevpn-swift doctor | grep ^PROBLEM")[1], "doctor omits it")
     report("Services share a requested address, and a refused name is reported", start)
 
 

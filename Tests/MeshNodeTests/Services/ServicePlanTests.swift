@@ -81,7 +81,7 @@ struct ServicePlanTests {
         cluster.environment.classOnlyServers = ["alpha"]
         let plan = try cluster.settle()
         #expect(plan.services.map(\.kind) == [.external, .balanced] && cluster.services.count == 3)
-        #expect(plan.outcomes.filter { $0.reason == .excluded }.count == 2)
+        #expect(plan.outcomes.map(\.reason) == [.excluded, .excluded, .published])
         cluster.environment.classOnlyServers = []
         #expect(try cluster.settle()["direct"] != nil && cluster.services["direct-mesh"] == nil)
     }

@@ -107,7 +107,8 @@ package struct ServicePlan: Sendable {
         for (index, outcome) in zip(network.count..., publications) {
             if omitted.contains(index) {
                 reportLimit(for: outcome.object, "the names of the published objects are too long")
-            } else {
+            } else if services[index].kind != .external {
+                // The names of another load balancer's Service are temporary, or have another outcome.
                 outcomes.append(outcome)
             }
         }
