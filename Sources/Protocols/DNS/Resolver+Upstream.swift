@@ -26,6 +26,11 @@ extension Resolver {
         return SpecialUseName(name) == nil ? configuration.upstreams : []
     }
 
+    /// - Parameter isLocal: whether the client is on this machine.
+    func forwards(_ name: DNSName, isLocal: Bool) -> Bool {
+        !servers(for: name).isEmpty && (isLocal || route(of: name)?.isPrivate != true)
+    }
+
     func route(of name: DNSName) -> ResolverRoute? {
         configuration.routes.filter { name.isWithin($0.suffix) }
             .max { $0.suffix.wire.count < $1.suffix.wire.count }

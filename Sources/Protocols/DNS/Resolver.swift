@@ -203,7 +203,7 @@ package struct Resolver {
         let remote = configuration.localClients.contains(source) ? nil : source
         if let answer = table.answer(query.question, for: remote) {
             guard let target = answer.externalTarget, mayRecurse,
-                !servers(for: target).isEmpty
+                forwards(target, isLocal: remote == nil)
             else {
                 counters.ownAnswers += 1
                 return .response(query.response(with: answer, limit: limit), .zone)
@@ -218,7 +218,7 @@ package struct Resolver {
             return .response(query.response(with: answer, limit: limit), .zone)
         }
         guard mayRecurse, !isTransfer,
-            !servers(for: query.target ?? query.question.name).isEmpty
+            forwards(query.target ?? query.question.name, isLocal: remote == nil)
         else { return .response(query.emptyResponse(.refused), .refusal) }
         guard query.question.type != .any else {
             return .response(query.response(with: .minimalAnyAnswer(query), limit: limit), .refusal)

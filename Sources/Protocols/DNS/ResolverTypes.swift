@@ -70,6 +70,8 @@ package struct ResolverRoute: Hashable, Sendable {
     package var upstreams: [SocketAddress]
     /// The upstreams' LANs that are reached under other prefixes; queries and responses are translated.
     package var mappings: [PrefixMapping]
+    /// Whether only ``LocalClients`` may use the route, because it leads to another mesh.
+    package var isPrivate: Bool = false
 
     package init(suffix: DNSName, upstreams: [SocketAddress], mappings: [PrefixMapping] = []) {
         self.mappings = mappings

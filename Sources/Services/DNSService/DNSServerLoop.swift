@@ -1,4 +1,5 @@
 import DNS
+import HostNetwork
 import LinuxIO
 import MeshBase
 import NetAddress
@@ -13,6 +14,12 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     /// Overrides the servers in ``upstreamFile``.
     private var exit: [SocketAddress]?
     private var ownAddresses: [SocketAddress] = []
+    private var localAddresses: Set<IPAddress> = []
+    /// The configured and the advertised routes.
+    private var routes: [ResolverRoute] = []
+    /// This machine's nodes. They are read when a query arrives, like ``upstreamFile``.
+    private var zones: [LocalZone] = []
+    private var nextZonePoll: BootInstant = .zero
     private(set) var certificateNames: [SocketAddress: String]
     /// The connection to each DNS over TLS upstream.
     var secureUpstreams: [SocketAddress: TLSUpstream] = [:]
@@ -79,9 +86,26 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     func didWake() { reloadUpstreams() }
 
     private func reloadUpstreams() {
-        let own = ownAddresses
-        let found = upstreamFile?.reload(at: SystemClock.boot()) { isOwn($0, own) }
+        let (own, now) = (ownAddresses, SystemClock.boot())
+        if nextZonePoll <= now {
+            nextZonePoll = now + UpstreamFile.interval
+            let found = LocalZone.all
+            if found != zones {
+                zones = found
+                upstreamFile?.forget()
+                updateRoutes()
+            }
+        }
+        // Another node on this machine would forward the query back. It may be newer than `zones`.
+        let found = upstreamFile?.reload(at: now) { server in
+            isOwn(server, own) || LocalZone.all.contains { $0.servers.contains(server.ip) }
+        }
         if let found, exit == nil { resolver.setUpstreams(found) }
+    }
+
+    private func updateRoutes() {
+        let toOtherNodes = zones.routes(own: ownAddresses.map(\.ip), local: localAddresses)
+        resolver.setRoutes(routes.adding(toOtherNodes))
     }
 
     // MARK: Commands
@@ -89,16 +113,20 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     func apply(_ commands: DNSServerMailbox.Commands) {
         if let configuration = commands.configuration { configure(configuration) }
         if let table = commands.table { resolver.table = table }
-        if let clients = commands.localClients { resolver.setLocalClients(clients) }
+        if let clients = commands.localClients {
+            resolver.setLocalClients(clients)
+            localAddresses = clients.addresses
+        }
         if let exit = commands.exit {
             self.exit = exit
             if let upstreamFile { resolver.setUpstreams(exit ?? upstreamFile.servers) }
         }
         if let forwarding = commands.forwarding {
             if upstreamFile == nil { resolver.setUpstreams(forwarding.upstreams) }
-            resolver.setRoutes(forwarding.routes)
+            routes = forwarding.routes
         }
         if let listeners = commands.listeners { replaceListeners(listeners) }
+        updateRoutes()
     }
 
     private func configure(_ configuration: DNSServerConfiguration) {

@@ -13,6 +13,10 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
     case booting
     /// The guard of another process holds the lock.
     case locked
+    /// The node of another mesh has stopped, and its guard has yet to remove its settings.
+    case handover
+    /// resolv.conf lists the node on this interface, which resolves the same zone itself.
+    case sameZone(String)
     /// The settings are in place, but the host cannot resolve the zone.
     case lookupFails
     case missing(String)
@@ -23,7 +27,7 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
     /// Whether the operator should act on it.
     var isFault: Bool {
         switch self {
-        case .unasked, .booting, .locked: false
+        case .unasked, .booting, .locked, .handover: false
         default: true
         }
     }
@@ -32,8 +36,9 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
     var retryDelay: Duration? {
         switch self {
         case .noUpstreams, .booting, .locked: .seconds(2)
+        case .handover: .milliseconds(500)
         case .bus, .needsDevice: .seconds(5)
-        case .answersNothing, .unasked, .lookupFails, .missing, .refused, .system: nil
+        case .answersNothing, .sameZone, .unasked, .lookupFails, .missing, .refused, .system: nil
         }
     }
 
@@ -47,6 +52,9 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
                 + "`edgevpn-swift set --dns-integration file`"
         case .booting: "a DHCP client may still start in the first minute after boot"
         case .locked: "another node with this interface name is running or cleaning up"
+        case .handover: "the node of another mesh is cleaning up"
+        case .sameZone(let interface):
+            "the mesh on \(interface) has the same zone; set `dns-zone` on one of the two nodes"
         case .noUpstreams: "resolv.conf lists no upstream DNS server yet"
         case .needsDevice: "systemd-resolved needs the node's TUN device"
         case .missing(let what): "\(what) is missing"

@@ -88,12 +88,14 @@ package struct ResolvConf: Hashable, Sendable {
     ///
     /// - Parameter listsUpstreams: keeps this file's servers too, after the three lines that C libraries
     ///   read. dnsmasq reads all lines but ignores local addresses, and would have no upstream left.
-    func asking(_ servers: [IPAddress], zone: String, header: String, listsUpstreams: Bool)
+    func asking(_ servers: [IPAddress], zones: [String], header: String, listsUpstreams: Bool)
         -> String
     {
         var lines = [
             header, "# This file is mounted over the host's resolv.conf while the node runs.",
-            "search \(([zone] + search.filter { $0 != zone && $0 != "." }).joined(separator: " "))",
+            "search "
+                + (zones + search.filter { !zones.contains($0) && $0 != "." })
+                .joined(separator: " "),
         ]
         let own = listsUpstreams ? servers + servers + servers : servers
         lines += own.prefix(Self.serverLimit).map { "nameserver \($0)" }

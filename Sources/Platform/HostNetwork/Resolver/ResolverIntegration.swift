@@ -6,9 +6,9 @@ import Synchronization
 
 /// Points the host's resolver at this node, and undoes that.
 ///
-///     observe    ResolvConfMount, ResolvconfRecord, ResolvedLink, ResolverEnvironment
+///     observe    ResolvConfMount, ResolvconfRecord, ResolvedLink, LocalZone, ResolverEnvironment
 ///     decide     ResolverPlan
-///     apply      the first three again
+///     apply      the first four again
 ///     verify     a query to the first server in resolv.conf
 ///
 /// The mount and the record would outlive a killed node, so a child process (the guard) removes them
@@ -36,6 +36,8 @@ package final class ResolverIntegration: Sendable {
         var environment: (value: ResolverEnvironment, file: ResolvConf?)?
         /// Only keeps the log from repeating itself.
         var logged: (goal: ResolverGoal, outcome: Result<DNSIntegrationMode, IntegrationProblem>)?
+        /// The other nodes in the last pass; also only for the log.
+        var others: [LocalZone] = []
         var hasEnded = false
         /// The settings with which a lookup has worked.
         var verified: (goal: ResolverGoal, method: DNSIntegrationMode)?
@@ -78,7 +80,8 @@ package final class ResolverIntegration: Sendable {
         }
     }
 
-    /// Runs one pass. It may run programs, but not on a converged host, and it never sleeps.
+    /// Runs one pass. It may run programs, but not on a converged host. It sleeps only while
+    /// another node changes the resolver.
     ///
     /// - Returns: the delay until the next pass if this one is waiting for something, else `nil`.
     func converge() -> Duration? {
@@ -95,11 +98,17 @@ package final class ResolverIntegration: Sendable {
                 session.fallsBack = true
             }
             goal.fallsBack = session.fallsBack
-            var plan = ResolverPlan(goal, observe(goal, &session))
-            var outcome = apply(plan, &session)
-            if outcome == nil {
-                plan = ResolverPlan(goal, observe(goal, &session))
-                outcome = apply(plan, &session)
+            var hasChanged = false
+            var outcome: Result<DNSIntegrationMode, IntegrationProblem>?
+            _ = ResolverLock.holding(ResolverLock.hostPath, waiting: 2) {
+                for _ in 0..<2 where outcome == nil {
+                    let host = observe(goal, &session)
+                    let plan = ResolverPlan(goal, host)
+                    outcome = apply(plan, goal, &session)
+                    // Other nodes' starts and stops are no outside changes.
+                    hasChanged = !plan.steps.isEmpty && host.others == session.others
+                    session.others = host.others
+                }
             }
             if case .success(let method) = outcome { outcome = verify(method, goal, &session) }
             guard let outcome else { return .seconds(2) }
@@ -109,7 +118,7 @@ package final class ResolverIntegration: Sendable {
             case .success(let method):
                 if isNew {
                     tell("configured the system resolver (\(method.rawValue))", false)
-                } else if !plan.steps.isEmpty, session.logged?.goal == goal {
+                } else if hasChanged, session.logged?.goal == goal {
                     tell(
                         "restored the DNS settings (\(method.rawValue)) after an outside change",
                         false)
@@ -130,8 +139,9 @@ package final class ResolverIntegration: Sendable {
     ) -> Result<DNSIntegrationMode, IntegrationProblem>? {
         if let known = session.verified, known == (goal, method) { return .success(method) }
         let server = ResolvConf.current?.nameServers.first
+        let nodes = goal.servers + LocalZone.all.flatMap(\.servers)
         if let server,
-            goal.servers.contains(server) || DNSQuery.resolves(zone: goal.zone, at: server)
+            nodes.contains(server) || DNSQuery.resolves(zone: goal.zone, at: server)
         {
             (session.verified, session.failedLookups) = ((goal, method), 0)
             return .success(method)
@@ -150,10 +160,14 @@ package final class ResolverIntegration: Sendable {
     }
 
     private func observe(_ goal: ResolverGoal, _ session: inout Session) -> ResolverState {
+        let (others, stopping) = Self.observeOtherNodes(than: goal.interface)
         var host = mount.observe()
+        (host.others, host.stopping) = (others, stopping)
         host.hasDnsmasq = ChildCommand.find("dnsmasq") != nil
         host.record = record.observe(host.file)
-        if goal.method(for: host.file) == .resolved || host.file?.path == ResolvConf.uplinkPath {
+        // Another node's mount may cover the link to the uplink file.
+        let paths = [host.file?.path, SystemFile.linkTarget(ResolvConfMount.originalFile)]
+        if goal.method(for: host.file) == .resolved || paths.contains(ResolvConf.uplinkPath) {
             host.link = link.observe()
             session.hasLink = true
         }
@@ -167,8 +181,26 @@ package final class ResolverIntegration: Sendable {
         return host
     }
 
+    /// Also removes the settings of a node that was killed together with its guard.
+    private static func observeOtherNodes(than interface: String) -> (
+        running: [LocalZone], stopping: [LocalZone]
+    ) {
+        let zones = LocalZone.all.filter { $0.interface != interface }
+        guard !zones.isEmpty, let links = try? Netlink().interfaces() else { return (zones, []) }
+        // A TUN interface has a carrier while a process has it open.
+        let running = Set(links.filter(\.hasCarrier).map(\.name))
+        let stopping = zones.filter { zone in
+            guard !running.contains(zone.interface) else { return false }
+            let lock = ResolverLock.path(ofNode: zone.interface)
+            return ResolverLock.holding(lock, waiting: 0) {
+                removeFiles(interface: zone.interface)
+            } != true
+        }
+        return (zones.filter { running.contains($0.interface) }, stopping)
+    }
+
     private func apply(
-        _ plan: ResolverPlan, _ session: inout Session
+        _ plan: ResolverPlan, _ goal: ResolverGoal, _ session: inout Session
     ) -> Result<DNSIntegrationMode, IntegrationProblem>? {
         let needsGuard = [.success(.file), .success(.resolvconf)].contains(plan.outcome)
         let removes = plan.outcome != .success(.resolved) && !plan.steps.isEmpty
@@ -176,6 +208,13 @@ package final class ResolverIntegration: Sendable {
             // The lock comes first: a node in another network namespace may use the same files.
             if needsGuard || removes, session.endGuard == nil {
                 session.endGuard = try startGuard()
+            }
+            // Other nodes must know this one before resolv.conf lists it, or it becomes their upstream.
+            if case .success = plan.outcome, !goal.interface.isEmpty {
+                try? LocalZone(
+                    interface: goal.interface, zone: goal.zone, domains: goal.domains,
+                    servers: goal.servers
+                ).publish()
             }
             for step in plan.steps {
                 switch step {
@@ -188,6 +227,7 @@ package final class ResolverIntegration: Sendable {
                 case .revertLink: try link.revert()
                 }
             }
+            if case .failure = plan.outcome { LocalZone.remove(interface: goal.interface) }
             return plan.outcome
         } catch {
             return .failure(error)
@@ -199,7 +239,7 @@ package final class ResolverIntegration: Sendable {
             try SystemFile.makeDirectory(RunDirectory.path)
             return try CleanupGuard(
                 ["/proc/self/exe", Self.guardArgument, link.interface],
-                lockPath: "\(RunDirectory.path)/resolver.\(mount.tag).lock", timeout: 0)
+                lockPath: ResolverLock.path(ofNode: mount.tag), timeout: 0)
         } catch {
             throw error.code == EWOULDBLOCK ? .locked : .system(error)
         }
@@ -211,33 +251,38 @@ package final class ResolverIntegration: Sendable {
         session.withLock { session in
             session.hasEnded = true
             if session.hasLink { try? link.revert() }
-            guard let endGuard = session.endGuard else { return }
+            guard let endGuard = session.endGuard else {
+                return LocalZone.remove(interface: goal.interface)
+            }
             session.endGuard = nil
             if let text = mount.observe().overwrite(ownServers: goal.servers) {
-                try? mount.unmount(replacement: text)
+                _ = ResolverLock.cleaningUp { try? mount.unmount(replacement: text) }
             }
-            if !endGuard.release() { _ = Self.removeFiles(interface: goal.interface) }
+            if !endGuard.release() {
+                _ = ResolverLock.cleaningUp { Self.removeFiles(interface: goal.interface) }
+            }
         }
     }
 
     /// Removes what a node left behind when its guard was killed too. The node must not be running.
     static func removeLeftovers(interface: String) {
-        _ = removeFiles(interface: interface)
+        _ = ResolverLock.cleaningUp { removeFiles(interface: interface) }
         try? ResolvedLink(interface: interface).revert()
     }
 
-    /// Returns whether it succeeded.
+    /// Returns whether it succeeded. The caller holds the host's lock.
     private static func removeFiles(interface: String) -> Bool {
         let isUnmounted = (try? ResolvConfMount(interface: interface).unmount()) != nil
         let record = ResolvconfRecord(interface: interface)
-        guard record.observe(ResolvConf.current) != nil else { return isUnmounted }
-        return (try? record.delete()) != nil && isUnmounted
+        let isDeleted = record.observe(ResolvConf.current) == nil || (try? record.delete()) != nil
+        LocalZone.remove(interface: interface)
+        return isDeleted && isUnmounted
     }
 
     /// The guard's main function: waits for the node to exit, cleans up, and returns an exit code.
     package static func runGuard(_ arguments: [String]) -> Int32 {
         guard arguments.count == 1 else { return 2 }
         CleanupGuard.waitForParentExit()
-        return removeFiles(interface: arguments[0]) ? 0 : 1
+        return ResolverLock.cleaningUp { removeFiles(interface: arguments[0]) } ? 0 : 1
     }
 }

@@ -51,6 +51,10 @@ package struct ResolverState: Sendable {
     package var hasDnsmasq = false
     /// Observed only when the operator did not request the integration.
     package var environment: ResolverEnvironment?
+    /// This machine's running nodes in other meshes.
+    package var others: [LocalZone] = []
+    /// Those that have stopped, and whose guards are still cleaning up.
+    package var stopping: [LocalZone] = []
 
     package init() {}
 }
@@ -110,7 +114,8 @@ package struct ResolverPlan: Hashable, Sendable {
             if environment.isBooting, file.owner == .nobody { throw .booting }
             if let objection = environment.objection(to: file) { throw .unasked(objection) }
         }
-        let hasUpstreams = host.file?.nameServers.contains { !goal.servers.contains($0) } ?? false
+        let nodes = goal.servers + (host.others + host.stopping).flatMap(\.servers)
+        let hasUpstreams = host.file?.nameServers.contains { !nodes.contains($0) } ?? false
         let link = ResolvedLink.Settings(
             servers: Set(goal.servers), searchDomains: [goal.zone],
             routingDomains: Set(goal.domains).subtracting([goal.zone]), isDefaultRoute: false)
@@ -118,11 +123,18 @@ package struct ResolverPlan: Hashable, Sendable {
         case .resolved: return try host.link?.get() == link ? [] : [.setLink(link)]
         case .resolvconf:
             guard hasUpstreams || host.record != nil else { throw .noUpstreams }
-            if host.record?.nameServers == [first], host.record?.search == [goal.zone] { return [] }
             // One server only: glibc and Debian's resolvconf keep three, and the node finds its
             // upstreams among the others.
-            return [.addRecord("search \(goal.zone)\nnameserver \(first)\n")]
+            let own = try host.listsAnotherNode(forwarding: goal.zone) ? [] : [first]
+            if host.record?.nameServers == own, host.record?.search == [goal.zone] { return [] }
+            return [.addRecord("search \(goal.zone)\n" + own.map { "nameserver \($0)\n" }.joined())]
         case .file:
+            // With nss-resolve, glibc queries systemd-resolved whatever resolv.conf lists.
+            let rest: [Step] = (try? host.link?.get()) ?? link == link ? [] : [.setLink(link)]
+            if host.file?.owner == .edgevpn {
+                if try host.listsAnotherNode(forwarding: goal.zone) { return rest }
+                if !host.stopping.isEmpty { throw .handover }
+            }
             // The node follows the uplink file, so it also finds upstreams that appear later.
             let isUplink = host.file?.path == ResolvConf.uplinkPath
             guard let file = host.file, hasUpstreams || isUplink else { throw .noUpstreams }
@@ -132,10 +144,9 @@ package struct ResolverPlan: Hashable, Sendable {
             let header = ResolvConfMount(interface: goal.interface).header
             // systemd-resolved adds these servers to its uplink file, of which a kubelet uses three.
             let text = file.asking(
-                isUplink ? [first] : goal.servers, zone: goal.zone, header: header,
-                listsUpstreams: host.hasDnsmasq && !isUplink)
-            // With nss-resolve, glibc queries systemd-resolved whatever resolv.conf lists.
-            let rest: [Step] = (try? host.link?.get()) ?? link == link ? [] : [.setLink(link)]
+                isUplink ? [first] : goal.servers,
+                zones: [goal.zone] + host.others.map(\.zone).filter { $0 != goal.zone },
+                header: header, listsUpstreams: host.hasDnsmasq && !isUplink)
             if host.mounted == nil { return [.mount(text: text, original: file.text)] + rest }
             return (host.mounted == text ? [] : [.rewriteMounted(text)]) + rest
         case .auto, .off: return []
@@ -144,6 +155,15 @@ package struct ResolverPlan: Hashable, Sendable {
 }
 
 extension ResolverState {
+    /// Whether resolv.conf lists the node of another mesh, which then forwards `zone` to this one.
+    fileprivate func listsAnotherNode(forwarding zone: String) throws(IntegrationProblem) -> Bool {
+        let listed = file?.nameServers.prefix(ResolvConf.serverLimit) ?? []
+        guard let node = others.first(where: { $0.servers.contains(where: listed.contains) })
+        else { return false }
+        guard node.zone != zone else { throw .sameZone(node.interface) }
+        return true
+    }
+
     /// A new resolv.conf that another program wrote into the node's mounted file. The program meant to
     /// write the host's file. An edited copy of the node's file does not count.
     func overwrite(ownServers: [IPAddress]) -> String? {
