@@ -18,13 +18,13 @@ struct Certificate: Hashable {
 
     func hash(into hasher: inout Hasher) { hasher.combine(der) }
 
-    /// The end of the validity period, in seconds since 1970.
-    var expiry: Int? {
+    /// The start and the end of the validity period, in seconds since 1970.
+    var start: Int? { object.use { Self.seconds(X509_get0_notBefore($0)) } }
+    var expiry: Int? { object.use { Self.seconds(X509_get0_notAfter($0)) } }
+
+    private static func seconds(_ value: UnsafePointer<ASN1_TIME>?) -> Int? {
         var time = tm()
-        guard object.use({ ASN1_TIME_to_tm(X509_get0_notAfter($0), &time) }) == 1 else {
-            return nil
-        }
-        return timegm(&time)
+        return ASN1_TIME_to_tm(value, &time) == 1 ? timegm(&time) : nil
     }
 
     var commonName: String? {

@@ -30,14 +30,15 @@ package struct GetKubectlCredential: NodeOperation {
         else { throw failure }
         for server in servers {
             do throws(APIError) {
+                let requested = SystemClock.boot()
                 let response = try await node.call(server, request)
                 guard let issued = try? decodeJSON(KubernetesCertificate.self, from: response)
                 else { throw .malformedResponse }
                 let credential = KubectlCredentialModel(
                     server: K3sPlan.serverURL(address), user: user.name,
-                    authority: issued.authority, certificate: issued.certificate, key: key)
-                await node.kubectlCredentials.store(credential, of: user)
-                return credential
+                    authority: issued.authority, certificate: issued.certificate, key: key,
+                    renewInSeconds: ExecCredential.usableSeconds(ofCertificate: issued.certificate))
+                return await node.kubectlCredentials.store(credential, of: user, issued: requested)
             } catch {
                 failure = error
             }
@@ -53,18 +54,39 @@ package struct KubectlCredentialModel: Codable, Hashable, Sendable {
     package let authority: String
     package let certificate: String
     package let key: String
+    /// When to request the next certificate. It is relative, because clocks may differ.
+    package var renewInSeconds: Int?
 }
 
 /// kubectl asks for a credential each time that it runs.
 actor KubectlCredentialCache {
-    private var entry: (user: KubernetesUser, credential: KubectlCredentialModel, end: BootInstant)?
+    private var entry:
+        (user: KubernetesUser, credential: KubectlCredentialModel, issued: BootInstant)?
+
+    private static let lifetime: Duration = .seconds(300)
 
     func credential(of user: KubernetesUser) -> KubectlCredentialModel? {
-        entry.flatMap { $0.user == user && SystemClock.boot() < $0.end ? $0.credential : nil }
+        guard let entry, entry.user == user, SystemClock.boot() < entry.issued + Self.lifetime
+        else { return nil }
+        let credential = entry.credential.aged(since: entry.issued)
+        return credential.renewInSeconds == 0 ? nil : credential
     }
 
-    func store(_ credential: KubectlCredentialModel, of user: KubernetesUser) {
-        entry = (user, credential, SystemClock.boot() + .seconds(300))
+    /// - Returns: the credential with its remaining time.
+    func store(_ credential: KubectlCredentialModel, of user: KubernetesUser, issued: BootInstant)
+        -> KubectlCredentialModel
+    {
+        entry = (user, credential, issued)
+        return credential.aged(since: issued)
+    }
+}
+
+extension KubectlCredentialModel {
+    fileprivate func aged(since issued: BootInstant) -> KubectlCredentialModel {
+        let age = Int(clamping: (SystemClock.boot() - issued).components.seconds)
+        var credential = self
+        credential.renewInSeconds = renewInSeconds.map { max($0 - age, 0) }
+        return credential
     }
 }
 

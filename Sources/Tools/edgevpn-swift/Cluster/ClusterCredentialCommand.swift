@@ -15,18 +15,16 @@ extension ClusterCommand {
 
         @OptionGroup var node: APIOptions
 
-        private static let apiVersion: JSONValue = "client.authentication.k8s.io/v1"
-
         func run() async throws {
             let credential = try await node.client(timeout: .seconds(60)).ask(
                 GetKubectlCredential())
-            let result: JSONValue = [
-                "apiVersion": Self.apiVersion, "kind": "ExecCredential",
-                "status": [
-                    "clientCertificateData": .string(credential.certificate),
-                    "clientKeyData": .string(credential.key),
-                ],
-            ]
+            // A node of an earlier release reports no time, and caches for up to five minutes.
+            let remaining =
+                credential.renewInSeconds
+                ?? ExecCredential.usableSeconds(ofCertificate: credential.certificate) - 300
+            let result = ExecCredential.object(
+                certificate: credential.certificate, key: credential.key,
+                renewal: Int(clamping: SystemClock.wallNanoseconds() / 1_000_000_000) + remaining)
             print(result.text)
         }
 
@@ -46,7 +44,7 @@ extension ClusterCommand {
             let words = (prefix + [binary, "cluster", "credential", "--api", "\(client.address)"])
                 .map(JSONValue.string)
             let plugin: JSONValue = [
-                "apiVersion": apiVersion, "command": words[0],
+                "apiVersion": ExecCredential.apiVersion, "command": words[0],
                 "args": .array(Array(words.dropFirst())), "interactiveMode": "IfAvailable",
             ]
             print(
