@@ -23,11 +23,9 @@ package struct CoreDNSZone {
     ///
     /// - Parameter files: all of CoreDNS' configuration, by key.
     package func update(_ files: [String: String], servers: [IPAddress]) -> String? {
-        guard files[Self.corefile.key] != nil else { return nil }
-        // CoreDNS does not start if a zone is defined twice.
-        let isTaken = files.contains {
-            MarkedLines.text($1, with: []).contains(zone)
-        }
+        var others = files.mapValues { MarkedLines.text($0, with: []) }
+        guard let main = others.removeValue(forKey: Self.corefile.key) else { return nil }
+        let isTaken = !Corefile(main, importing: others).acceptsBlock(for: zone)
         // The forward plugin takes at most 15 servers.
         let targets = servers.sorted().prefix(15).map(\.description).joined(separator: " ")
         let block = ["\(zone):53 {", "    errors", "    forward . \(targets)", "}"]
