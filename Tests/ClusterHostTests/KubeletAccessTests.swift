@@ -69,7 +69,7 @@ import Testing
             Issue.record("\(String(describing: started))")
             return
         }
-        daemon.execute(.probe(servers: [.v4(0x7F00_0003)], site: "berlin"))
+        daemon.execute(.probe(servers: [.v4(0x7F00_0003)], site: "berlin", isSiteExplicit: true))
         let seen = box.next()
         guard case .observed(let observation) = seen else {
             Issue.record("\(String(describing: seen))")

@@ -101,7 +101,8 @@ struct K3sPlanTests {
             id: 0x5D9A_B0AA_7E2F_4B4C, name: "n1-1a2b3c", ipv4: IPAddress("10.1.0.1"),
             isServer: true, isVoter: true, isReady: true, isLeaving: true)
         expected.podNetworks = ["10.42.0.0/24", "fd42::/64"].compactMap { IPPrefix($0) }
-        expected.zone = ZoneLabel(value: nil, written: nil)
+        expected.zone = ZoneLabel(
+            try JSONDecoder().decode(KubernetesMetadata.self, from: Data(#"{"name": "a"}"#.utf8)))
         #expect(try decode(json) == expected)
         var minimal = DatastoreNode(
             id: 1, name: "a", ipv4: nil, isServer: false, isVoter: false, isReady: false)

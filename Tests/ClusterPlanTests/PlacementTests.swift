@@ -115,17 +115,6 @@ import Testing
         #expect(layout.state.agentPromotion == .promotionCandidate(id("a2")))
     }
 
-    @Test("The zone label follows the site unless an operator has set it")
-    func zoneLabel() {
-        let cases: [(value: String?, written: String?, isUpdated: Bool)] = [
-            (nil, nil, true), (nil, "new", true), ("old", "old", true), ("new", "new", false),
-            ("own", nil, false), ("own", "old", false),
-        ]
-        for (value, written, isUpdated) in cases {
-            #expect(ZoneLabel(value: value, written: written).needsUpdate(to: "new") == isUpdated)
-        }
-    }
-
     @Test("A site fact keeps its fields, skips later ones, and rejects truncation and bad names")
     func siteFactEncoding() throws {
         var fact = Layout(servers: ["a1"])["a1"]

@@ -30,10 +30,18 @@ import Testing
             #expect(after.map(\.cluster.role) == ["agent", "server", "agent"])
             for node in nodes { #expect(try await node.ask(["wait-for", "cluster"]).status == 0) }
             guard kind == .k3s else { return }
-            let column = #"custom-columns=ZONE:.metadata.labels.topology\.kubernetes\.io/zone"#
-            try await eventually("each Node has its zone") {
-                try await nodes[1].kubectl(["get", "nodes", "--no-headers", "-o", column]).output
-                    .split(whereSeparator: \.isWhitespace) == ["site-n1", "berlin", "site-n1"]
+            let labels = [
+                "edgevpn-swift/site": ["site-n1", "berlin", "site-n1"],
+                #"topology\.kubernetes\.io/zone"#: ["<none>", "berlin", "<none>"],
+            ]
+            for (key, values) in labels {
+                let column = "custom-columns=VALUE:.metadata.labels.\(key)"
+                try await eventually("the Nodes have \(values) as \(key)") {
+                    let output = try await nodes[1].kubectl([
+                        "get", "nodes", "--no-headers", "-o", column,
+                    ]).output
+                    return output.split(whereSeparator: \.isWhitespace).map(String.init) == values
+                }
             }
         }
     }

@@ -76,7 +76,7 @@ extension HostCommand {
         case .found(let identity, _, _, _), .makeRequest(let identity): identity.isValid
         case .admit(let admission): admission.joiner.isValid
         case .startJoined(let grant), .startAgent(let grant): grant.identity.isValid
-        case .probe(_, let site): site.map(SiteFact.isValidName) ?? true
+        case .probe(_, let site, _): site.map(SiteFact.isValidName) ?? true
         // Another program may have added the member, under any name.
         case .expel(let identity, _, _): isSafeArgument(identity.name)
         case .inspect, .extendDeadline, .release, .stop, .setAside, .adopt, .restartExisting,

@@ -5,7 +5,7 @@ import NetAddress
 extension DatastoreHost {
     /// Reports health, members and agents. Also saves the servers' addresses for the next start,
     /// and points this machine's configuration at a live server.
-    func probe(servers: [IPAddress], site: String?) {
+    func probe(servers: [IPAddress], site: String?, isSiteExplicit: Bool) {
         var etcd = EtcdCondition.usable
         do throws(HostFailure) {
             let known = try loadRecord()
@@ -29,7 +29,7 @@ extension DatastoreHost {
             try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
             try driver.connectPods(of: nodes, record)
             restoreNodeMetadata(among: nodes, record)
-            labelZone(site, among: nodes, record)
+            labelSite(site, isExplicit: isSiteExplicit, among: nodes, record)
             configureCoreDNS(among: nodes, record)
             let voters = nodes.filter { $0.isVoter && $0.isStarted }
             let addresses = voters.compactMap(\.ipv4).sorted()

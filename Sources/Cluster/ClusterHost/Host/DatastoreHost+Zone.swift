@@ -1,21 +1,29 @@
 import ClusterPlan
 
 extension DatastoreHost {
-    /// Sets the zone label of this machine's Node. After a failure, the next probe tries again.
-    func labelZone(_ site: String?, among nodes: [DatastoreNode], _ record: HostRecord) {
+    /// Labels this machine's Node with its site. After a failure, the next probe tries again.
+    func labelSite(
+        _ site: String?, isExplicit: Bool, among nodes: [DatastoreNode], _ record: HostRecord
+    ) {
         guard let site, let node = nodes.first(where: { driver.isOwn($0, record) }),
-            node.zone?.needsUpdate(to: site) == true
+            node.zone?.changes(for: site, isExplicit: isExplicit) != nil,
+            let api = driver.kubernetes(record.role)
         else { return }
-        let metadata: JSONValue = [
-            "labels": [ZoneLabel.key: .string(site)],
-            "annotations": [ZoneLabel.annotation: .string(site)],
-        ]
         do throws(HostFailure) {
-            try driver.kubernetes(record.role)?.patch(
-                .nodes, node.objectName, ["metadata": metadata])
+            guard let found = try api.get(.nodes, node.objectName, as: KubernetesNode.self),
+                let changes = ZoneLabel(found.metadata).changes(for: site, isExplicit: isExplicit)
+            else { return }
+            var metadata: [String: JSONValue] = [
+                "labels": .object(changes.labels.mapValues(JSONValue.string)),
+                "annotations": .object(
+                    changes.annotations.mapValues { $0.map(JSONValue.string) ?? .literal("null") }),
+            ]
+            // The API rejects the patch if another program has set the zone since the read.
+            metadata["resourceVersion"] = found.metadata.resourceVersion.map(JSONValue.string)
+            try api.patch(.nodes, node.objectName, ["metadata": .object(metadata)])
             hasZoneLabelFailed = false
         } catch {
-            if !hasZoneLabelFailed { log("cannot set the label \(ZoneLabel.key): \(error)") }
+            if !hasZoneLabelFailed { log("cannot label the Node with its site: \(error)") }
             hasZoneLabelFailed = true
         }
     }

@@ -110,10 +110,10 @@ final class DatastoreHost {
                 }
                 stopDatastore()
                 report(.startFailed(.dataLost, reason: RollbackDetector.reason))
-            case .probe(let servers, let site):
+            case .probe(let servers, let site, let isSiteExplicit):
                 // Some datastores restart their etcd themselves and never exit.
                 guard rollback.isProven(by: recentOutput) else {
-                    return probe(servers: servers, site: site)
+                    return probe(servers: servers, site: site, isSiteExplicit: isSiteExplicit)
                 }
                 stopDatastore()
                 report(.exited(reason: RollbackDetector.reason))

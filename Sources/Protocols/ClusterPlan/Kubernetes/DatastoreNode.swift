@@ -18,6 +18,8 @@ package struct DatastoreNode: Hashable, Sendable {
     package var zone: ZoneLabel?
     /// The Node's `spec.podCIDRs`.
     package var podNetworks: [IPPrefix] = []
+    /// Whether this is a control-plane Node on which Calico or Cilium has reported that it runs.
+    package var hasPodPlugin: Bool = false
     /// A server whose Node remains although its etcd member is gone, as after a restore.
     package var hasLostMember = false
     /// The ID of the server's etcd member, if known.

@@ -81,9 +81,13 @@ extension DatastoreNode {
             isReady: object.isReady,
             isLeaving: metadata.deletionTimestamp != nil, hasLostMember: hasLostMember)
         labeledName = metadata.labels?[Self.nameLabel]
-        zone = ZoneLabel(
-            value: metadata.labels?[ZoneLabel.key],
-            written: metadata.annotations?[ZoneLabel.annotation])
+        zone = ZoneLabel(metadata)
+        // A worker's kubelet can report any condition, but cannot give its Node this label.
+        hasPodPlugin =
+            metadata.labels?["node-role.kubernetes.io/control-plane"] != nil
+            && conditions.contains {
+                $0.type == "NetworkUnavailable" && ["CalicoIsUp", "CiliumIsUp"].contains($0.reason)
+            }
         podNetworks = PodNetworkFile.networks(
             in: (object.spec?.podCIDRs ?? []).joined(separator: ","))
     }

@@ -31,16 +31,16 @@ package struct NodeMetadata: Codable, Hashable, Sendable {
         "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/etcd",
         "node-role.kubernetes.io/master", "node.kubernetes.io/instance-type",
         "node.kubernetes.io/exclude-from-external-load-balancers", DatastoreNode.nameLabel,
+        ZoneLabel.siteKey,
     ]
 
     /// Returns `nil` if the Node has nothing to keep.
     package init?(of node: KubernetesNode) {
         let metadata = node.metadata
-        var (labels, annotations) = (metadata.labels ?? [:], metadata.annotations ?? [:])
-        // The node writes its own zone label again.
-        if annotations.removeValue(forKey: ZoneLabel.annotation) == labels[ZoneLabel.key] {
-            labels[ZoneLabel.key] = nil
-        }
+        // A zone that the node wrote is kept too, because volumes may be tied to it.
+        let labels = metadata.labels ?? [:]
+        var annotations = metadata.annotations ?? [:]
+        if !ZoneLabel(metadata).isOwn { annotations[ZoneLabel.annotation] = nil }
         uid = metadata.uid
         self.labels = labels.filter { !Self.isDerived($0.key) }
         self.annotations = annotations.filter { !Self.isDerived($0.key) }
@@ -62,12 +62,17 @@ package struct NodeMetadata: Codable, Hashable, Sendable {
     )? {
         guard node.metadata.uid != uid else { return nil }
         let (present, own) = (node.metadata, node.spec?.taints ?? [])
-        let isZoneAutomatic = present.annotations?[ZoneLabel.annotation] != nil
+        // An operator's zone replaces one that the node has written since.
+        let replacesZone = ZoneLabel(present).isOwn && annotations[ZoneLabel.annotation] == nil
+        let added = labels.filter {
+            present.labels?[$0.key] == nil || $0.key == ZoneLabel.key && replacesZone
+        }
         return (
-            labels.filter {
-                present.labels?[$0.key] == nil || $0.key == ZoneLabel.key && isZoneAutomatic
+            added,
+            annotations.filter {
+                present.annotations?[$0.key] == nil
+                    && ($0.key != ZoneLabel.annotation || added[ZoneLabel.key] != nil)
             },
-            annotations.filter { present.annotations?[$0.key] == nil },
             own
                 + taints.filter { old in
                     !own.contains { $0.key == old.key && $0.effect == old.effect }

@@ -141,7 +141,7 @@ package enum HostCommand: Codable, Hashable, Sendable {
     case restartExisting(servers: [IPAddress] = [])
     /// Queries health, members and agents. `servers` are the servers that report ready. Reports
     /// `observed` or `unobservable`. With Kubernetes, also labels this machine's Node with `site`.
-    case probe(servers: [IPAddress] = [], site: String? = nil)
+    case probe(servers: [IPAddress] = [], site: String? = nil, isSiteExplicit: Bool = false)
     /// Removes a member that never came up, unless it has become a voter. Reports `evicted`.
     case evict(memberID: UInt64)
     /// Removes a departing member or agent by name or address, and logs `reason`. Reports

@@ -53,10 +53,11 @@ def update(store, key, change):
 
 
 def merged(old, new):
-    """Applies a merge patch that deletes nothing (RFC 7386)."""
+    """Applies a merge patch (RFC 7386)."""
     if not (isinstance(old, dict) and isinstance(new, dict)):
         return new
-    return {**old, **{key: merged(old.get(key), value) for key, value in new.items()}}
+    both = {**old, **{key: merged(old.get(key), value) for key, value in new.items()}}
+    return {key: value for key, value in both.items() if value is not None}
 
 
 class API(http.server.ThreadingHTTPServer):

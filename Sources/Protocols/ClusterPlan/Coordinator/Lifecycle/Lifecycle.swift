@@ -224,8 +224,10 @@ struct Lifecycle: Sendable {
         shareSecret(mesh: mesh, into: &actions)
         let own = mesh.configuration
         let site = own.kind.isKubernetes ? mesh.siteMap.sites[own.node] : nil
-        order(
-            .probe(servers: members(in: mesh).serverAddresses, site: site), at: now, into: &actions)
+        let command = HostCommand.probe(
+            servers: members(in: mesh).serverAddresses, site: site,
+            isSiteExplicit: site != nil && mesh.siteFacts[own.node]?.name != nil)
+        order(command, at: now, into: &actions)
     }
 
     /// Stops the datastore and moves its data to a backup directory.
