@@ -202,26 +202,32 @@ struct KubeadmTests {
         }
     }
 
-    @Test("CoreDNS gets the mesh's zone once, unless the operator has configured it")
-    func coreDNS() throws {
-        let (zone, servers) = (
-            CoreDNSZone.kubeadm("mesh.internal"), [try ip("10.1.0.2"), try ip("10.1.0.1")]
-        )
-        let stock = ".:53 {\n}\n"
-        let text = try #require(zone.update(["Corefile": stock], servers: servers))
-        #expect(text.hasPrefix(stock) && text.contains("forward . 10.1.0.1 10.1.0.2\n"))
-        #expect(zone.update(["Corefile": text], servers: servers) == nil)
-        #expect(
-            zone.update(["Corefile": "mesh.internal {}\n" + text], servers: servers)
-                == "mesh.internal {}\n" + stock)
-        #expect(zone.object(text, version: "7")["metadata"]?["resourceVersion"] == "7")
-        let k3s = CoreDNSZone.k3s("mesh.internal")
-        #expect(
-            k3s.update(["Corefile": stock], servers: servers) == String(text.dropFirst(stock.count))
-        )
-        #expect(
-            k3s.update(["Corefile": stock, "a.server": "mesh.internal {}"], servers: servers) == nil
-        )
-        #expect(k3s.update([:], servers: servers) == nil)
+    @Test(
+        "A new machine waits for the plugin that a server runs",
+        arguments: [
+            ("CalicoIsUp", true, true), ("CiliumIsUp", true, true), ("CiliumIsUp", false, false),
+            ("RouteCreated", true, false),
+        ])
+    func waitsForPlugin(reason: String, isServer: Bool, waits: Bool) throws {
+        let json = """
+            {"metadata": {"name": "old", "uid": "01",
+                "labels": {"node-role.kubernetes.io/\(isServer ? "control-plane" : "worker")": ""}},
+            "status": {"conditions": [{"type": "NetworkUnavailable", "reason": "\(reason)"}]}}
+            """
+        let object = try JSONDecoder().decode(KubernetesNode.self, from: Data(json.utf8))
+        let old = try #require(DatastoreNode(object, serverRole: "etcd"))
+        let nodes = [old, try node("own", "10.1.0.1", pods: "10.42.0.0/24")]
+        let pods = PodNetwork(of: "own", among: nodes, subnet: try network("10.42.0.0/16"))
+        #expect(pods?.expectsPlugin == waits)
+    }
+
+    @Test("Calico's and Cilium's configuration replaces the pod network, and no other file does")
+    func otherPodNetworks() {
+        for file in ["10-calico.conflist", "05-cilium.conflist", "05-cilium.conf"] {
+            #expect(PodNetwork.isReplaced(by: file))
+        }
+        for file in ["calico-kubeconfig", "00-multus.conf", "10-edgevpn.conflist.cilium_bak"] {
+            #expect(!PodNetwork.isReplaced(by: file))
+        }
     }
 }

@@ -28,7 +28,7 @@ struct NetworkSnapshot {
         let all = try netlink.routes().filter {
             $0.kind == .unicast && !($0.uses(own) && $0.isTransient && $0.destination.length == 0)
         }
-        pods = LocalPods(networks: podNetworks, among: all, overlay: own)
+        pods = LocalPods(networks: podNetworks, among: all, links: interfaces, overlay: own)
         let routes = all.map(NetworkRoute.init)
         let egress = { (address: IPAddress) in netlink.interface(towards: address) }
         let links = interfaces.map { link in

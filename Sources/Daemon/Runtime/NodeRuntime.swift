@@ -260,6 +260,7 @@ package actor NodeRuntime {
         if former?.pods != found.pods {
             host?.update { $0.forwarding?.pods = found.pods.networks }
             step(.pods(found.pods))
+            if former?.pods.plugin != found.pods.plugin { updateHost() }
         }
         if isNew || former?.networks != found.networks {
             multicast?.join(found.networks.interfaces)

@@ -78,7 +78,7 @@ extension HostIntent {
         forwarding.masquerades = options.masqueradesRoutes
         forwarding.offersExit = options.offersExit
         forwarding.servesDNS = options.dns == .overlay
-        forwarding.managesPods = options.clusterKind.needsPodNetwork
+        forwarding.managesPods = options.clusterKind.needsPodNetwork && node.podPlugin == nil
         self.forwarding = forwarding
         ingress = IngressIntent(options, node)
         addresses = interfaceAddresses(of: node)

@@ -23,7 +23,10 @@ extension LocalPods {
     /// - Parameter networks: this machine's pod subnets.
     /// - Parameter routes: the routes of all tables.
     /// - Parameter overlay: the index of the mesh interface.
-    init(networks: [IPPrefix], among routes: [KernelRoute], overlay: UInt32?) {
+    init(
+        networks: [IPPrefix], among routes: [KernelRoute], links: [NetworkInterface],
+        overlay: UInt32?
+    ) {
         self.init(
             networks: networks,
             routes: routes.compactMap { route in
@@ -31,16 +34,19 @@ extension LocalPods {
                     hop.interface == overlay, let gateway = hop.gateway
                 else { return nil }
                 return Route(route.destination, by: gateway)
-            }.sorted { ($0.network, $0.gateway) < ($1.network, $1.gateway) })
+            }.sorted { ($0.network, $0.gateway) < ($1.network, $1.gateway) },
+            plugin: PodPlugin.observe(links, routes, overlay: overlay))
     }
 
     /// - Parameter overlay: the name of the mesh interface.
     static func current(on overlay: String, networks: [IPPrefix]) -> LocalPods? {
-        guard let netlink = try? Netlink(), let routes = try? netlink.routes() else {
+        guard let netlink = try? Netlink(), let routes = try? netlink.routes(),
+            let links = try? netlink.interfaces()
+        else {
             return nil
         }
         return LocalPods(
-            networks: networks, among: routes,
+            networks: networks, among: routes, links: links,
             overlay: netlink.index(of: overlay))
     }
 

@@ -164,6 +164,47 @@ extension MeshTests {
             }
         }
 
+        /// The devices and routes are those that Felix, BIRD and Cilium's agent create.
+        @Test("doctor accepts Calico and Cilium with VXLAN, and names that setting otherwise")
+        func calicoAndCilium() async throws {
+            try await withMesh { mesh in
+                let machines = try await mesh.lan(["anna", "bert"])
+                for (index, machine) in machines.enumerated() {
+                    _ = try await startWithPods(machine, index + 1)
+                }
+                let (anna, bert) = (machines[0], try await eventualAddresses(machines)[1])
+                func check(_ commands: [String], shows text: String, isProblem: Bool) async throws {
+                    for command in commands { try await anna.host.ip(command) }
+                    try await eventually("doctor reports \(text) after \(commands)") {
+                        let output = try await anna.ask(["doctor"]).output
+                        return output.contains(text)
+                            && output.contains("is unreachable") == isProblem
+                    }
+                }
+                let block = "10.42.77.64/26 via \(bert) dev edgevpn0"
+                let vxlan = "link add vxlan.calico type vxlan id 4096 dstport 4789 dev "
+                try await check([], shows: "no route to the pod subnet", isProblem: true)
+                try await check(
+                    ["route add \(block) proto 12"], shows: "encapsulation:", isProblem: true)
+                try await check(
+                    ["route delete \(block)", vxlan + "lan0"], shows: "NodeInternalIP",
+                    isProblem: false)
+                try await check(
+                    ["link delete vxlan.calico", vxlan + "edgevpn0"],
+                    shows: "Calico runs the pod network", isProblem: false)
+                try await check(
+                    ["route add \(block) proto 80"], shows: "encapsulation:", isProblem: true)
+                try await check(
+                    [
+                        "route delete \(block)", "link delete vxlan.calico",
+                        "link add cilium_host type veth peer name cilium_net",
+                    ], shows: "routingMode:", isProblem: true)
+                try await check(
+                    ["link add cilium_vxlan type vxlan external dstport 8472"],
+                    shows: "Cilium runs the pod network", isProblem: false)
+            }
+        }
+
         private func eventualAddresses(_ machines: [MeshMachine]) async throws -> [String] {
             try await machines[0].waitForPeer(machines[1], "alive")
             try await machines[1].waitForPeer(machines[0], "alive")

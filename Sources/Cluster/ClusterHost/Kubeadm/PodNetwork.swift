@@ -9,11 +9,14 @@ package struct PodNetwork: Hashable, Sendable {
     package let own: IPPrefix
     /// The other Nodes' networks, each with that Node's address in the mesh.
     package let routes: [IPPrefix: IPAddress]
+    /// Whether a server runs Calico or Cilium, which will then start on a new machine too.
+    package let expectsPlugin: Bool
     private let subnet: IPPrefix
 
     static let name: String = "edgevpn"
     static let bridge: String = PodNetworkFile.bridge
-    static let configurationFile: String = "/etc/cni/net.d/10-edgevpn.conflist"
+    private static let configurationDirectory: String = "/etc/cni/net.d"
+    static let configurationFile: String = configurationDirectory + "/10-edgevpn.conflist"
     private static let tableName: NFTable.Name = NFTable.Name(.ip, "edgevpn-pods")
 
     /// Returns `nil` until Kubernetes has assigned this machine a `podCIDR`.
@@ -33,6 +36,7 @@ package struct PodNetwork: Hashable, Sendable {
         self.own = own
         self.routes = routes
         self.subnet = subnet
+        expectsPlugin = nodes.contains(where: \.hasPodPlugin)
     }
 
     /// Reads the cluster's pod subnet from the executor's directory.
@@ -52,10 +56,33 @@ package struct PodNetwork: Hashable, Sendable {
     ///
     /// - Parameter interface: the mesh's.
     func apply(interface: String) throws(HostFailure) {
+        guard !directoryEntries(Self.configurationDirectory).contains(where: Self.isReplaced(by:))
+        else { return try Self.giveWay(on: interface) }
+        // Pods that started before the plugin would lose their network.
+        if expectsPlugin, !fileExists(Self.configurationFile) { return }
         let mtuText = try readText("/sys/class/net/\(interface)/mtu").prefix(while: \.isNumber)
         try masquerade()
         try updateFile(Self.configurationFile, Array(configuration(mtu: String(mtuText)).utf8))
-        try setRoutes(on: interface)
+        try Self.setRoutes(routes, on: interface)
+    }
+
+    /// Whether a file in the CNI directory installs another pod network. Other files do not count,
+    /// because a plugin such as Multus delegates to this network.
+    package static func isReplaced(by file: String) -> Bool {
+        (file.contains("calico") || file.contains("cilium"))
+            && (file.hasSuffix(".conf") || file.hasSuffix(".conflist"))
+    }
+
+    /// The bridge and the routes would capture the other plugin's addresses. The table is removed
+    /// last, and so marks a removal as unfinished.
+    private static func giveWay(on interface: String) throws(HostFailure) {
+        let isActive = NFTable.outlines(of: [tableName.table])[tableName] != nil
+        guard isActive || fileExists(configurationFile) else { return }
+        try setRoutes([:], on: interface)
+        if let netlink = try? Netlink(), let index = netlink.index(of: bridge) {
+            try? netlink.removeLink(index)
+        }
+        removeConfiguration()
     }
 
     /// Removes the CNI configuration and the masquerading. ``Workloads`` removes the bridge and routes.
@@ -98,7 +125,9 @@ package struct PodNetwork: Hashable, Sendable {
         }
     }
 
-    private func setRoutes(on interface: String) throws(HostFailure) {
+    private static func setRoutes(_ routes: [IPPrefix: IPAddress], on interface: String)
+        throws(HostFailure)
+    {
         do throws(NetlinkError) {
             let netlink = try Netlink()
             guard let index = netlink.index(of: interface) else { return }

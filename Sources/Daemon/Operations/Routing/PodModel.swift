@@ -20,6 +20,8 @@ package struct PodModel: Codable, Hashable, Sendable {
     package var machine: String
     package var state: State
     package var device: String?
+    /// The CNI plugin that assigns and routes this machine's pod addresses, such as `Calico`.
+    package var plugin: String?
     package var reason: String?
     /// How to fix the problem.
     package var fix: String?
@@ -33,6 +35,16 @@ package struct PodModel: Codable, Hashable, Sendable {
         case .own: state = .own
         case .direct: state = .direct
         case .wrapped(let device): (state, self.device) = (.wrapped, device)
+        case .managed(let found):
+            (state, plugin, device) = (.own, found.name.rawValue, found.tunnel)
+            guard found.bypassesMesh else { break }
+            state = .unreached
+            reason = "\(found.name.rawValue) sends pod traffic outside the mesh"
+            fix = Self.settings(of: found.name)
+        case .unwrapped(let name):
+            state = .unreached
+            reason = "\(name.rawValue) does not encapsulate pod traffic, which the mesh requires"
+            fix = Self.settings(of: name)
         case .missing:
             state = .unreached
             reason = "this machine has no route to the pod subnet"
@@ -61,9 +73,24 @@ package struct PodModel: Codable, Hashable, Sendable {
         }
     }
 
+    private static func settings(of plugin: PodPlugin.Name) -> String {
+        switch plugin {
+        case .calico:
+            "in Calico's Installation, set `encapsulation: VXLAN`, `bgp: Disabled`, "
+                + "`nodeAddressAutodetectionV4: {kubernetes: NodeInternalIP}`, and `mtu` to the "
+                + "mesh's MTU minus 50"
+        case .cilium:
+            "in Cilium's Helm values, set `routingMode: tunnel`, `autoDirectNodeRoutes: false`, "
+                + "and `MTU` to the mesh's MTU"
+        }
+    }
+
     /// A one-line summary.
     package var words: String {
-        switch state {
+        if let plugin {
+            return reason ?? "\(plugin) runs the pod network" + (device.map { " on \($0)" } ?? "")
+        }
+        return switch state {
         case .own: "\(network) on this machine"
         case .direct: "\(network) on \(machine)"
         case .wrapped: "\(network) on \(machine) through \(device ?? "another tunnel")"

@@ -18,8 +18,10 @@ package struct LocalPods: Hashable, Sendable {
     /// This machine's pod CIDRs.
     package var networks: [IPPrefix]
     package var routes: [Route]
+    package var plugin: PodPlugin?
 
-    package init(networks: [IPPrefix] = [], routes: [Route] = []) {
+    package init(networks: [IPPrefix] = [], routes: [Route] = [], plugin: PodPlugin? = nil) {
+        self.plugin = plugin
         self.networks = networks
         self.routes = routes
     }

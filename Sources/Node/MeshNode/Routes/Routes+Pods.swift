@@ -27,28 +27,42 @@ extension Routes {
     /// The status of every pod CIDR that this machine must reach, sorted. Empty if it has no pods.
     func podStatus(_ machines: MachineDirectory) -> [PodStatus] {
         let local = pods.local
-        guard !local.networks.isEmpty else { return [] }
-        var found = local.networks.map { PodStatus(network: $0, machine: machines.id, state: .own) }
-        for node in machines.members.keys.sorted() {
-            guard let member = machines.members[node], member.isPresent else { continue }
-            let carried = podNetworks(of: member, machines)
-            let addresses = member.addresses
-            for network in member.facts.podNetworks ?? [] {
-                let state: PodStatus.State =
-                    carried.contains(network) ? .direct : podState(of: network, at: addresses)
-                found.append(PodStatus(network: network, machine: node, state: state))
-            }
-            for route in local.routes
-            where addresses.contains(route.gateway)
-                && member.facts.podNetworks?.contains(route.network) != true
-            {
-                found.append(
-                    PodStatus(
-                        network: route.network, machine: node,
-                        state: .unclaimed(isOld: member.facts.podNetworks == nil)))
+        guard !local.networks.isEmpty || local.plugin != nil else { return [] }
+        var found = local.networks.prefix(local.plugin == nil ? .max : 1).map {
+            PodStatus(
+                network: $0, machine: machines.id, state: local.plugin.map { .managed($0) } ?? .own)
+        }
+        for (node, member) in machines.members where member.isPresent {
+            found += podStates(of: node, member, machines).map {
+                PodStatus(network: $0, machine: node, state: $1)
             }
         }
         return found.sorted { ($0.network, $0.machine) < ($1.network, $1.machine) }
+    }
+
+    private func podStates(of node: NodeID, _ member: Member, _ machines: MachineDirectory)
+        -> [(IPPrefix, PodStatus.State)]
+    {
+        let (local, addresses) = (pods.local, member.addresses)
+        let carried = podNetworks(of: member, machines)
+        let claimed = member.facts.podNetworks ?? []
+        let states: [(IPPrefix, PodStatus.State)] = (local.networks.isEmpty ? [] : claimed).map {
+            ($0, carried.contains($0) ? .direct : podState(of: $0, at: addresses))
+        }
+        let unclaimed = local.routes.filter {
+            addresses.contains($0.gateway) && !claimed.contains($0.network)
+        }.map(\.network)
+        guard let plugin = local.plugin else {
+            let state = PodStatus.State.unclaimed(isOld: member.facts.podNetworks == nil)
+            return states + unclaimed.map { ($0, state) }
+        }
+        // The plugin may not use the podCIDR, which then needs no route.
+        let unrouted = states.filter { $0.1 == .missing }.map(\.0)
+        let subnets = networks(through: node)
+        let dropped =
+            plugin.tunnel == nil && unclaimed.isEmpty
+            ? unrouted : unclaimed.filter { block in !subnets.contains { $0.covers(block) } }
+        return states.filter { $0.1 != .missing } + dropped.map { ($0, .unwrapped(plugin.name)) }
     }
 
     /// Returns the state of a pod CIDR that a member claims but that is not routed directly to it.
@@ -82,6 +96,10 @@ package struct PodStatus: Hashable, Sendable {
         case elsewhere(IPAddress)
         /// Kubernetes routes the CIDR to the machine, but the machine does not claim it.
         case unclaimed(isOld: Bool)
+        /// A plugin runs this machine's pod network.
+        case managed(PodPlugin)
+        /// A plugin sends the packets without encapsulation, and the mesh does not carry them.
+        case unwrapped(PodPlugin.Name)
     }
 
     package var network: IPPrefix
