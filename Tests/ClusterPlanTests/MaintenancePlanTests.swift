@@ -90,8 +90,8 @@ import Testing
 
     @Test("Old snapshots are pruned and the newest is kept")
     func prunesOldSnapshots() {
-        let file = { (name: String, size: UInt64, time: UInt64) in
-            SnapshotRetention.File(name: name, size: size, time: time)
+        let file = { (name: String, size: UInt64, number: UInt64) in
+            SnapshotRetention.File(name: name, size: size, number: number)
         }
         let small = (1...7).map { file("s\($0)", 1_000, UInt64($0)) }
         #expect(Set(SnapshotRetention.surplus(small.shuffled())) == ["s1", "s2"])
@@ -99,6 +99,34 @@ import Testing
         #expect(SnapshotRetention.surplus(large) == ["l2", "l1"])
         #expect(SnapshotRetention.surplus([file("huge", .max, 1)]) == [])
         #expect(SnapshotRetention.surplus([]) == [])
+    }
+
+    @Test("The snapshots that were taken last are kept, whatever the clock showed")
+    func retentionIgnoresTheClock() {
+        let times = (0..<5).map { now + 5_000 * day + UInt64($0) } + [7, 8, now, now + day]
+        var files: [SnapshotRetention.File] = []
+        for (index, time) in times.enumerated() {
+            let number = SnapshotRetention.nextNumber(after: files.last?.number, at: time)
+            files.append(SnapshotRetention.File(name: "s\(index)", size: 1, number: number))
+        }
+        #expect(SnapshotRetention.surplus(files) == ["s3", "s2", "s1", "s0"])
+        #expect(SnapshotRetention.nextNumber(after: now - day, at: now) == now)
+        #expect(SnapshotRetention.nextNumber(after: .max, at: now) == .max)
+    }
+
+    @Test("A certificate that a restart did not renew is reported with its file")
+    func reportsFailedRenewal() throws {
+        var stale = report { $0.certificateExpiry = now + 59 * day }
+        stale.certificateFile = "/data/agent/old.crt"
+        let received = try MaintenanceReport(decoding: stale.encoded)
+        let found = received.findings(at: now, host: "n1", restart: now - 3_600)
+        #expect(
+            found.map(\.text) == [
+                "a K3s certificate on n1 expires in 59 days, and a restart did not renew it"
+            ])
+        #expect(found.first?.remedy.text.contains("`rm -- '/data/agent/old.crt'`") == true)
+        #expect(received.findings(at: now, host: "n1", restart: now - 60) == [], "still restarting")
+        #expect(received.findings(at: now, host: "n1", restart: now - 305 * day) == [], "last year")
     }
 
     @Test("A snapshot is due every 12 hours, and after the clock is set back")

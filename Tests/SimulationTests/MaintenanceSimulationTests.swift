@@ -40,6 +40,31 @@ struct MaintenanceSimulationTests {
             .map(\.value)
     }
 
+    @Test("Machines whose certificates expire soon restart once each, and one at a time")
+    func certificateRenewal() throws {
+        let world = try cluster()
+        var report = MaintenanceReport()
+        report.certificateExpiry = 1_700_000_000 + 40 * 86_400
+        var restarts: [(machine: Int, at: BootInstant)] = []
+        world.maintenanceObserver = { [unowned world] machine, task in
+            if case .restart = task { restarts.append((machine, world.now)) }
+        }
+        for index in 0..<4 {
+            _ = try world.perform(on: index) { node in
+                try node.records.put(
+                    bucket: "cluster", key: MaintenanceReport.key, value: report.encoded,
+                    &node.context)
+                node.cluster.enableMaintenance(restores: false, upgrades: false, renews: true)
+            }
+        }
+        world.run(until: world.now + .seconds(7_200)) { _ in restarts.count >= 4 }
+        world.run(until: world.now + .seconds(100))
+        try settle(world)
+        #expect(restarts.map(\.machine).sorted() == [0, 1, 2, 3])
+        #expect(zip(restarts, restarts.dropFirst()).allSatisfy { $1.at - $0.at >= .seconds(60) })
+        #expect(entries(CertificateRenewal.key, in: world).count == 4)
+    }
+
     @Test("A restore needs --without for lost servers, which rejoin when they return")
     func restoreWithoutLostServers() throws {
         let world = try cluster()

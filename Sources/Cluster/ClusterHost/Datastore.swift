@@ -21,6 +21,8 @@ package struct Datastore: Sendable {
     package var issuesCertificates: Bool = false
     /// Whether the operator added names to the API's certificate, for clients outside the mesh.
     package var servesLAN: @Sendable (DatastoreSetup) -> Bool = { _ in false }
+    /// The directories outside the state directory in which ``PreviousData`` can be.
+    package var dataDirectories: @Sendable (DatastoreSetup) -> [String] = { _ in [] }
     /// The settings for K3s-only features.
     package var k3s: (@Sendable (DatastoreSetup) -> K3sSettings)?
 

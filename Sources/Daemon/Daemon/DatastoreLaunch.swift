@@ -90,6 +90,7 @@ package struct DatastoreLaunch: Sendable {
             restore: datastore?.restore?(setup, directory), etcd: datastore?.etcd?(setup, directory)
         )
         server.adminKubeconfig = datastore?.adminKubeconfig?(setup)
+        server.dataDirectories = datastore?.dataDirectories(setup) ?? []
         return server
     }
 }

@@ -1,3 +1,4 @@
+import ClusterHost
 import Configuration
 import Glibc
 import LinuxIO
@@ -25,6 +26,8 @@ package enum NodeLauncher {
             socket: ProcessInput.current.environment["NOTIFY_SOCKET"])
         let (sandbox, model) = try enter(start, logger)
         defer { sandbox?.stopHelper() }
+        // The sandbox leaves this to the root helper.
+        if sandbox == nil { LogRotation.rotateOwnLog(repeats: true) }
         var start = start
         if let sandbox { start.loader.reader = sandbox }
         var stop: SignalListener?

@@ -55,6 +55,7 @@ package final class RootHelper: Sendable {
                 .usageError(argument, "only a node runs this", fix: "run `edgevpn-swift up`"))
         }
         ProcessLog.format = options.logFormat
+        LogRotation.rotateOwnLog(repeats: true)
         let helper = RootHelper(setup, options, channel)
         channel.send(HelperChannel.Message(call: 0, true))
         while let message = channel.receive() { helper.accept(message) }

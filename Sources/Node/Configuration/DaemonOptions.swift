@@ -50,6 +50,8 @@ package struct DaemonOptions: Hashable, Sendable {
     package var k3sBinary: String?
     package var k3sDataDirectory: String?
     package var k3sConfigDirectory: String?
+    /// Whether to restart K3s before its certificates expire.
+    package var renewsCertificates: Bool = true
     /// The number of packet threads, 0...16; 0 selects it automatically.
     package var shards = 0
     /// Whether sessions may use the AES variant of WireGuard.

@@ -54,6 +54,13 @@ extension NodeOption {
         absolutePath
     ) { $0.k3sConfigDirectory = $1 }
 
+    package static let renewCertificates = NodeOption.toggle(
+        "renew-certificates",
+        "Restart K3s 60 days before its certificates expire, one machine at a time, so that it "
+            + "renews them. (default: on)"
+    ) { $0.renewsCertificates = $1 }
+    .settable(by: .localCommand)
+
     package static let foundingLog = NodeOption(
         "bootstrap-log", "file",
         "Record the cluster bootstrap in this file, for `simulate --replay`. (default: none)",

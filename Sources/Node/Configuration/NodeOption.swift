@@ -160,7 +160,7 @@ extension NodeOption: CaseIterable {
         routeMasquerade, routeDNS,
         offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, aes, packetCipher, cluster, role,
-        site, keepBackups,
+        site, keepBackups, renewCertificates,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
         sandbox, logLevel, logFormat,
     ]

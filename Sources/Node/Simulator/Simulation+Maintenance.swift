@@ -162,7 +162,12 @@ extension Simulation {
             return .kubelet(
                 KubeletStatus(version: datastores[node].kubeletVersion(at: now), isReady: true))
         case .readReport:
-            var report = MaintenanceReport()
+            // The fake datastore has no certificates, so a published expiry never changes.
+            let published = machine.node?.ledgerEntries(bucket: "cluster")
+                .first { $0.owner == node && $0.key == MaintenanceReport.key }
+            var report =
+                published.flatMap { try? MaintenanceReport(decoding: $0.value) }
+                ?? MaintenanceReport()
             report.version = datastores[node].version
             return .report(report)
         }

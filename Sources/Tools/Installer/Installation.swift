@@ -107,7 +107,7 @@ package struct Installation {
         let parts = try parts(options: options, token: token) + k3sParts
         let known = recorded()
         for part in serviceParts + k3sParts
-        where layout == .local && part.path != InstalledService.logFile {
+        where layout == .local && !part.path.hasPrefix(InstalledService.logFile) {
             guard !exists(part.path) || known.contains(part.path) else {
                 throw .refused(
                     "\(root)\(part.path) already exists and was not created by `install`",
@@ -159,7 +159,7 @@ package struct Installation {
         }
         if hasOpenRC {
             parts += enabling(script, by: "/etc/runlevels/default/edgevpn-swift")
-            parts.append(Part(InstalledService.logFile, .later))
+            parts += ["", ".1"].map { Part(InstalledService.logFile + $0, .later) }
         }
         return parts
     }

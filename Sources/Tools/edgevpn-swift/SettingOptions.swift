@@ -11,6 +11,7 @@ final class SettableOptions: ParsableArguments {
     @Option(.hostname) var hostname: Setting?
     @Option(.site) var site: Setting?
     @Option(.keepBackups) var keepBackups: Setting?
+    @Option(.renewCertificates) var renewCertificates: Setting?
     @Option(.listen) var listen: Setting?
     @Option(.peer) var peer: [Setting] = []
     @Option(.dht) var dht: Setting?

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterHost
 import Configuration
 import Daemon
 import Sandbox
@@ -32,6 +33,8 @@ struct UpCommand: AsyncParsableCommand {
     @Option(.api) var api: Setting?
 
     func run() async throws {
+        // OpenRC restarts a node that cannot start every two seconds.
+        LogRotation.rotateOwnLog(repeats: false)
         let start = try await loader.prepareStart()
         try await NodeLauncher.run(start, enteringSandbox: Sandbox.enter)
     }

@@ -55,6 +55,14 @@ package struct DatastoreAccess: Sendable {
 
     package func snapshots() throws(HostFailure) -> [StoredSnapshot] { try query(.listSnapshots) }
 
+    package func previousData() async -> [PreviousData] {
+        let found: [PreviousData]? = try? await runBlocking {
+            () throws(HostFailure) -> [PreviousData] in
+            try query(.listPreviousData)
+        }
+        return found ?? []
+    }
+
     package func report() -> MaintenanceReport? { try? query(.maintenanceReport) }
 
     package func updateCertificate(

@@ -18,6 +18,7 @@ package enum DatastoreRequest: Codable, Sendable {
     case takeSnapshot
     case saveSnapshot
     case listSnapshots
+    case listPreviousData
     case maintenanceReport
     case updateCertificate(node: NodeID, ipv6: IPAddress, dnsName: String)
     case etcdClientAccess
@@ -61,7 +62,7 @@ package enum DatastoreRequest: Codable, Sendable {
             isSafeArgument(path) && key.count == SecretBytes.count
         case .prepareSeed(.snapshot(let path, let secrets), _):
             isSafeArgument(path) && isSafeArgument(secrets ?? "")
-        case .yieldLeadership, .saveSnapshot, .listSnapshots, .planAdoption: true
+        case .yieldLeadership, .saveSnapshot, .listSnapshots, .listPreviousData, .planAdoption: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
             .commit, .installedVersion, .kubeletStatus:

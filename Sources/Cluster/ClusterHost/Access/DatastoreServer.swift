@@ -15,6 +15,8 @@ package struct DatastoreServer: Sendable {
     package var inputPolicy: InputFilePolicy?
     /// `nil` unless the datastore is Kubernetes.
     package var adminKubeconfig: String?
+    /// See ``Datastore/dataDirectories``.
+    package var dataDirectories: [String] = []
 
     /// - Parameter k3s: `nil` for other datastores.
     /// - Parameter restore: `nil` if the datastore cannot be restored.
@@ -61,6 +63,7 @@ package struct DatastoreServer: Sendable {
         case .takeSnapshot: if k3s == nil { try store?.saveIfDue(at: UInt64(clamping: time(nil))) }
         case .saveSnapshot: return try snapshotStore().save(as: "manual-\(time(nil)).db")
         case .listSnapshots: return maintenance.snapshots
+        case .listPreviousData: return previousData
         case .maintenanceReport: return maintenance.report()
         case .updateCertificate(let node, let ipv6, let name):
             return try updateEtcdCertificate(in: directory, node: node, ipv6: ipv6, dnsName: name)
@@ -104,6 +107,20 @@ package struct DatastoreServer: Sendable {
         case .upgrade(let path, let hash): return try upgrade().replace(with: path, hash: hash)
         }
         return true
+    }
+
+    /// Only what is on a nearly full disk.
+    private var previousData: [PreviousData] {
+        let directory = executor.directory
+        // A restore in progress may still go back to the data that it has renamed.
+        guard DatastorePause(in: directory) == nil else { return [] }
+        let ofK3s = k3s.map { [$0.dataDirectory, $0.serverDirectory + "/db"] } ?? []
+        let directories = [directory.parentPath, directory] + ofK3s + dataDirectories
+        // An adoption reads the data that it has renamed until the cluster runs.
+        let phase = (try? HostRecord(in: directory))?.phase
+        return PreviousData.all(in: directories.filter(isLowOnSpace)).filter {
+            phase == .server || phase == .agent || !$0.path.contains(K3sTakeover.suffix)
+        }
     }
 
     private func prepareSeed(from source: SeedSource, keeps: Bool) throws(HostFailure) {

@@ -17,6 +17,7 @@ extension DatastoreHost {
                 return report(.exited(reason: exitMessage))
             }
             driver.maintainHost(record)
+            service.rotateLog()
             // The next start detects the removal and rejoins.
             if let loss = driver.removal(record) { return end(because: loss) }
             etcd = maintainEtcd(record)

@@ -106,6 +106,7 @@ final class DatastoreHost {
             case .startAgent(let delivery): join(delivery, .agent)
             case .restartExisting(let servers):
                 guard rollback.isProven(by: recentOutput) else {
+                    service.rotateLog()
                     return restartExisting(servers: servers)
                 }
                 stopDatastore()

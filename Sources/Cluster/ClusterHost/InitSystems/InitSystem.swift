@@ -68,6 +68,8 @@ package protocol InitSystem: AnyObject {
     func exitCause(logFile: String) -> String
     /// Returns the last lines of the service's output.
     func latestOutput(logFile: String) -> String
+    /// Bounds the service's log, if nothing else does.
+    func rotateLog()
     /// The PID that ``SupervisedService`` watches, or `nil` if the init system owns the process.
     var processID: pid_t? { get }
     /// Drops the state of a process that has exited.
@@ -77,6 +79,8 @@ package protocol InitSystem: AnyObject {
 extension InitSystem {
     package func installStartGates(of units: [String]) throws(HostFailure) {}
     package func uninstallStartGates(of units: [String]) throws(HostFailure) {}
+
+    package func rotateLog() {}
 
     package func latestOutput(logFile: String) -> String { readLogEnd(logFile, limit: 1 << 15) }
 

@@ -21,6 +21,10 @@ extension OpenRCService {
         readLogEnd(latestLog(or: logFile), limit: 1 << 15)
     }
 
+    package func rotateLog() {
+        for unit in ["k3s", "k3s-agent"] { LogRotation.rotate(service: unit) }
+    }
+
     private func latestLog(or logFile: String) -> String {
         let logs = [logFile, "/var/log/k3s.log", "/var/log/k3s-agent.log"]
         return logs.max { modificationTime($0) < modificationTime($1) } ?? logFile

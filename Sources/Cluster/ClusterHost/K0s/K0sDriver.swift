@@ -24,6 +24,7 @@ extension Datastore {
             .k0s(K0sSettings(setup))
         }
         datastore.adminKubeconfig = { K0sSettings($0).dataDirectory + "/pki/admin.conf" }
+        datastore.dataDirectories = { [K0sSettings($0).dataDirectory] }
         datastore.etcd = { setup, _ in K0sSettings(setup).etcd(interrupt: -1) }
         return datastore
     }()

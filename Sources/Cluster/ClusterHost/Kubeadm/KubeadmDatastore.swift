@@ -21,6 +21,7 @@ extension Datastore {
             DatastoreRunner { KubeadmDriver(setup: setup, directory: $0.directory, interrupt: $1) }
         }
         datastore.needsSnapshots = true
+        datastore.dataDirectories = { _ in KubeadmFiles.directories }
         datastore.etcd = { _, _ in KubeadmEtcd.member(interrupt: -1) }
         datastore.restore = { _, directory in
             EtcdRestore(KubeadmEtcd(directory: directory), directory: directory)

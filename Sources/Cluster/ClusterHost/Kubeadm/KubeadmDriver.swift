@@ -28,6 +28,7 @@ final class KubeadmDriver: TokenDriver {
     private let interrupt: Int32
     private let usesSystemd: Bool
     private var heartbeats: KubeletHeartbeats = KubeletHeartbeats()
+    private var certificateProblem: String?
 
     init(setup: DatastoreSetup, directory: String, interrupt: Int32) {
         kubeadm = KubeadmSetup(setup: setup, directory: directory, interrupt: interrupt)
@@ -73,8 +74,11 @@ final class KubeadmDriver: TokenDriver {
         return "this server was removed from the cluster"
     }
 
-    /// A running kubelet does not register its Node again.
+    /// A running kubelet does not register its Node again, and only a join gives a worker new credentials.
     func agentLossReason(_ record: HostRecord) -> String? {
+        if kubeadm.isFinished, KubeletCertificate.hasExpired {
+            return "the kubelet's certificate has expired"
+        }
         guard kubeadm.isFinished, let nodes = try? nodes(record),
             !nodes.contains(where: { isOwn($0, record) })
         else { return nil }
@@ -121,6 +125,16 @@ final class KubeadmDriver: TokenDriver {
         try kubeadm.prepareResumption(record)
     }
 
+    func maintainHost(_ record: HostRecord) {
+        certificateProblem = nil
+        guard record.phase == .server else { return }
+        do throws(HostFailure) {
+            try kubeadm.replaceExpiredCertificate(record)
+        } catch {
+            certificateProblem = "cannot replace the kubelet's certificate: \(error)"
+        }
+    }
+
     func command(_ record: HostRecord) -> [String] { KubeletService.command }
 
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
@@ -147,7 +161,7 @@ final class KubeadmDriver: TokenDriver {
 
     func checkReadiness(_ record: HostRecord) throws(HostFailure) {
         guard answers(Self.loopback, port: Self.kubeletHealthPort) else {
-            throw HostFailure("the kubelet is not running; see its log")
+            throw HostFailure(certificateProblem ?? "the kubelet is not running; see its log")
         }
         guard record.role == .server else { return }
         do throws(HostFailure) {

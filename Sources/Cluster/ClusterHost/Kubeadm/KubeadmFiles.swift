@@ -51,6 +51,8 @@ enum KubeadmFiles {
         (etcd, ["member"]),
     ]
 
+    static var directories: [String] { created.map { $0.directory } }
+
     /// Moves what kubeadm created into a subdirectory `name` of each of its directories.
     static func moveAside(into name: String) throws(HostFailure) {
         for (directory, names) in created {

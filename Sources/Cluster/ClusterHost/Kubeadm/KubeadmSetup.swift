@@ -210,7 +210,21 @@ struct KubeadmSetup {
     /// Lets the kubelet of an interrupted server start, even though its token may have expired, by
     /// signing its bootstrap credentials with the CA key that this machine already has.
     func prepareResumption(_ record: HostRecord) throws(HostFailure) {
-        guard !fileExists(KubeadmFiles.kubeletCertificate) else { return }
+        if !fileExists(KubeadmFiles.kubeletCertificate) { try writeBootstrapKubeconfig(record) }
+    }
+
+    /// Lets a server's kubelet request a certificate in place of an expired one.
+    func replaceExpiredCertificate(_ record: HostRecord) throws(HostFailure) {
+        let wasInterrupted =
+            !fileExists(KubeadmFiles.kubeletKubeconfig)
+            && !fileExists(KubeadmFiles.bootstrapKubeconfig)
+        guard isFinished, wasInterrupted || KubeletCertificate.hasExpired else { return }
+        try writeBootstrapKubeconfig(record)
+        // This is a link to a dated file, which stays.
+        removeFile(KubeadmFiles.kubeletCertificate)
+    }
+
+    private func writeBootstrapKubeconfig(_ record: HostRecord) throws(HostFailure) {
         try writeInitFile(record, to: initFile, isLocal: true)
         removeFile(KubeadmFiles.kubeletKubeconfig)
         try kubeadm.run(["init", "phase", "kubeconfig", "kubelet", "--config", initFile])

@@ -36,11 +36,12 @@ package struct DatastoreMaintenance: Sendable {
         }
         for location in locations {
             for name in directoryEntries(location) where name.hasSuffix(".crt") {
-                guard let end = end(ofCertificate: "\(location)/\(name)") else { continue }
+                let path = "\(location)/\(name)"
+                guard let end = certificateExpiry(in: path) else { continue }
                 if name.contains("-ca") {
                     report.caExpiry = min(report.caExpiry ?? end, end)
-                } else {
-                    report.certificateExpiry = min(report.certificateExpiry ?? end, end)
+                } else if end < report.certificateExpiry ?? .max {
+                    (report.certificateExpiry, report.certificateFile) = (end, path)
                 }
             }
         }
@@ -63,13 +64,6 @@ package struct DatastoreMaintenance: Sendable {
     private func setting(_ key: String, of k3s: K3sSettings) -> String? {
         let dropIns = k3s.dropInNames.map { k3s.dropInDirectory + "/" + $0 }
         return K3sConfig(readableAmong: [k3s.mainConfiguration] + dropIns)[key]?.first
-    }
-
-    /// Returns the expiry of the first certificate in a file. The others are CAs.
-    private func end(ofCertificate path: String) -> UInt64? {
-        guard let der = try? certificateDER(readText(path)), let end = Certificate(der: der)?.expiry
-        else { return nil }
-        return UInt64(max(1, end))
     }
 
     /// - Parameter program: a path, or a name in the standard directories.
@@ -101,4 +95,11 @@ package struct DatastoreMaintenance: Sendable {
     private func modified(_ path: String) -> UInt64? {
         fileExists(path) ? UInt64(clamping: modificationTime(path)) : nil
     }
+}
+
+/// Returns the expiry of the first certificate in a file. The others are CAs.
+func certificateExpiry(in path: String) -> UInt64? {
+    guard let der = try? certificateDER(readText(path)), let end = Certificate(der: der)?.expiry
+    else { return nil }
+    return UInt64(max(1, end))
 }

@@ -42,18 +42,21 @@ struct SnapshotStore {
     ///
     /// - Parameter now: seconds since 1970.
     func saveIfDue(at now: UInt64) throws(HostFailure) {
-        guard isServer(directory: directory),
-            SnapshotRetention.isDue(newest: scheduled.map(\.time).max(), at: now)
+        let last = scheduled.max { $0.number < $1.number }
+        let lastTime = last.map { UInt64(clamping: modificationTime("\(path)/\($0.name)")) }
+        guard isServer(directory: directory), SnapshotRetention.isDue(newest: lastTime, at: now)
         else { return }
-        try save(as: "\(Self.scheduledPrefix)\(now).db")
+        let number = SnapshotRetention.nextNumber(after: last?.number, at: now)
+        try save(as: "\(Self.scheduledPrefix)\(number).db")
         for name in SnapshotRetention.surplus(scheduled) { removeFile("\(path)/\(name)") }
     }
 
     private var scheduled: [SnapshotRetention.File] {
         directoryEntries(path).filter { $0.hasPrefix(Self.scheduledPrefix) && !isDraft($0) }.map {
-            SnapshotRetention.File(
-                name: $0, size: fileSize("\(path)/\($0)") ?? 0,
-                time: UInt64(clamping: modificationTime("\(path)/\($0)")))
+            name in
+            let digits = name.dropFirst(Self.scheduledPrefix.count).prefix { $0.isNumber }
+            return SnapshotRetention.File(
+                name: name, size: fileSize("\(path)/\(name)") ?? 0, number: UInt64(digits) ?? 0)
         }
     }
 

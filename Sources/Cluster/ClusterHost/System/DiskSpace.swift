@@ -14,3 +14,9 @@ func freeSpace(in directory: String) -> UInt64? {
         by: UInt64(disk.f_frsize))
     return overflows ? .max : free
 }
+
+/// Whether less than 15% of the file system is available. The kubelet starts to evict pods there.
+func isLowOnSpace(_ directory: String) -> Bool {
+    var disk = statvfs()
+    return statvfs(directory, &disk) == 0 && Double(disk.f_bavail) < 0.15 * Double(disk.f_blocks)
+}

@@ -51,13 +51,17 @@ extension NodeRuntime {
         let status = status()
         let gone = Set(
             status.peers.filter { $0.state == .dead || $0.state == .left }.map(\.id))
+        let restarts = clusterFacts(CertificateRenewal.key)
         var model = UpkeepModel()
         for entry in clusterFacts(MaintenanceReport.key) where !gone.contains(entry.owner) {
             guard let report = try? MaintenanceReport(decoding: entry.value) else { continue }
             let name = status.names[entry.owner] ?? entry.owner.short
             model.machines.append(MachineUpkeepModel(report, hostname: name, at: now))
+            let restart = restarts.first { $0.owner == entry.owner }
+                .flatMap { CertificateRenewal.restartTime(in: $0.value) }
             // All servers share one CA, so they report the same finding.
-            for finding in report.findings(at: now, host: name).map(UpkeepFinding.init)
+            for finding in report.findings(at: now, host: name, restart: restart).map(
+                UpkeepFinding.init)
             where !model.findings.contains(finding) {
                 model.findings.append(finding)
             }

@@ -1,3 +1,4 @@
+import ClusterHost
 import MeshBase
 import MeshNode
 import ProcessSupport
@@ -67,6 +68,22 @@ extension Diagnosis {
                 .clusterPortsOpen, .note,
                 "hosts outside the mesh can reach the cluster's API and kubelet on this machine",
                 fix: "unless they need to, run `edgevpn-swift set --cluster-ports closed`")
+        ]
+    }
+
+    var previousDataFindings: [Diagnostic] {
+        // The largest; the next run lists the rest.
+        let listed = (details?.previousData ?? []).prefix(10)
+        guard !listed.isEmpty else { return [] }
+        let entries = listed.map { "\($0.path) (\($0.sizeBytes.map(byteCount) ?? "size unknown"))" }
+        let paths = listed.map(\.path.shellQuoted).joined(separator: " ")
+        return [
+            Diagnostic(
+                .previousData, .note,
+                "disk space is low, and previous cluster data is kept in \(entries.joined(separator: ", "))",
+                fix:
+                    "if you will not go back to that data, delete it permanently with `rm -r \(paths)`"
+            )
         ]
     }
 

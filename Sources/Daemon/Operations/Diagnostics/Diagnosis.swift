@@ -1,3 +1,4 @@
+import ClusterHost
 import Configuration
 import HostNetwork
 import MeshBase
@@ -17,6 +18,8 @@ package struct Diagnosis: Sendable {
         var accessFindings: [Diagnostic] = []
         var backupFindings: [Diagnostic] = []
         var nameConflicts: [Diagnostic] = []
+        /// Empty unless disk space is low.
+        var previousData: [PreviousData] = []
         var exitRemedy: Remedy = Remedy()
         var contact: MeshContact?
         /// The values of `--peer` and `--accept-routes`.
@@ -60,7 +63,8 @@ package struct Diagnosis: Sendable {
             pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
-            serviceFindings, serviceAccessFindings, details?.backupFindings ?? [],
+            previousDataFindings, serviceFindings, serviceAccessFindings,
+            details?.backupFindings ?? [],
             trustFindings, details?.accessFindings ?? [], policyFindings, sandboxFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.

@@ -1,3 +1,4 @@
+import ClusterHost
 import Configuration
 import HTTPAPI
 import HostNetwork
@@ -45,6 +46,7 @@ extension RunningNode {
         if status.founding.phase == .ready, isRestorable || options.keptBackups > 0 {
             details.backupFindings = await backupCoverage(status).findings
         }
+        if isProbing { details.previousData = await maintenance?.host.previousData() ?? [] }
         details.contact = status.contact
         details.exitRemedy = status.exit?.remedy ?? Remedy()
         details.peers = options.peers.map(\.description)

@@ -7,7 +7,7 @@ import Runtime
 /// Runs the tasks of the node's restores and upgrades, and passes its replies to the API.
 actor MaintenanceExecutor: Service {
     private let runtime: NodeRuntime
-    private let host: DatastoreAccess
+    nonisolated let host: DatastoreAccess
     private let restores: Bool
     private let upgrades: Bool
     /// The API's connection limit bounds the count.
@@ -21,8 +21,9 @@ actor MaintenanceExecutor: Service {
     }
 
     func run() async {
+        let renews = upgrades && runtime.options.renewsCertificates
         await runtime.perform { [restores, upgrades] in
-            $0.cluster.enableMaintenance(restores: restores, upgrades: upgrades)
+            $0.cluster.enableMaintenance(restores: restores, upgrades: upgrades, renews: renews)
         }
         for await output in runtime.maintenanceOutputs.stream {
             switch output {

@@ -12,7 +12,7 @@ package enum MaintenanceCommand: Hashable, Sendable {
 
 /// One of the state machines for restores and upgrades. Each has at most one outstanding task.
 package enum MaintenancePart: Hashable, Sendable {
-    case restore, upgrade, upgradeParticipant
+    case restore, upgrade, upgradeParticipant, renewal
 }
 
 /// What a restore or an upgrade needs from the interpreter.
@@ -28,11 +28,14 @@ package struct Maintenance: Sendable {
     package internal(set) var restore: RestoreCoordinator?
     package internal(set) var upgrade: UpgradeCoordinator?
     var participant: UpgradeParticipant?
+    var renewal: CertificateRenewal?
     /// The IDs of the commands that are being validated.
     var commands: [MaintenancePart: UInt64] = [:]
 
     var deadline: BootInstant? {
-        earlier(restore?.deadline, earlier(upgrade?.deadline, participant?.deadline))
+        earlier(
+            earlier(restore?.deadline, renewal?.deadline),
+            earlier(upgrade?.deadline, participant?.deadline))
     }
 
     mutating func entryChanged(key: String) {
@@ -67,6 +70,7 @@ extension Cluster {
         of part: MaintenancePart, with result: MaintenanceResult, _ machines: MachineDirectory,
         _ records: Records, _ context: inout StepContext
     ) {
+        let now = context.now.boot
         stepMaintenance(part, machines, records, &context) { state, view, results in
             switch part {
             case .restore:
@@ -74,6 +78,7 @@ extension Cluster {
                 state.restore?.advance(view, into: &results)
             case .upgrade: state.upgrade?.finishTask(result, view, into: &results)
             case .upgradeParticipant: state.participant?.finishTask(result, view, into: &results)
+            case .renewal: state.renewal?.finishTask(result, at: now)
             }
         }
     }
@@ -93,6 +98,25 @@ extension Cluster {
             stepMaintenance(.upgradeParticipant, machines, records, &context) {
                 $0.participant?.advance($1, into: &$2)
             }
+        }
+        if context.isDue(maintenance.renewal?.deadline) {
+            advanceRenewal(machines, records, &context)
+        }
+    }
+
+    private mutating func advanceRenewal(
+        _ machines: MachineDirectory, _ records: Records, _ context: inout StepContext
+    ) {
+        let session = maintenance.renewal?.leaseSession
+        let status = session.map { requestUpgradeLease($0, machines, &context) }
+        let (now, random) = (context.now, context.random.next())
+        stepMaintenance(.renewal, machines, records, &context) { state, view, results in
+            state.renewal?.advance(
+                CertificateRenewal.Conditions(view, wallTime: UInt64(clamping: now.wall.seconds)),
+                holdsLease: status == .held, random: random, at: now.boot, into: &results)
+        }
+        if let session, maintenance.renewal?.leaseSession == nil {
+            _ = lease(UpgradeCoordinator.leaseName, session: session, isOver: true, &context)
         }
     }
 
@@ -118,7 +142,7 @@ extension Cluster {
             return .missing(reason: machines.text(of: status, at: context.now.boot))
         }
         return .missing(
-            reason: "\(machines.hostnames[holder] ?? holder.short) is running an upgrade")
+            reason: "\(machines.hostnames[holder] ?? holder.short) is upgrading or restarting K3s")
     }
 
     private mutating func stepMaintenance(

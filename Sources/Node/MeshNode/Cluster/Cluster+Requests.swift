@@ -59,8 +59,9 @@ extension Cluster {
     }
 
     /// Call once, with the operations whose tasks the interpreter can run.
-    package mutating func enableMaintenance(restores: Bool, upgrades: Bool) {
+    package mutating func enableMaintenance(restores: Bool, upgrades: Bool, renews: Bool = false) {
         if restores { maintenance.restore = RestoreCoordinator() }
+        if renews { maintenance.renewal = CertificateRenewal() }
         guard upgrades else { return }
         maintenance.upgrade = UpgradeCoordinator()
         maintenance.participant = UpgradeParticipant()

@@ -164,6 +164,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case serviceLimit = "service-limit"
     case serviceRefused = "service-refused"
 
+    case previousData = "previous-data"
     case otherEtcd = "other-etcd"
 
     /// The section that reports the code. A finding about the host specifies its own.
@@ -215,7 +216,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .serviceRefused:
             "services"
         case .clusterHealthy, .clusterRefused, .clusterPending, .clusterLeft, .datastoreUnmanaged,
-            .clusterPortsOpen, .clusterPortsClosed:
+            .clusterPortsOpen, .clusterPortsClosed, .previousData:
             "cluster"
         case .backupMissing, .backupOld, .backupOffSite, .backupOnSite, .backupDenied,
             .backupFailing:

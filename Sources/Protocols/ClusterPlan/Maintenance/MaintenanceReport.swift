@@ -16,6 +16,8 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
     package var interval: UInt32 = MaintenanceReport.k3sInterval
     /// The earliest expiry among the certificates that K3s renews at startup.
     package var certificateExpiry: UInt64?
+    /// The path of that certificate. Earlier releases do not publish it.
+    package var certificateFile: String = ""
     /// The earliest CA expiry. K3s issues CAs for ten years and never renews them.
     package var caExpiry: UInt64?
     /// Whether K3s has run for a while and has no container images, imported or pulled.
@@ -26,6 +28,8 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
     /// By default, K3s takes snapshots at 0:00 and 12:00.
     package static let k3sInterval: UInt32 = 12 * 3_600
     private static let versionLimit = 64
+    /// The end of the year 9999. Later times are ignored, which also prevents overflow.
+    static let lastTime: UInt64 = 253_402_300_799
     private static let day: UInt64 = 86_400
     /// The warning period. An operator who checks weekly sees the warning at least three times.
     package static let notice = 30 * day
@@ -43,6 +47,7 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
             writer.write(time ?? 0)
         }
         writer.write(shortText: version, limit: MaintenanceReport.versionLimit)
+        if !certificateFile.isEmpty { writer.write(shortText: certificateFile, limit: 255) }
         return writer.bytes
     }
 
@@ -56,13 +61,13 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
         var times: [UInt64?] = []
         for _ in 0..<4 {
             let time = try reader.readUInt64()
-            // Ignore times after the year 9999, which also prevents overflow.
-            times.append(time == 0 || time > 253_402_300_799 ? nil : time)
+            times.append(time == 0 || time > Self.lastTime ? nil : time)
         }
         (newestSnapshot, since, certificateExpiry, caExpiry) = (
             times[0], times[1], times[2], times[3]
         )
         version = try reader.readShortText()
+        certificateFile = (try? reader.readShortText()) ?? ""
     }
 }
 
@@ -88,10 +93,12 @@ extension MaintenanceReport {
     /// - Parameters:
     ///   - now: seconds since 1970 by this machine's clock.
     ///   - host: the machine's name.
-    package func findings(at now: UInt64, host: String) -> [Diagnostic] {
+    ///   - restart: when ``CertificateRenewal`` last restarted K3s there.
+    package func findings(at now: UInt64, host: String, restart: UInt64? = nil) -> [Diagnostic] {
         [
-            snapshotFinding(now, host), certificateFinding(now, host), caExpiryFinding(now),
-            imagesFinding(host),
+            snapshotFinding(now, host),
+            renewalFinding(now, host, restart) ?? certificateFinding(now, host),
+            caExpiryFinding(now), imagesFinding(host),
         ].compactMap { $0 }
     }
 
@@ -135,6 +142,20 @@ extension MaintenanceReport {
         return Diagnostic(
             upkeep: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
             fix: "search the datastore log there for `snapshot`, and check for a full disk")
+    }
+
+    private func renewalFinding(_ now: UInt64, _ host: String, _ restart: UInt64?) -> Diagnostic? {
+        // The report follows the restart within half an hour.
+        guard let restart, let end = certificateExpiry, !certificateFile.isEmpty,
+            end < min(now, restart) + CertificateRenewal.window,
+            max(now, restart) - min(now, restart) > 1_800
+        else { return nil }
+        let state = end <= now ? "has expired" : "expires in \(Self.words(end - now))"
+        return Diagnostic(
+            upkeep: "a K3s certificate on \(host) \(state), and a restart did not renew it",
+            fix: "check the clocks there and on the servers; if they are right, run "
+                + "`rm -- \(certificateFile.shellQuoted)` there and restart K3s, which issues a "
+                + "new certificate if it needs one")
     }
 
     private func certificateFinding(_ now: UInt64, _ host: String) -> Diagnostic? {

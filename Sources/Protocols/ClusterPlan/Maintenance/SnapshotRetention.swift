@@ -4,13 +4,13 @@ package enum SnapshotRetention {
         package var name: String
         /// Bytes.
         package var size: UInt64
-        /// Seconds since 1970.
-        package var time: UInt64
+        /// See ``SnapshotRetention/nextNumber(after:at:)``.
+        package var number: UInt64
 
-        package init(name: String, size: UInt64, time: UInt64) {
+        package init(name: String, size: UInt64, number: UInt64) {
             self.name = name
             self.size = size
-            self.time = time
+            self.number = number
         }
     }
 
@@ -21,11 +21,16 @@ package enum SnapshotRetention {
     /// In seconds, the same as K3s.
     package static let interval: UInt64 = 12 * 3_600
 
+    /// Numbers a new snapshot with its time, unless a wrong clock would sort it before an earlier one.
+    package static func nextNumber(after last: UInt64?, at now: UInt64) -> UInt64 {
+        max(now, last.map { min($0, .max - 1) + 1 } ?? 0)
+    }
+
     /// Returns the names of the files to delete. The newest is always kept.
     package static func surplus(_ files: [File]) -> [String] {
         var kept: UInt64 = 0
         var names: [String] = []
-        for (index, file) in files.sorted(by: { ($0.time, $0.name) > ($1.time, $1.name) })
+        for (index, file) in files.sorted(by: { ($0.number, $0.name) > ($1.number, $1.name) })
             .enumerated()
         {
             let (sum, overflows) = kept.addingReportingOverflow(file.size)

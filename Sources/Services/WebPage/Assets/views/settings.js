@@ -24,6 +24,7 @@ const choices = {
   "dns-query-log": booleans,
   "route-masquerade": switches,
   "birthday-punching": switches,
+  "renew-certificates": switches,
   "cluster-ports": ["auto", "open", "closed"],
   "load-balancer": ["all", "class"],
   "exit-fallback": ["block", "direct"],
