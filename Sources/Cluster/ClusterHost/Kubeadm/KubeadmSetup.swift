@@ -1,5 +1,6 @@
 import ClusterPlan
 import Cryptography
+import Glibc
 import LinuxIO
 import MeshBase
 import NetAddress
@@ -218,7 +219,13 @@ struct KubeadmSetup {
         let wasInterrupted =
             !fileExists(KubeadmFiles.kubeletKubeconfig)
             && !fileExists(KubeadmFiles.bootstrapKubeconfig)
-        guard isFinished, wasInterrupted || KubeletCertificate.hasExpired else { return }
+        // Credentials that were signed while the clock was ahead are not valid yet.
+        let isPostdated =
+            !fileExists(KubeadmFiles.kubeletCertificate)
+            && modificationTime(KubeadmFiles.bootstrapKubeconfig) > time(nil) + 60
+        guard isFinished, wasInterrupted || isPostdated || KubeletCertificate.hasExpired else {
+            return
+        }
         try writeBootstrapKubeconfig(record)
         // This is a link to a dated file, which stays.
         removeFile(KubeadmFiles.kubeletCertificate)
