@@ -77,6 +77,10 @@ struct ServiceCluster {
         for _ in 0..<10 {
             let plan = try plan()
             writes.adopt(plan)
+            environment.published = [:]
+            for service in plan.services where service.kind == .balanced {
+                environment.published["n/\(service.name)"] = service.addresses.first
+            }
             let due = writes.dueChanges(at: .zero)
             guard !due.isEmpty else { return plan }
             for change in due { writes.record(try perform(change), to: change, at: .zero) }
@@ -91,6 +95,10 @@ struct ServiceCluster {
         case .assign(let name, _, let address, let hostname):
             setStatus(of: name, to: ["\(address)"], hostname: hostname)
         case .release(let name, _): setStatus(of: name, to: [])
+        case .setExternalIP(let name, let address):
+            var spec = services[name]?["spec"] as? JSON
+            spec?["externalIPs"] = address.map { ["\($0)"] }
+            services[name]?["spec"] = spec
         case .deleteCompanion(let name, _): services[name] = nil
         case .apply(let companion):
             if let quota { return .rejected(quota) }

@@ -71,6 +71,38 @@ struct ServicePlanTests {
         #expect(cluster.performed.count == 3 && cluster.services["web-mesh"] != nil)
     }
 
+    @Test("A Service stays published at its address while ServiceLB has cleared its companion")
+    mutating func clearedCompanion() throws {
+        func externalIPs(_ cluster: ServiceCluster) -> [String]? {
+            (cluster.services["web-mesh"]?["spec"] as? ServiceCluster.JSON)?["externalIPs"]
+                as? [String]
+        }
+        cluster.environment.published = ["n/web": .v4(0x0A01_0009)]
+        cluster.expose("web", metadata: finalizer)
+        try cluster.settle()
+        #expect(externalIPs(cluster) == ["10.1.0.9"])
+        cluster.setStatus(of: "web-mesh", to: [])
+        let plan = try cluster.plan()
+        #expect(plan.address(of: "web") == "10.1.0.9" && plan.changes.count == 1)
+        cluster.services["web-mesh"] = nil
+        #expect(try cluster.plan().address(of: "web") == "10.1.0.9")
+        try cluster.settle()
+        cluster.expose(
+            "web", metadata: finalizer, spec: ["loadBalancerSourceRanges": ["10.1.0.1/32"]])
+        let unpinned = ServicePlan.Change.Action.setExternalIP(name: "web-mesh", address: nil)
+        #expect(try cluster.plan().changes.map(\.action).contains(unpinned))
+    }
+
+    @Test("A Service for which ServiceLB takes the machines' DNS port is reported")
+    mutating func dnsPort() throws {
+        cluster.environment.reserved = [.v4(0x0A01_0001)]
+        for (name, address) in [("servicelb", "10.1.0.1"), ("metallb", "192.0.2.1")] {
+            cluster.expose(name, port: 53)
+            cluster.setStatus(of: name, to: [address])
+        }
+        #expect(try Array(cluster.settle().complaints.keys) == ["servicelb"])
+    }
+
     @Test("With load-balancer: class, the mesh gives up the Services without its class")
     mutating func classOnly() throws {
         cluster.expose("direct")

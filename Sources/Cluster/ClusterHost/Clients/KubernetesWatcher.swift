@@ -17,8 +17,8 @@ package final class KubernetesWatcher: Sendable {
     }
 
     package enum Write: Sendable {
-        /// A merge patch (RFC 7386) of the object's status.
-        case patchStatus(JSONValue)
+        /// A merge patch (RFC 7386).
+        case patch(JSONValue, subresource: String = "")
         /// Creates or updates the object from a manifest, with server-side apply.
         case apply(String)
         case delete(version: String)
@@ -136,9 +136,9 @@ package final class KubernetesWatcher: Sendable {
             "/api/v1/namespaces/\(percentEncode(namespace))/\(collection)/\(percentEncode(name))"
         let request: HTTPSClient.Request
         switch write {
-        case .patchStatus(let patch):
+        case .patch(let patch, let subresource):
             request = .init(
-                method: "PATCH", path: path + "/status",
+                method: "PATCH", path: path + subresource,
                 body: ("application/merge-patch+json", patch.text))
         case .apply(let manifest):
             request = .init(

@@ -13,7 +13,7 @@ extension KubernetesWatcher {
                 "metadata": ["resourceVersion": .string(version)],
                 "status": ["loadBalancer": ["ingress": ingress]],
             ]
-            return (name, .patchStatus(patch))
+            return (name, .patch(patch, subresource: "/status"))
         }
         let (name, request): (String, Write) =
             switch change.action {
@@ -23,6 +23,8 @@ extension KubernetesWatcher {
                     to: [["ip": "\(address)", "hostname": .string(hostname)]])
             case .release(let name, let version):
                 setStatus(of: name, version: version, to: .literal("null"))
+            case .setExternalIP(let name, let address):
+                (name, .patch(["spec": ["externalIPs": .array(address.map { ["\($0)"] } ?? [])]]))
             case .apply(let companion):
                 (
                     companion.metadata.name,

@@ -26,6 +26,9 @@ extension Node {
         for (name, listed) in cluster.coordinator.adoptedNames {
             environment.machines[name] = environment.machines[listed]
         }
+        for service in services.published where service.kind == .balanced {
+            environment.published["\(service.namespace)/\(service.name)"] = service.addresses.first
+        }
         let hostnames = machines.hostnames
         environment.reservedNames = Set(
             cluster.servers.compactMap { hostnames[$0]?.lowercased() } + [Cluster.controlPlaneName])

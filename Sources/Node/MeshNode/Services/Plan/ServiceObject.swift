@@ -40,6 +40,7 @@ package struct ServiceObject: Decodable, Sendable {
         let loadBalancerIP: String?
         let loadBalancerSourceRanges: [String]?
         let clusterIP: String?
+        let externalIPs: [String]?
         let ipFamilies: [String]?
         let ports: [Port]?
         let selector: [String: String]?
@@ -106,6 +107,11 @@ package struct ServiceObject: Decodable, Sendable {
     var marker: String { "\(metadata.name).\(metadata.namespace).svc." }
 
     var hasMeshClass: Bool { spec?.loadBalancerClass == ServicePlan.loadBalancerClass }
+
+    /// K3s' ServiceLB and cloud providers add it long before they write a status.
+    var hasCloudFinalizer: Bool {
+        metadata.finalizers?.contains("service.kubernetes.io/load-balancer-cleanup") == true
+    }
 
     /// The address that the mesh wrote to a Service's status.
     var meshAddress: IPAddress? {

@@ -9,6 +9,7 @@ package struct ServiceOutcome: Hashable, Sendable {
         case waiting = "MeshWaiting"
         case addressRefused = "MeshAddressRefused"
         case nameRefused = "MeshNameRefused"
+        case dnsPortTaken = "MeshDNSPortTaken"
         case notServed = "MeshNotServed"
         case limitReached = "MeshLimitReached"
     }

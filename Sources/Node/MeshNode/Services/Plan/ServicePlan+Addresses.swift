@@ -11,12 +11,20 @@ extension ServicePlan {
     /// Lets each Service keep its address, then grants requests, and then selects free addresses.
     mutating func assignAddresses(to entries: inout [Entry]) {
         var tenants: Tenants = [:]
-        for (index, entry) in entries.enumerated() {
-            guard let address = entry.holdingObject?.meshAddress,
-                obstacle(to: address, for: entry.object, tenants) == nil
-            else { continue }
-            entries[index].address = address
-            tenants[address, default: []].append(entry.object)
+        // ServiceLB clears the status of every LoadBalancer Service whose endpoints change, whatever
+        // its class (`updateStatus` in K3s' pkg/cloudprovider/servicelb.go). The address stays.
+        for isInStatus in [true, false] {
+            for (index, entry) in entries.enumerated() where entry.address == nil {
+                if case .none = entry.holder { continue }
+                let former =
+                    isInStatus
+                    ? entry.holdingObject?.meshAddress : environment.published[entry.object.key]
+                guard let former, obstacle(to: former, for: entry.object, tenants) == nil else {
+                    continue
+                }
+                entries[index].address = former
+                tenants[former, default: []].append(entry.object)
+            }
         }
         let served = entries.filter { $0.holdingObject != nil }
         let granted = served.map { grantRequest(of: $0, &tenants) }
@@ -26,20 +34,35 @@ extension ServicePlan {
         let isAlone =
             unclassed.contains { $0.object.meshAddress != nil }
             && unclassed.allSatisfy { $0.holdingObject?.key == $0.object.key }
-        for (entry, granted) in zip(served, granted) where granted != nil || entry.address == nil {
+        for (entry, granted) in zip(served, granted) {
             guard let holder = entry.holdingObject else { continue }
-            guard let address = granted ?? freeAddress(for: entry.object, &tenants) else {
+            guard let address = granted ?? entry.address ?? freeAddress(for: entry.object, &tenants)
+            else {
                 reportLimit(for: entry.object.reference(), "the mesh's address range is full")
                 continue
             }
+            guard address != holder.meshAddress else { continue }
             changes.append(
                 Change(
                     subject: entry.object.reference(),
                     action: .assign(
                         name: holder.metadata.name, version: holder.metadata.resourceVersion ?? "",
-                        address: address, hostname: entry.object.marker + environment.zone),
+                        address: address, hostname: holder.marker + environment.zone),
                     isTentative: !holder.hasMeshClass && holder.ingress.isEmpty && !isAlone))
         }
+    }
+
+    /// Lists a companion's address under `externalIPs` too, so that kube-proxy keeps forwarding it
+    /// while ServiceLB has cleared the status. Source ranges would not apply to that entry.
+    mutating func updateExternalIP(of entry: Entry) {
+        guard case .companion(let companion?) = entry.holder else { return }
+        let isRestricted = entry.object.spec?.loadBalancerSourceRanges?.isEmpty == false
+        let address = entry.object.hasCloudFinalizer && !isRestricted ? entry.address : nil
+        guard companion.spec?.externalIPs ?? [] != address.map({ ["\($0)"] }) ?? [] else { return }
+        changes.append(
+            Change(
+                subject: entry.object.reference(),
+                action: .setExternalIP(name: companion.metadata.name, address: address)))
     }
 
     /// Returns the address that the Service requests, if it does not have it yet and can get it.

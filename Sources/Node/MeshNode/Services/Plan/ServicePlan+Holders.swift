@@ -14,7 +14,7 @@ extension ServicePlan {
 
         let object: ServiceObject
         let holder: Holder
-        /// The address in the holder's status, if the Service may keep it.
+        /// The address that the Service has had so far, if it may keep it.
         var address: IPAddress?
 
         var holdingObject: ServiceObject? {
@@ -28,9 +28,6 @@ extension ServicePlan {
         /// Whether the Service's status has the addresses of another load balancer.
         var hasOtherStatus: Bool { object.meshAddress == nil && !object.ingress.isEmpty }
     }
-
-    /// K3s' ServiceLB and cloud providers add it long before they write a status.
-    private static let cloudFinalizer: String = "service.kubernetes.io/load-balancer-cleanup"
 
     /// Decides for each Service whether the mesh writes its status or needs a companion.
     mutating func selectHolders(
@@ -90,7 +87,7 @@ extension ServicePlan {
         // MetalLB without a pool leaves no mark, but clears every status.
         let wasCleared = claim != nil && claim != object.metadata.resourceVersion
         return wasCleared || object.spec?.loadBalancerClass != nil || !object.ingress.isEmpty
-            || object.metadata.finalizers?.contains(Self.cloudFinalizer) == true
+            || object.hasCloudFinalizer
     }
 
     private mutating func companion(

@@ -22,7 +22,9 @@ extension ServicePlan {
             let others = entry.hasOtherStatus ? Self.addresses(among: object.locations) : []
             var service: MeshService
             var remark = ""
-            if let address = entry.address, let holder = entry.holdingObject {
+            if let address = entry.address {
+                // A deleted companion is about to be created again.
+                let holder = entry.holdingObject ?? object
                 service = MeshService(.balanced, object.reference(), at: [address])
                 service.machines = (machines[holder.key] ?? []).sorted().prefix(Self.machineLimit)
                     .map(\.bytes.prefix64)
@@ -43,6 +45,16 @@ extension ServicePlan {
                 MeshService.Port(
                     name: $0.name ?? "", isUDP: $0.protocol == "UDP", number: $0.port,
                     nodePort: $0.nodePort ?? 0)
+            }
+            if service.ports.contains(where: { $0.number == 53 }),
+                others.contains(where: environment.reserved.contains)
+            {
+                outcomes.append(
+                    ServiceOutcome(
+                        object.reference(), .dnsPortTaken,
+                        "ServiceLB has taken port 53 of the machines for it, so pods and guests "
+                            + "cannot reach the mesh's DNS server",
+                        fix: "create it again with `loadBalancerClass: \(Self.loadBalancerClass)`"))
             }
             let names = (object.metadata.annotations?[Self.nameAnnotation] ?? "").lowercased()
                 .split { $0 == "," || $0.isWhitespace }.map { aliasInZone($0) ?? String($0) }
@@ -108,7 +120,8 @@ extension ServicePlan {
                 ServiceOutcome(
                     source.object, .waiting, "its hosts do not resolve, because \(cause)",
                     fix:
-                        "let its controller publish the address of a LoadBalancer Service; if that "
+                        "check its class or parentRefs, and that its controller publishes the "
+                        + "address of a LoadBalancer Service; if that "
                         + "Service stays pending, give it `loadBalancerClass: \(Self.loadBalancerClass)`"
                 ))
             return

@@ -20,6 +20,8 @@ package struct ServicePlan: Sendable {
         package var range: IPPrefix
         /// The addresses of machines and guests.
         package var reserved: Set<IPAddress> = []
+        /// The mesh address that each Service is published at, by `NAMESPACE/NAME`.
+        package var published: [String: IPAddress] = [:]
         /// The names in the zone that no object can have.
         package var reservedNames: Set<String> = []
         /// By Node name.
@@ -51,6 +53,8 @@ package struct ServicePlan: Sendable {
             case assign(name: String, version: String, address: IPAddress, hostname: String)
             /// Removes the mesh's address from a status.
             case release(name: String, version: String)
+            /// Sets a companion's `externalIPs`. It works without them, so a rejection is no fault.
+            case setExternalIP(name: String, address: IPAddress?)
             case apply(CompanionService)
             case deleteCompanion(name: String, version: String)
         }
@@ -99,6 +103,7 @@ package struct ServicePlan: Sendable {
         var entries = selectHolders(
             for: Array(exposed.prefix(Self.limit)), among: objects.services, claims: claims)
         assignAddresses(to: &entries)
+        for entry in entries { updateExternalIP(of: entry) }
         publish(entries, machines: readyMachines(in: objects.slices))
         for source in hosts.prefix(hostLimit) { publish(source, through: entries) }
         let network = [clusterIPs(of: objects.services)].compactMap { $0 }

@@ -28,7 +28,8 @@ package struct ServiceWrites: Sendable {
     /// The plan's outcomes, and the changes that were rejected.
     package var outcomes: [ServiceOutcome] {
         planned
-            + changes.compactMap { change in
+            + changes.compactMap { change -> ServiceOutcome? in
+                if case .setExternalIP = change.action { return nil }
                 guard case .rejected(let message) = attempts[change]?.response else { return nil }
                 return ServiceOutcome(
                     change.subject, .notServed,
