@@ -152,7 +152,7 @@ actor ServiceController: Service {
         }
     }
 
-    /// Sends the next batch of changes and Events, and returns whether there was any.
+    /// Sends the next batch of changes, or else of Events, and returns whether there was any.
     private func write(_ watcher: KubernetesWatcher) async throws -> Bool {
         let changes = writes.dueChanges(at: SystemClock.boot())
         if changes.contains(where: \.isTentative) { try await Task.sleep(for: Self.claimDelay) }
@@ -164,11 +164,12 @@ actor ServiceController: Service {
             guard response == .accepted, case .deleteCompanion = change.action else { continue }
             logger.info("deleted the companion \(change.subject.label), which is not needed")
         }
+        guard changes.isEmpty else { return true }
         let events = writes.takeEvents(at: SystemClock.boot())
         for outcome in events {
             try await runBlocking { () throws(HostFailure) in try watcher.report(outcome) }
         }
-        return !changes.isEmpty || !events.isEmpty
+        return !events.isEmpty
     }
 }
 
