@@ -63,8 +63,14 @@ def other_balancers(cluster, laptop):
             time.sleep(2)
             return service(cluster, name + "-mesh")
         wait("the mesh leaves the status alone", yields)
+        # Each server may write the status once before it sees the companion, and then removes it.
+        time.sleep(6)
+        version = service(cluster, name)["metadata"]["resourceVersion"]
         wait(name + " responds through its companion", lambda each=name: fetch(laptop, name_of(each)))
-        status = service(cluster, name)["status"]["loadBalancer"].get("ingress", [])
+        time.sleep(6)
+        found = service(cluster, name)
+        require(found["metadata"]["resourceVersion"] == version, "the mesh keeps writing the status")
+        status = found["status"]["loadBalancer"].get("ingress", [])
         require([each["ip"] for each in status] == [each["ip"] for each in ingress or []], "the status is %s" % status)
     expose(cluster, "later", "Local")
     wait("a later Service gets an address", lambda: service(cluster, "later")["status"]["loadBalancer"].get("ingress"))
