@@ -40,9 +40,9 @@ package struct RevokeMembership: NodeOperation, Codable {
                     + "directory")
         case .ownerFull:
             APIError(
-                .unavailable, "the mesh has reached its revocation limit",
-                fix: "create a new mesh with `edgevpn-swift token new`, and copy its token to "
-                    + "the machines that you keep")
+                .unavailable, "the ledger has reached its revocation limit",
+                fix: "specify only machines, or use `edgevpn-swift revoke` or `edgevpn-swift token "
+                    + "close`; these commands use the admin log")
         case .ledgerFull, .rate:
             APIError(
                 .unavailable, "the ledger cannot accept more revocations",

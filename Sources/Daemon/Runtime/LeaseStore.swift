@@ -50,7 +50,7 @@ package final class LeaseStore {
         return problem == nil
     }
 
-    func reopen() {
+    package func reopen() {
         guard problem != nil,
             let reopened = try? RegisterFile(
                 name: register.name, kind: Self.kind, mayCreate: false, in: directory),

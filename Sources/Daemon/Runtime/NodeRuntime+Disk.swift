@@ -7,12 +7,19 @@ import Storage
 /// Handles a disk that is full, read-only or stalled. The node keeps running, because operators need
 /// its tunnels to log in.
 extension NodeRuntime {
-    /// How long the control thread waits for one file operation. Peers declare a node dead after 7 s.
+    /// How long one file operation may take. The control thread waits that long for a vote, and peers declare a node dead after 7 s.
     static let diskLimit: Duration = .seconds(3)
+
+    private var diskProblem: StorageError? { store.leases.problem ?? writer.status.problem }
+
+    /// The writer's thread encodes the entries only if it has to rewrite the file.
+    var ledgerSnapshot: StateWriter.Ledger {
+        { [ledger = node.records.ledger] in Array(ledger.encodedEntries) }
+    }
 
     var diskProblems: [Diagnostic] {
         var problems =
-            store.problem.map {
+            diskProblem.map {
                 [
                     Diagnostic(
                         .stateNotSaved, .problem, "cannot save the node's state: \($0)", fix: $0.fix
@@ -29,16 +36,31 @@ extension NodeRuntime {
         return problems
     }
 
-    /// Stops or resumes voting on leases.
-    func reloadLeasesIfNeeded() {
-        guard areLeasesWritable != (store.leases.problem == nil) else { return }
-        areLeasesWritable.toggle()
-        step(.leasesReloaded(store.leases.saved))
+    /// Reports to the log and to the node what the disk has saved.
+    func noteDiskStatus() {
+        logDiskStatus()
+        if areLeasesWritable != (store.leases.problem == nil) {
+            areLeasesWritable.toggle()
+            step(.leasesReloaded(store.leases.saved))
+        }
+        guard node.peek({ $0.hasUnsavedAdminLog }) else { return }
+        let status = writer.status
+        if status.isAdminLogSaved {
+            step(.adminLogSaved)
+        } else if status.problem == nil, !isWatchingAdminLog {
+            isWatchingAdminLog = true
+            Task {
+                _ = await waitForWriter()
+                isWatchingAdminLog = false
+                noteDiskStatus()
+                publish()
+            }
+        }
     }
 
     /// Logs when writes start to fail, and when they recover.
     func logDiskStatus() {
-        let problem = store.problem
+        let problem = diskProblem
         // The root helper has exited, which stops the node with its own message.
         if case .system(let error)? = problem, error.code == EPIPE { return }
         guard hasLoggedDiskFull != (problem != nil) else { return }
@@ -54,17 +76,26 @@ extension NodeRuntime {
         }
     }
 
-    /// Retries the pending writes.
+    func retryWrites() {
+        store.leases.reopen()
+        writer.retry(ledgerSnapshot)
+        noteDiskStatus()
+    }
+
+    /// Retries the writes that have failed, and waits for all others.
     ///
     /// - Returns: the error if the ledger or the admin log is still unsaved. User writes are then
     ///   not durable.
-    @discardableResult
-    package func savePending() -> StorageError? {
-        guard store.problem != nil else { return nil }
-        store.writePending(ledger: node.records.ledger.encodedEntries)
-        logDiskStatus()
-        reloadLeasesIfNeeded()
-        return store.hasUnsavedLedger ? store.problem : store.adminLog.problem
+    package func savePending() async -> StorageError? {
+        if diskProblem != nil {
+            retryWrites()
+            publish()
+        }
+        return await waitForWriter().userProblem
+    }
+
+    private func waitForWriter() async -> StateWriter.Status {
+        await withCheckedContinuation { done in writer.notify { done.resume(returning: $0) } }
     }
 }
 

@@ -14,9 +14,8 @@ extension NodeRuntime {
         startup = nil
         // A clone of an earlier release does not report its hostname.
         let hostname = clone.hostname.isEmpty ? node.configuration.hostname : clone.hostname
+        writer.write(.peerCache(PeerCache.adding(clone.address, to: store.restored.peerCache)))
         do throws(StorageError) {
-            try store.write(
-                .peerCache(PeerCache.adding(clone.address, to: store.restored.peerCache)))
             try CopiedState.mark(cloneHostname: hostname, in: store.directory)
             concessions.continuation.yield(nil)
         } catch {

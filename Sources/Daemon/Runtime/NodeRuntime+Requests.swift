@@ -8,7 +8,7 @@ extension NodeRuntime {
     /// Runs a request against the node and executes the resulting actions, even if the request
     /// throws: the node may have cast a vote that must be persisted.
     ///
-    /// Changes are durable on return, unless ``savePending()`` reports an error.
+    /// Changes are durable once ``savePending()`` has returned without an error.
     package func perform<Answer: Sendable, Refusal: Error>(
         _ request: @Sendable (inout Node) throws(Refusal) -> Answer
     ) throws(Refusal) -> Answer {

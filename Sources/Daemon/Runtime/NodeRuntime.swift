@@ -37,6 +37,7 @@ package actor NodeRuntime {
     nonisolated let lookups: (peers: PeriodicLookup, dht: PeriodicLookup) = (.init(), .init())
     let sockets: [UDPSocket]
     let store: NodeStore
+    let writer: StateWriter
     private let dataPlane: PacketPlane
     let interface: PersistentDevice?
     var multicast: MulticastService?
@@ -91,6 +92,8 @@ package actor NodeRuntime {
     var unresolvedPeers: [String] = []
     /// Whether a failed write has been logged and has not recovered yet.
     var hasLoggedDiskFull = false
+    /// Whether the writer will report when the admin log is saved.
+    var isWatchingAdminLog: Bool = false
     /// What the node has been told about its lease register.
     package internal(set) var areLeasesWritable: Bool = true
     nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
@@ -108,6 +111,7 @@ package actor NodeRuntime {
         thread = parts.thread
         node = parts.node
         store = parts.store
+        writer = StateWriter(parts.store, node: configuration.identity.node)
         dataPlane = parts.plane
         interface = parts.interface
         currentOptions = Mutex(parts.options)
@@ -181,7 +185,7 @@ package actor NodeRuntime {
         // A change of options needs this thread to finish.
         let mayStop = waitingChanges == nil
         if mayStop, hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
-            store.flush(ledger: node.records.ledger.encodedEntries)
+            writer.finish(ledgerSnapshot, within: Self.diskLimit * 2)
             resumeAllWaiters()
             return nil
         }
@@ -195,12 +199,11 @@ package actor NodeRuntime {
 
     private func runPeriodicTasks() {
         let now = SystemClock.boot()
-        if store.disk.takeResumption() { savePending() }
+        if store.disk.takeResumption() { retryWrites() }
         guard nextReseed <= now else { return }
         nextReseed = now + .seconds(60)
         node.stir(SystemRandom.bytes32())
-        store.catchUp(at: now, ledger: node.records.ledger.encodedEntries)
-        savePending()
+        retryWrites()
         if network?.changesWithoutNotification == true { refreshNetwork(isNew: false) }
     }
 
@@ -325,8 +328,7 @@ package actor NodeRuntime {
                 }
             }
         }
-        logDiskStatus()
-        reloadLeasesIfNeeded()
+        noteDiskStatus()
     }
 
     private func transmit(_ action: NodeAction) {
@@ -347,7 +349,7 @@ package actor NodeRuntime {
     /// it could forget.
     private func persist(_ record: DurableRecord) {
         do throws(StorageError) {
-            try store.write(record)
+            try store.write(record, others: writer.write)
         } catch {
             logger.critical("\(error); \(error.fix)")
             hasFailed = "\(error)"
@@ -356,9 +358,7 @@ package actor NodeRuntime {
 
     private func saveEntries() {
         guard !unsavedEntries.isEmpty else { return }
-        store.store(
-            unsavedEntries, on: node.configuration.identity.node, at: SystemClock.boot(),
-            ledger: node.records.ledger.encodedEntries)
+        writer.write(entries: unsavedEntries, of: ledgerSnapshot)
         unsavedEntries = []
         logDiskStatus()
     }

@@ -13,7 +13,7 @@ import WireGuard
 ///
 /// Votes are overwritten in place and need no free space. While the disk is full, read-only or
 /// stalled, everything else stays in memory until ``writePending(ledger:)`` succeeds; peers resend
-/// it if it is lost.
+/// it if it is lost. In a running node, the control thread writes the votes, and ``StateWriter`` the rest.
 package final class NodeStore {
     package let directory: StateDirectory
     private let founding: RegisterFile
@@ -132,25 +132,36 @@ package final class NodeStore {
         return try LedgerFile.open(name: "ledger", kind: ledgerKind, in: directory)
     }
 
-    /// Persists a record, or queues it if the disk fails.
+    /// Persists a vote, and passes any other record to `save`.
     ///
     /// - Throws: if a bootstrap vote cannot be written. The node must not act on that vote. For a
     ///   lease vote, check ``LeaseStore/problem``.
-    package func write(_ record: DurableRecord) throws(StorageError) {
+    package func write(_ record: DurableRecord, others save: (DurableRecord) -> Void)
+        throws(StorageError)
+    {
         switch record {
-        case .founding(let bytes):
-            if savesVotes { try founding.store(bytes) }
-        case .leases(let bytes):
-            if savesVotes { leases.write(bytes) }
-        case .leaseVoters(let bytes):
-            if leases.accept(voters: bytes) { replace(leases.votersFile, with: bytes) }
+        case .founding(let bytes): if savesVotes { try founding.store(bytes) }
+        case .leases(let bytes): if savesVotes { leases.write(bytes) }
+        case .leaseVoters(let bytes): if leases.accept(voters: bytes) { save(record) }
+        default: save(record)
+        }
+    }
+
+    /// Persists a record that is not a vote, or queues it if the disk fails.
+    package func save(_ record: DurableRecord) {
+        switch record {
+        case .founding, .leases: preconditionFailure("write(_:others:) keeps the votes")
+        case .leaseVoters(let bytes): replace(leases.votersFile, with: bytes)
         case .certificate(let bytes): replace(membership, with: bytes)
         case .ledgerEntry(let bytes): append([bytes])
         case .ledgerShrank:
             // The next compaction removes the dropped entries. A restart before that drops them
             // again.
             break
-        case .adminLog(let bytes, let isAppended): adminLog.write(bytes, isAppended: isAppended)
+        case .adminLog(let bytes, let isAppended):
+            adminLog.write(bytes, isAppended: isAppended)
+            // A checkpoint may have freed most of the heap.
+            if !isAppended { Heap.trim() }
         case .discoverySecret(let secret): adminLog.write(secret)
         case .firstContacts(let bytes): replace(firstContacts, with: bytes)
         case .timestamp(let stamp): replace(timestamp, with: stamp.bytes)
@@ -238,17 +249,15 @@ package final class NodeStore {
         }
     }
 
-    /// The error that blocks pending writes; `nil` if everything is saved.
+    /// The error that blocks pending writes; `nil` if everything but the votes is saved.
     package var problem: StorageError? {
-        leases.problem ?? adminLog.problem
-            ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
+        adminLog.problem ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
     }
 
     /// Retries the pending writes.
     ///
     /// - Parameter entries: all entries that the ledger file must contain.
     package func writePending(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
-        leases.reopen()
         adminLog.flush()
         for (file, bytes) in waiting.values { replace(file, with: bytes) }
         if hasUnsavedLedger { compactLedger(entries()) }

@@ -21,6 +21,8 @@ extension Node {
     package var publishesUnderToken: Bool { reachability.secrets.publishesUnderToken }
 
     package var adminLog: AdminLogInstance { trust.log }
+    /// Whether the node is waiting for ``NodeInput/adminLogSaved``.
+    package var hasUnsavedAdminLog: Bool { !trust.isLogSaved }
     /// This node's status according to its own log, which may lack the entries that exclude it.
     package var ownStatus: MembershipStatus { trust.rules.ownStatus }
     package func isRevoked(_ node: NodeID) -> Bool {

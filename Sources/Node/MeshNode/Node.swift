@@ -125,6 +125,7 @@ package struct Node {
         case .leasesReloaded(let saved):
             membership.dropWaitingFrames()
             cluster.reloadLeases(saved, configuration, &context)
+        case .adminLogSaved: trust.isLogSaved = true
         case .defaultRouteChanged:
             membership.defaultRouteChanged()
             reachability.defaultRouteChanged(&context)

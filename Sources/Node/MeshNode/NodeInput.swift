@@ -54,6 +54,8 @@ package enum NodeInput: Sendable {
     /// A lease vote could not be written, or votes can be written again. After such a failure, the
     /// interpreter must drop the step's remaining datagrams, and pass this as the next input.
     case leasesReloaded(SavedLeases)
+    /// Every write of the admin log and of the discovery secret so far is durable.
+    case adminLogSaved
     /// A request from the API.
     case command(NodeCommand)
     /// The deadline passed.
@@ -123,7 +125,8 @@ package enum NodeAction: Sendable {
     /// A command for the port mapping client.
     case gateway(PortMappingAction)
     case sendMulticast([UInt8], to: DiscoveryDestination)
-    /// Must be durable before any later action of the same list is carried out.
+    /// A vote must be durable before any later action of the same list is carried out. Other records
+    /// should be, but a failing disk may save them later or never.
     case persist(DurableRecord)
     /// The forwarding snapshot changed: publish ``Node/forwarding`` after this step.
     case forwardingChanged

@@ -7,6 +7,11 @@ import MeshNode
 
 /// The persistent state of one machine.
 struct SimulatedDisk {
+    /// The files that a node rebuilds, or fetches from members, if they are damaged.
+    enum ReplaceableFile: Int, CaseIterable {
+        case peers, dht, contacts, timestamp, voters, ledger, discoverySecret
+    }
+
     var identitySeed: UInt64
     /// The certificate that the node issued to itself when it became a voter.
     var certificate: MembershipCertificate?
@@ -18,8 +23,10 @@ struct SimulatedDisk {
     var discoverySecret: SecretBytes?
     var datastore = LocalDatastore.none
 
-    /// Whether lease votes cannot be written.
+    /// Whether writes fail. A node waits for a bootstrap vote, so that one is written.
     var isFailing: Bool = false
+    /// What the running node writes once the disk works again.
+    var unsaved: [DurableRecord] = []
 
     var savedLeases: SavedLeases {
         SavedLeases(record: state.leases, voters: state.leaseVoters, isWritable: !isFailing)
@@ -40,6 +47,7 @@ struct SimulatedDisk {
         switch record {
         case .founding(let bytes): state.founding = bytes
         case .leases where isFailing, .leaseVoters where isFailing: break
+        case _ where isFailing: unsaved.append(record)
         case .leases(let bytes): state.leases = bytes
         case .leaseVoters(let bytes): state.leaseVoters = bytes
         case .certificate(let bytes):
@@ -58,6 +66,24 @@ struct SimulatedDisk {
         case .timestamp(let stamp): state.timestamp = stamp
         case .peerCache(let bytes): state.peerCache = bytes
         case .dhtContacts(let bytes): state.dhtContacts = bytes
+        }
+    }
+
+    mutating func repair() {
+        isFailing = false
+        for record in unsaved { write(record, of: nil) }
+        unsaved = []
+    }
+
+    mutating func lose(_ file: ReplaceableFile) {
+        switch file {
+        case .peers: state.peerCache = nil
+        case .dht: state.dhtContacts = nil
+        case .contacts: state.firstContacts = nil
+        case .timestamp: state.timestamp = nil
+        case .voters: state.leaseVoters = nil
+        case .ledger: (state.ledgerEntries, rewrittenCount) = ([], 0)
+        case .discoverySecret: discoverySecret = nil
         }
     }
 

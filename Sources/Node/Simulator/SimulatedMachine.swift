@@ -143,6 +143,7 @@ final class SimulatedMachine {
         configuration.outsideNetworks = outsideNetworks
         configuration.hasClusterData = disk.datastore != .none
         configuration.identityOrigin = identityOrigin
+        configuration.isDurable = !disk.isFailing
         if token.soleFounder == identity.node {
             configuration.wantedServers = NetworkToken.defaultServerCount
         }
@@ -166,6 +167,7 @@ final class SimulatedMachine {
         routes = [:]
         wakeAt = nil
         hasStoppedVoting = false
+        disk.unsaved = []
         inbox = SimulatedInbox()
         actionsUntilCrash = nil
         extraSockets = SimulatedExtraSockets()

@@ -292,10 +292,24 @@ package final class Simulation {
         }
         if forwardingChanged { machine.snapshots += 1 }
         if hasLostVote { reloadLeases(of: machine) }
+        reportSavedLog(of: machine)
         return true
     }
 
-    func reloadLeases(of machine: SimulatedMachine) {
+    func repairDisk(of machine: SimulatedMachine) {
+        machine.disk.repair()
+        if machine.hasStoppedVoting { reloadLeases(of: machine) }
+        reportSavedLog(of: machine)
+    }
+
+    private func reportSavedLog(of machine: SimulatedMachine) {
+        guard !machine.disk.isFailing, machine.withNode({ $0.hasUnsavedAdminLog }) == true else {
+            return
+        }
+        step(machine, .adminLogSaved)
+    }
+
+    private func reloadLeases(of machine: SimulatedMachine) {
         machine.hasStoppedVoting = machine.disk.isFailing
         tell("\(machine.name) \(machine.hasStoppedVoting ? "stops" : "resumes") voting on leases")
         step(machine, .leasesReloaded(machine.disk.savedLeases))

@@ -73,7 +73,9 @@ struct AnycastTable: BitwiseCopyable {
         var tagged: [StaticPublicKey: Machine] = [:]
         for (peer, slot) in zip(snapshot.peers, slots) {
             let routed = peer.prefixes.filter(prefixes.contains)
-            if !routed.isEmpty || !peer.standbyPrefixes.isEmpty { memory.assignTag(to: peer.key) }
+            if !routed.isEmpty || !peer.standbyPrefixes.isEmpty {
+                memory.assignTag(to: peer.key, among: snapshot.peers.lazy.map(\.key))
+            }
             guard let tag = memory.tag(of: peer.key) else { continue }
             let machine = Machine(tag: tag, slot: slot.index)
             tagged[peer.key] = machine

@@ -57,16 +57,23 @@ final class PinnedFlowMemory: @unchecked Sendable {
     /// Returns `nil` for a peer that has never had flows.
     func tag(of peer: StaticPublicKey) -> UInt16? { tags[Self.word(of: peer)] }
 
-    /// Tags are never reused, so a record cannot refer to the wrong machine. Once they are used up,
-    /// flows to further machines are not pinned, and the next process starts with an empty table.
-    func assignTag(to peer: StaticPublicKey) {
+    /// Once all tags are in use, takes that of a machine that is not among `peers`, and drops its flows.
+    func assignTag(to peer: StaticPublicKey, among peers: some Sequence<StaticPublicKey>) {
         guard tag(of: peer) == nil else { return }
-        guard nextTag < PinnedFlowTable.tagCount else {
-            return memory.storeBytes(of: 0, as: UInt64.self)
+        var index = nextTag
+        if index < PinnedFlowTable.tagCount {
+            nextTag += 1
+        } else {
+            let present = Set(peers.map(Self.word))
+            guard let unused = (1..<index).first(where: { !present.contains(keys[$0]) }) else {
+                return
+            }
+            index = unused
+            table.removeFlows(ofTag: UInt16(truncatingIfNeeded: index))
+            tags[keys[index]] = nil
         }
-        keys[nextTag] = Self.word(of: peer)
-        tags[keys[nextTag]] = UInt16(truncatingIfNeeded: nextTag)
-        nextTag += 1
+        keys[index] = Self.word(of: peer)
+        tags[keys[index]] = UInt16(truncatingIfNeeded: index)
     }
 
     private static func word(of peer: StaticPublicKey) -> UInt64 { max(peer.bytes.prefix64, 1) }

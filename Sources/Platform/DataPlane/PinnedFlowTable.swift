@@ -59,6 +59,14 @@ package struct PinnedFlowTable: BitwiseCopyable {
         store(flow, tag: tag, state, at: now)
     }
 
+    func removeFlows(ofTag tag: UInt16) {
+        for index in 0..<Self.capacity {
+            let word = records[index].load(ordering: .relaxed)
+            guard decode(word, at: 0).tag == tag else { continue }
+            _ = records[index].compareExchange(expected: word, desired: 0, ordering: .relaxed)
+        }
+    }
+
     /// A full bucket evicts the record that is closest to its end. New flows therefore displace
     /// each other, and an established connection only if the bucket has nothing else.
     @inline(never)

@@ -2,12 +2,12 @@ import Glibc
 
 /// Lets one thread wait for another, for a time that a change of the system clock does not affect.
 /// The timeouts of Dispatch's semaphores use the system clock on Linux.
-final class Completion: @unchecked Sendable {
+package final class Completion: @unchecked Sendable {
     private let mutex: UnsafeMutablePointer<pthread_mutex_t> = .allocate(capacity: 1)
     private let condition: UnsafeMutablePointer<pthread_cond_t> = .allocate(capacity: 1)
     private var isDone: Bool = false
 
-    init() {
+    package init() {
         var attributes = pthread_condattr_t()
         pthread_condattr_init(&attributes)
         pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
@@ -23,14 +23,14 @@ final class Completion: @unchecked Sendable {
         mutex.deallocate()
     }
 
-    func signal() {
+    package func signal() {
         pthread_mutex_lock(mutex)
         isDone = true
         pthread_cond_signal(condition)
         pthread_mutex_unlock(mutex)
     }
 
-    func wait(atMost limit: Duration) {
+    package func wait(atMost limit: Duration) {
         var now = timespec()
         clock_gettime(CLOCK_MONOTONIC, &now)
         let total = (limit + .seconds(now.tv_sec) + .nanoseconds(now.tv_nsec)).components

@@ -27,7 +27,7 @@ package struct AccessGrant: Hashable, Sendable {
     package let access: UInt8
 }
 
-// The kinds of protocol release 7. Earlier releases store them without reading them, so a body that
+// The kinds since protocol release 7. Earlier releases store them without reading them, so a body that
 // does not decode must count as an unknown kind and not as an error.
 extension AdminBody {
     init(extensionKind kind: UInt8, decoding content: [UInt8]) throws(DecodingFailure) {
@@ -54,6 +54,7 @@ extension AdminBody {
             self = .grant(
                 try reader.readNodeID(),
                 AccessGrant(version: try reader.readUInt64(), access: try reader.readByte()))
+        case 16: self = .checkpoint(try Checkpoint(from: &reader))
         default: throw .field("kind")
         }
         guard encoded == content else { throw .field("encoding") }

@@ -29,6 +29,7 @@ package enum AdminBody: Hashable, Sendable {
     /// The keys to which the names in a policy file resolved. `policy` is its entry's hash.
     case names(policy: Bytes32, [String: Bytes32])
     case grant(NodeID, AccessGrant)
+    case checkpoint(Checkpoint)
     /// A kind from a later release. It is stored and replicated like any admin's entry.
     case unknown(kind: UInt8, content: [UInt8])
 }
@@ -198,12 +199,16 @@ extension AdminBody {
         case .assign: 13
         case .names: 14
         case .grant: 15
+        case .checkpoint: 16
         case .unknown(let kind, _): kind
         }
     }
 
     /// Whether only the owner's own signature validates the entry.
     var isOwnerOnly: Bool { (1...3).contains(kind) }
+
+    /// Whether the entry can make other admins' entries invalid.
+    package var voidsEntries: Bool { kind == 2 || kind == 3 }
 
     var encoded: [UInt8] {
         var writer = ByteWriter()
@@ -263,6 +268,8 @@ extension AdminBody {
                 writer.write(shortText: name, limit: 255)
                 writer.write(key)
             }
+        case .checkpoint(let checkpoint):
+            checkpoint.encode(into: &writer)
         case .unknown(_, let content):
             writer.write(raw: content)
         }

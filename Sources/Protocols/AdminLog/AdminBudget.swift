@@ -10,10 +10,10 @@ package struct AdminBudget {
         /// The part that may not use the reserve.
         var ordinary = 0
 
-        func adding(_ entry: AdminEntry) -> Account {
-            Account(
-                total: total + entry.charge,
-                ordinary: ordinary + (entry.body.mayUseReserve ? 0 : entry.charge))
+        func adding(_ entry: AdminEntry, _ authority: Authority) -> Account {
+            let charge = authority.retirements.charge(of: entry)
+            return Account(
+                total: total + charge, ordinary: ordinary + (entry.body.mayUseReserve ? 0 : charge))
         }
 
         func fits(_ limit: Int) -> Bool {
@@ -32,9 +32,14 @@ package struct AdminBudget {
 
     init(authority: Authority) { self.authority = authority }
 
-    package init(_ state: AdminState) {
-        authority = Authority(Array(state.entries.values), owner: state.owner)
-        for entry in state.history where authority.validates(entry) { charge(entry) }
+    /// - Parameter checkpoint: one that is about to be submitted.
+    package init(_ state: AdminState, after checkpoint: AdminEntry? = nil) {
+        let entries =
+            state.entries.values.filter { $0.join == nil }.sorted {
+                ($0.date, $0.hash) < ($1.date, $1.hash)
+            } + [checkpoint].compactMap(\.self)
+        authority = Authority(entries, owner: state.owner)
+        for entry in entries where authority.validates(entry) { charge(entry) }
     }
 
     /// The used part of the log. Like ``quotaPercent(of:)``, it exceeds 100 in the reserve.
@@ -50,21 +55,25 @@ package struct AdminBudget {
 
     /// Why a node would not store `entry` in addition to the counted ones.
     package func problem(_ entry: AdminEntry) -> AdminRejection? {
-        let own = admins[entry.signer, default: Account()].adding(entry)
+        let own = admins[entry.signer, default: Account()].adding(entry, authority)
         if !authority.vouches(for: entry), !own.fits(AdminLimits.quota) { return .quotaExceeded }
-        return fitsOwnerReserve(entry) || log.adding(entry).fits(AdminLimits.logSize)
+        return fitsOwnerReserve(entry) || log.adding(entry, authority).fits(AdminLimits.logSize)
             ? nil : .logFull
     }
 
     package mutating func charge(_ entry: AdminEntry) {
-        if fitsOwnerReserve(entry) { ownerReserve += entry.charge } else { log = log.adding(entry) }
+        if fitsOwnerReserve(entry) {
+            ownerReserve += authority.retirements.charge(of: entry)
+        } else {
+            log = log.adding(entry, authority)
+        }
         guard !authority.vouches(for: entry) else { return }
-        admins[entry.signer] = admins[entry.signer, default: Account()].adding(entry)
+        admins[entry.signer] = admins[entry.signer, default: Account()].adding(entry, authority)
     }
 
     private func fitsOwnerReserve(_ entry: AdminEntry) -> Bool {
         entry.signer == authority.owner && entry.body.mayUseReserve
-            && ownerReserve + entry.charge <= AdminLimits.reserve
+            && ownerReserve + authority.retirements.charge(of: entry) <= AdminLimits.reserve
     }
 }
 
@@ -73,7 +82,7 @@ extension AdminBody {
         switch self {
         case .revoke, .dismiss, .rotate, .expose, .acknowledge: true
         case .appoint, .transfer, .invite, .admit, .policy, .join, .forget, .assign, .names, .grant,
-            .unknown:
+            .checkpoint, .unknown:
             false
         }
     }

@@ -99,11 +99,8 @@ package struct AdminEntry: Hashable, Sendable {
         if case .join(let use) = body { use } else { nil }
     }
 
-    /// What the entry costs of a quota. An invitation pays for its joins in advance.
-    var charge: Int {
-        let own = max(bytes.count, AdminLimits.minimumCharge)
-        guard case .invite(let terms) = body else { return own }
-        return own + terms.uses * AdminLimits.minimumCharge
+    package var checkpoint: Checkpoint? {
+        if case .checkpoint(let checkpoint) = body { checkpoint } else { nil }
     }
 }
 

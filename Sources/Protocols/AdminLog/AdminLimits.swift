@@ -18,6 +18,10 @@ package enum AdminLimits {
     package static let groups = 16
     /// The transfers that a node follows by itself. The `owner` setting works beyond it.
     package static let transfers = 64
+    /// An admin command adds a checkpoint that frees this much: half a second at 256 kbit/s.
+    package static let checkpointSavings = 16_384
+    /// `doctor` advises a checkpoint that frees this much: about a thousand joins.
+    package static let overdueSavings = 262_144
     /// More alarms than an operator reads.
     package static let alarms = 64
 

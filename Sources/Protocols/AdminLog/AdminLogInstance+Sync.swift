@@ -183,7 +183,12 @@ extension AdminLogInstance {
         else { return }
         pull.advance(at: now) { replica.stored[$0] != nil }
         let isComplete = pull.requested.isEmpty
-        let entries = isComplete || pull.entryBytes >= Self.batchSize ? pull.takeEntries() : []
+        var entries = isComplete || pull.entryBytes >= Self.batchSize ? pull.takeEntries() : []
+        // Voiding a policy can bring back one that this node has discarded. The full pull that
+        // follows applies both together.
+        if !pull.isFull, state.hasCheckpoint, entries.contains(where: \.body.voidsEntries) {
+            entries = []
+        }
         if !isComplete {
             peers[peer]?.pull = pull
             for request in pull.requests { send(request, to: peer, into: &actions) }

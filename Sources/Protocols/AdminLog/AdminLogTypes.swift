@@ -70,6 +70,7 @@ package enum AdminRejection: Hashable, Sendable, CustomStringConvertible {
     case sponsorRevoked
     case invitationClosed
     case useTaken
+    case retired
 
     package var description: String {
         switch self {
@@ -93,6 +94,7 @@ package enum AdminRejection: Hashable, Sendable, CustomStringConvertible {
         case .sponsorRevoked: "its sponsor is revoked"
         case .invitationClosed: "its invitation is closed"
         case .useTaken: "another node has this use of the invitation"
+        case .retired: "a checkpoint has discarded it"
         }
     }
 }

@@ -46,6 +46,8 @@ struct AdminReplica: Sendable {
             if entry.join != nil { return 5 }
             // An admitted machine must have its groups from its first packet.
             if case .assign = entry.body { return 2 }
+            // Other entries may fit their quota only with it.
+            if entry.checkpoint != nil { return 2 }
             return entry.body.isOwnerOnly ? 1 : entry.signer == owner ? 3 : 4
         }
         let ranked = state.entries.values.map { (rank: rank($0), entry: $0) }
@@ -114,11 +116,21 @@ struct AdminReplica: Sendable {
         for entry in present where authority.validates(entry) { budget.charge(entry) }
         var accepted: [AdminEntry] = []
         // The owner's decisions come first, so that other entries cannot take their space.
-        for entry in batch.filter(\.body.isOwnerOnly) + batch.filter({ !$0.body.isOwnerOnly }) {
+        let checkpoints = batch.filter { $0.checkpoint != nil }
+        let others = batch.filter { !$0.body.isOwnerOnly && $0.checkpoint == nil }
+        if checkpoints.contains(where: authority.validates) {
+            alarms.removeAll(where: \.isAboutSpace)
+        }
+        for entry in batch.filter(\.body.isOwnerOnly) + checkpoints + others {
             let isExempt = followed.contains(entry.hash) || chain.contains(entry.hash)
             if !isExempt, let problem = authority.problem(with: entry) ?? budget.problem(entry) {
                 result.rejected[entry.hash] = explain(problem, with: entry)
-                continue
+                guard entry.checkpoint != nil, authority.validates(entry) else { continue }
+                // The budget has counted on the space that this checkpoint frees.
+                let dropped = Set(checkpoints.filter { $0.signer == entry.signer })
+                for checkpoint in dropped { result.rejected[checkpoint.hash] = problem }
+                let rest = batch.filter { !dropped.contains($0) }
+                return store(signedByAdmins: rest, followed: followed, &result)
             }
             if authority.validates(entry) { budget.charge(entry) }
             accepted.append(entry)
@@ -181,7 +193,9 @@ struct AdminReplica: Sendable {
         stored = state.entries
         for entry in pastTransfers { stored[entry.hash] = entry }
         for entry in entries {
-            guard let use = entry.join, state.invitations[use.invitation] != nil else { continue }
+            guard let use = entry.join,
+                state.invitations[use.invitation]?.retiredUses.contains(Int(use.number)) == false
+            else { continue }
             stored[entry.hash] = entry
         }
     }
@@ -250,5 +264,15 @@ struct AdminReplica: Sendable {
             pins: Array(pins.dropFirst()), entries: stored.values.sorted { $0.hash < $1.hash })
         actions.append(.rewrite(AdminLogFile.header(configuration) + record))
         canAppend = true
+    }
+}
+
+extension AdminAlarm {
+    /// A checkpoint ends such an alarm. If it has freed too little, the next pull raises it again.
+    fileprivate var isAboutSpace: Bool {
+        switch self {
+        case .quotaExceeded, .logFull: true
+        case .rivalTransfer, .revocationVoided, .closingVoided, .awaitingOwner: false
+        }
     }
 }

@@ -224,6 +224,16 @@ package struct AdminSigner: Sendable {
         try command([.forget(node, through: version)])
     }
 
+    /// Retires this key's history, unless that would free less than `minimumSavings` bytes.
+    package func checkpoint(_ scope: CheckpointScope, minimumSavings: Int = 1)
+        throws(AdminCommandProblem) -> AdminEntry?
+    {
+        guard let proposal = state.proposeCheckpoint(by: key.publicKey, scope, at: now),
+            proposal.savings >= minimumSavings
+        else { return nil }
+        return try command([.checkpoint(proposal.checkpoint)]).entries.first
+    }
+
     package func appoint(_ admin: NodeID) throws(AdminCommandProblem) -> AdminCommand {
         guard key.publicKey == state.owner else { throw .notOwner }
         guard admin != state.owner, !state.dismissed.contains(admin) else {
@@ -275,12 +285,16 @@ package struct AdminSigner: Sendable {
         if let used = admins.union([owner]).intersection(state.dismissed).min() {
             throw .keyNotFresh(used)
         }
-        let kept = state.entries.values.filter { $0.join == nil && !$0.body.isOwnerOnly }
+        // Entries that the transfer does not list need no checkpoint to stay invalid.
+        let kept = state.entries.values.filter {
+            $0.join == nil && $0.checkpoint == nil && !$0.body.isOwnerOnly
+        }
         var transfer = OwnerTransfer(
             previous: state.owner, entries: Set(kept.map(\.hash)).subtracting(omitted),
             objects: objects.union(state.keptObjects ?? []).subtracting(omitted))
         if let previous { transfer = transfer.signed(by: previous, to: owner, meshID: meshID) }
-        let bodies = [AdminBody.transfer(transfer)] + admins.sorted().map { .appoint($0) }
+        var bodies = [AdminBody.transfer(transfer)] + admins.sorted().map { .appoint($0) }
+        if let restated = state.restatedCheckpoint { bodies.append(.checkpoint(restated)) }
         return try command(bodies, secret: secret, newOwner: owner)
     }
 

@@ -90,9 +90,10 @@ extension AdminState {
     }
 
     /// Limits a sponsor that returns after its uses were handed over.
-    private func unspentUses(of invitation: Invitation) -> Int {
-        let spent = parts(ofIssuer: invitation.terms.issuer).reduce(0) { $0 + $1.joins.count }
-        return max(0, invitation.terms.uses - spent)
+    func unspentUses(of invitation: Invitation) -> Int {
+        let parts = parts(ofIssuer: invitation.terms.issuer)
+        let spent = parts.reduce(0) { $0 + $1.joins.count + $1.retiredUses.size }
+        return max(0, (parts.map(\.terms.uses).max() ?? 0) - spent)
     }
 
     private func nextUse(of invitation: Invitation, by sponsor: NodeID) -> (
@@ -108,6 +109,7 @@ extension AdminState {
     private func freeUses(of part: Invitation, by sponsor: NodeID) -> some Collection<UInt16> {
         let isUsable = part.isOpen && !revoked.contains(sponsor)
         return (isUsable ? part.terms.useNumbers(of: sponsor) : 0..<0)
-            .lazy.map { UInt16(clamping: $0) }.filter { part.joins[$0] == nil }
+            .lazy.filter { !part.retiredUses.contains($0) }.map { UInt16(clamping: $0) }
+            .filter { part.joins[$0] == nil }
     }
 }

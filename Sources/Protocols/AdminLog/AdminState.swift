@@ -39,21 +39,23 @@ package struct AdminState: Hashable, Sendable {
     /// The hashes of the `invite` entries of each issuer, ascending.
     private(set) var invitationsByIssuer: [NodeID: [Bytes32]] = [:]
     private(set) var highestRotationVersion: UInt64 = 0
-    private var hashes = SortedHashes()
+    let retirements: Retirements
+    private var hashes = SortedHashes([])
 
     /// Evaluates `candidates`, whose signatures the caller has verified.
     package init(entries candidates: [AdminEntry] = [], owner: NodeID) {
         self.owner = owner
         let authority = Authority(candidates, owner: owner)
+        retirements = authority.retirements
         for entry in candidates where authority.validates(entry) { entries[entry.hash] = entry }
         dismissed = Set(authority.dismissals.keys)
         admins = authority.appointed.subtracting(dismissed)
 
         // In ascending order, the first of two entries with the same version is the winner.
         let valid = entries.values.sorted { $0.hash < $1.hash }
-        var revocations = SortedHashes()
+        hashes = SortedHashes(entries.keys)
+        var revocations = SortedHashes([])
         for entry in valid {
-            hashes.insert(entry.hash)
             switch entry.body {
             case .revoke, .dismiss, .transfer: revocations.insert(entry.hash)
             default: break
@@ -75,7 +77,8 @@ package struct AdminState: Hashable, Sendable {
             keptObjects = keptObjects?.intersection(transfer.objects) ?? transfer.objects
         case .invite(let terms):
             invitations[entry.hash] = Invitation(
-                hash: entry.hash, admin: entry.signer, terms: terms)
+                hash: entry.hash, admin: entry.signer, terms: terms,
+                retiredUses: retirements.uses(of: entry))
             invitationsByIssuer[terms.issuer, default: []].append(entry.hash)
         case .admit(let nodes):
             admitted.formUnion(nodes)
@@ -102,7 +105,7 @@ package struct AdminState: Hashable, Sendable {
         case .grant(let node, let grant):
             if let known = grants[node], known.version >= grant.version { return }
             grants[node] = grant
-        case .appoint, .dismiss, .join, .names, .unknown:
+        case .appoint, .dismiss, .join, .names, .checkpoint, .unknown:
             break
         }
     }
@@ -110,15 +113,16 @@ package struct AdminState: Hashable, Sendable {
     /// Adds the valid joins among `candidates`. A join affects no entry but another join with its
     /// use number, so nothing else is evaluated again.
     mutating func add(joins candidates: [AdminEntry]) {
+        var needsSorting = candidates.count > SortedHashes.insertionLimit
         for entry in candidates {
             guard let use = entry.join, problem(with: use, in: entry) == nil else { continue }
             if let loser = invitations[use.invitation]?.record(use, hash: entry.hash) {
-                entries[loser] = nil
-                hashes.remove(loser)
+                (entries[loser], needsSorting) = (nil, true)
             }
             entries[entry.hash] = entry
-            hashes.insert(entry.hash)
+            if !needsSorting { hashes.insert(entry.hash) }
         }
+        if needsSorting { hashes = SortedHashes(entries.keys) }
         digest = sha256(signedBytes("admin state", owner.bytes.bytes, hashes.bytes))
     }
 
@@ -130,6 +134,7 @@ package struct AdminState: Hashable, Sendable {
         }
         guard !revoked.contains(entry.signer) else { return .sponsorRevoked }
         guard invitation.isOpen else { return .invitationClosed }
+        guard !invitation.retiredUses.contains(Int(use.number)) else { return .retired }
         if let winner = invitation.joins[use.number], winner.hash <= entry.hash { return .useTaken }
         return nil
     }
@@ -158,16 +163,23 @@ package struct Invitation: Hashable, Sendable {
     package let hash: Bytes32
     package let admin: NodeID
     package let terms: InvitationTerms
+    /// The uses whose joins a checkpoint has retired. They cannot be granted again.
+    let retiredUses: RangeSet<Int>
     /// Whether it is neither closed nor from a dismissed admin. It may have expired or be used up.
     package fileprivate(set) var isOpen = true
     private(set) var joins: [UInt16: Join] = [:]
     private var joinCounts: [NodeID: Int] = [:]
 
-    fileprivate init(hash: Bytes32, admin: NodeID, terms: InvitationTerms) {
+    fileprivate init(
+        hash: Bytes32, admin: NodeID, terms: InvitationTerms, retiredUses: RangeSet<Int>
+    ) {
         self.hash = hash
         self.admin = admin
         self.terms = terms
+        self.retiredUses = retiredUses
     }
+
+    var part: Checkpoint.Part { Checkpoint.Part(issuer: terms.issuer, entry: hash) }
 
     package var credential: Credential { .invitation(issuer: terms.issuer) }
 
@@ -186,63 +198,22 @@ package struct Invitation: Hashable, Sendable {
     }
 }
 
-/// Decides from the owner's entries which other entries are valid, joins excepted.
-struct Authority {
-    let owner: NodeID
-    private(set) var appointed: Set<NodeID> = []
-    /// For each dismissed key, the entries that every dismissal lists.
-    private(set) var dismissals: [NodeID: Set<Bytes32>] = [:]
-    /// The entries that every transfer to the owner lists.
-    private var inherited: Set<Bytes32>?
-
-    init(_ entries: [AdminEntry], owner: NodeID) {
-        self.owner = owner
-        for entry in entries where entry.signer == owner {
-            switch entry.body {
-            case .appoint(let admin):
-                appointed.insert(admin)
-            case .dismiss(let admin, let kept):
-                dismissals[admin] = dismissals[admin]?.intersection(kept) ?? kept
-            case .transfer(let transfer):
-                inherited = inherited?.intersection(transfer.entries) ?? transfer.entries
-            default:
-                break
-            }
-        }
-    }
-
-    func validates(_ entry: AdminEntry) -> Bool { entry.join == nil && problem(with: entry) == nil }
-
-    func problem(with entry: AdminEntry) -> AdminRejection? {
-        if entry.signer == owner { return nil }
-        if entry.body.isOwnerOnly { return .notOwner }
-        if dismissals[entry.signer]?.contains(entry.hash) == false { return .dismissed }
-        let isInherited = inherited?.contains(entry.hash) == true
-        return appointed.contains(entry.signer) || isInherited ? nil : .notAdmin
-    }
-
-    /// Whether the owner signed or listed a valid entry, which exempts it from its signer's quota.
-    func vouches(for entry: AdminEntry) -> Bool {
-        entry.signer == owner || dismissals[entry.signer] != nil
-            || inherited?.contains(entry.hash) == true
-    }
-}
-
 /// A set of hashes that keeps its concatenation ready for hashing.
 private struct SortedHashes: Sendable {
     private var hashes: [Bytes32] = []
     private(set) var bytes: [UInt8] = []
 
+    /// An insertion moves half of the set, so more than this many are cheaper to sort.
+    static let insertionLimit: Int = 256
+
+    init(_ unsorted: some Sequence<Bytes32>) {
+        hashes = unsorted.sorted()
+        bytes = hashes.flatMap(\.bytes)
+    }
+
     mutating func insert(_ hash: Bytes32) {
         let index = hashes.partitioningIndex { $0 >= hash }
         hashes.insert(hash, at: index)
         bytes.insert(contentsOf: hash.bytes, at: 32 * index)
-    }
-
-    mutating func remove(_ hash: Bytes32) {
-        let index = hashes.partitioningIndex { $0 >= hash }
-        guard index < hashes.count, hashes[index] == hash else { return }
-        hashes.remove(at: index)
-        bytes.removeSubrange(32 * index..<32 * (index + 1))
     }
 }

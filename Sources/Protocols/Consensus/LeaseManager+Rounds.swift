@@ -118,7 +118,9 @@ extension LeaseManager {
             guard let round = rounds[key], round.intent != .settle,
                 !hasQuorum(without: round.blocked)
             else { return }
-        case .full: break
+        case .full:
+            guard case .lease(let name) = key else { break }
+            for index in (sessions[name] ?? []).indices { sessions[name]?[index].lacksRoom = true }
         case .unsettled(let name): unsettled.insert(name)
         }
         // A majority might still accept, but retrying later is cheap.

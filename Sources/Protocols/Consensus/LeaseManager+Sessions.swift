@@ -40,6 +40,8 @@ struct Session: Hashable, Sendable {
     var answering: Int?
     /// The latest expiry of the holds that blocked this session.
     var blockedUntil: BootInstant?
+    /// Whether a voter has no room for the name.
+    var lacksRoom: Bool = false
 
     /// When the session is released, unless its client polls again.
     var endsAt: BootInstant { max(wantedUntil, reportedDeadline ?? .zero) }
@@ -47,6 +49,7 @@ struct Session: Hashable, Sendable {
     /// The session in a new generation, whose voters know nothing of its number.
     func withoutNumber(at now: BootInstant) -> Session {
         var session = self
+        session.lacksRoom = false
         switch phase {
         case .acquiring, .gathering: session.abandonNumber(retryAt: now)
         case .held, .releasing: session.phase = .lost
@@ -141,15 +144,17 @@ extension LeaseManager {
             return LeaseStatus(phase: .unavailable, number: own.number, cause: .lost)
         case .waiting, .acquiring, .gathering, .releasing:
             return LeaseStatus(
-                phase: .waiting, cause: cause(of: own, at: now), holder: own.holder)
+                phase: .waiting, cause: cause(of: own, for: name, at: now), holder: own.holder)
         }
     }
 
-    private func cause(of session: Session, at now: BootInstant) -> LeaseStatus.Cause {
+    private func cause(of session: Session, for name: String, at now: BootInstant)
+        -> LeaseStatus.Cause
+    {
         if let answering = session.answering, answering < chain?.quorum ?? 0 { return .fewVoters }
         if let holder = session.holder { return .holder(holder) }
         if let barred = session.blockedUntil, barred > now { return .barred(until: barred) }
-        return .deciding
+        return session.lacksRoom || isVoter && !hasRoom(for: name) ? .tooManyNames : .deciding
     }
 
     mutating func stepSessions(

@@ -48,14 +48,19 @@ extension LeaseManager {
             let chain, !chain.isFull
         else { return nil }
         let members = chain.members
-        if members.count < CertifiedVoters.memberLimit,
-            let newcomer = voterPreferences.candidates.first(where: { !members.contains($0) })
-        {
+        let newcomer = voterPreferences.candidates.first { !members.contains($0) }
+        if members.count < CertifiedVoters.memberLimit, let newcomer {
             return (members + [newcomer]).sorted()
         }
+        // Removing one of an odd number leaves the quorum as it is. A server that is off every night
+        // would only use up the chain.
+        let isRemovalUseful =
+            members.count.isMultiple(of: 2) || voterPreferences.absent.count > 1 || newcomer != nil
+            || !voterPreferences.demoted.isEmpty
         let gone = members.first { member in
             voterPreferences.absent[member].map {
-                now >= $0 + timing.absence || voterPreferences.demoted.contains(member)
+                isRemovalUseful && now >= $0 + timing.absence
+                    || voterPreferences.demoted.contains(member)
             } ?? false
         }
         // While a voter is absent, the majority may need a demoted one.

@@ -60,7 +60,7 @@ extension LeaseManager {
         return state?.holder == nil || !(isHeld && rules.honorsHolds)
     }
 
-    private func hasRoom(for name: String) -> Bool {
+    func hasRoom(for name: String) -> Bool {
         record?.slots[name] != nil || record?.slots.count ?? 0 < LeaseRecord.nameLimit
     }
 

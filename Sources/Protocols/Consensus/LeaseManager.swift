@@ -86,6 +86,11 @@ package struct LeaseManager: Sendable {
     /// 0 until a cluster is ready.
     package var generation: UInt32 { chain?.generation ?? 0 }
     package var voterEpoch: UInt32 { epoch }
+    /// The used parts of two limits of a generation. Only a voter knows the names.
+    package var namePercent: Int {
+        isVoter ? (record?.slots.count ?? 0) * 100 / LeaseRecord.nameLimit : 0
+    }
+    package var changePercent: Int { (chain?.links.count ?? 0) * 100 / CertifiedVoters.chainLimit }
 
     func hasQuorum(without excluded: Set<NodeID>) -> Bool {
         voters.count { !excluded.contains($0) } >= quorum

@@ -22,6 +22,8 @@ package struct LeaseStatus: Hashable, Sendable {
         case noCluster
         /// This node has reached its session limit.
         case tooManySessions(Int)
+        /// The voters have no room for another name.
+        case tooManyNames
         case holder(NodeID)
         /// Fewer than a quorum of voters are responding.
         case fewVoters
@@ -74,6 +76,9 @@ extension LeaseStatus {
                 + "voter"
         case .tooManySessions(let count):
             return "this node already has \(count) lease sessions"
+        case .tooManyNames:
+            return "all \(LeaseRecord.nameLimit) lease names are in use; reuse a name, or run "
+                + "`edgevpn-swift cluster appoint` with the owner key on one of: \(deciders)"
         case .holder(let node): return "held by \(name(node))"
         case .fewVoters:
             return "\(answering ?? 0) of \(voters.count) lease voters are responding, \(quorum) "

@@ -13,7 +13,8 @@ import ProcessSupport
 /// 1. Read the members and the admin log from the node, and find the key (``open(_:keyFile:orDerivedFrom:prompt:)``).
 /// 2. Resolve the operator's arguments, and sign the entries in this process (``sign(as:_:)``).
 /// 3. Compare the states before and after the entries, and get consent for the risks.
-/// 4. Send only the signed entries to the node, which stores and replicates them.
+/// 4. Send only the signed entries to the node, which stores and replicates them. A checkpoint comes
+///    first if one is due.
 /// 5. Compare again with what the node has stored, and report that.
 package struct AdminSession {
     let client: APIClient
@@ -22,8 +23,12 @@ package struct AdminSession {
     /// The key's file, unless the operator specified it.
     var storedPath: String?
     let mesh: MeshState
+
     /// The valid entries, oldest first.
-    let history: [AdminEntryModel]
+    var history: [AdminEntryModel] {
+        let names = mesh.members.compactMapValues(\.hostname)
+        return state.history.map { AdminEntryModel($0, names: names) }
+    }
 
     var trust: TrustModel { mesh.trust }
     var state: AdminState { mesh.log }
@@ -36,7 +41,7 @@ package struct AdminSession {
     ) async throws -> AdminSession {
         let given = try keyFile.map { try AdminKeyFile.read($0) }
         let trust = try await client.trust()
-        let log = try await client.ask(ShowAdminLog())
+        let log = try await client.ask(ShowAdminLog(isBrief: true))
         var session: AdminSession
         if let given = try given
             ?? tokens?.derived(for: trust.meshBytes).first(where: { "\($0.id)" == trust.owner })
@@ -62,7 +67,6 @@ package struct AdminSession {
     ) throws {
         (self.client, self.key, self.prompt) = (client, key, prompt)
         mesh = try MeshState(trust, log)
-        history = log?.entries ?? []
     }
 
     /// Signs entries with `signingKey`, by default the session's.
@@ -94,21 +98,29 @@ package struct AdminSession {
         let (entries, now) = (request.command.entries, SystemClock.wall())
         let after = mesh.applying(entries, withdrawing: request.withdrawal)
         let plan = AdminPlan(from: mesh, to: after, at: now)
-        if plan.newOwner == nil, plan.keys.removed.isEmpty { try requireRoom(for: entries) }
+        let checkpoint = dueCheckpoint(before: entries)
+        if plan.newOwner == nil, plan.keys.removed.isEmpty {
+            try requireRoom(for: entries, after: checkpoint)
+        }
         let handover = try await voterHandover(
             excluding: request.forgotten.union(plan.machines.filter(\.isExcluded).map(\.id)))
         let risks =
-            request.risks(of: plan, from: mesh, to: after) + (handover.map { [$0.risk] } ?? [])
+            request.risks(of: plan, from: mesh, to: after, checkpoint: checkpoint)
+            + (handover.map { [$0.risk] } ?? [])
         guard !prompt.isDryRun else { return AdminOutcome(dryRunOf: plan, risks: risks) }
         let wasAsked = try prompt.approve(plan.lines, risks: risks, question: request.question)
         if wasAsked { try await requireUnchanged(plan, request, at: now) }
 
         if let hash = handover?.hash { try await client.endorse(hash, signedWith: key) }
+        if let checkpoint {
+            // The command may be an urgent revocation, which must not depend on this.
+            _ = try? await client.ask(SubmitAdminEntries(AdminCommand(entries: [checkpoint])))
+        }
         try await submit(request, saveKeys: saveKeys)
         var outcome = AdminOutcome(request.summary)
         outcome.plan = plan
         if !entries.isEmpty {
-            let stored = try await client.ask(ShowAdminLog()).state()
+            let stored = try await client.ask(ShowAdminLog(isBrief: true)).state()
             outcome = AdminOutcome(
                 request.summary, entries: entries.map { "\($0.hash)" },
                 trust: try await settle(within: wait))
@@ -118,9 +130,11 @@ package struct AdminSession {
         return outcome
     }
 
-    func requireRoom(for entries: [AdminEntry]) throws(CommandFailure) {
-        var budget = AdminBudget(state)
-        for entry in entries {
+    func requireRoom(for entries: [AdminEntry], after checkpoint: AdminEntry? = nil)
+        throws(CommandFailure)
+    {
+        var budget = AdminBudget(state, after: checkpoint ?? entries.first { $0.checkpoint != nil })
+        for entry in entries where entry.checkpoint == nil {
             if let problem = budget.problem(entry) {
                 throw .refused(
                     "the admin log has no room for this command: \(problem)",
@@ -134,7 +148,7 @@ package struct AdminSession {
     private func requireUnchanged(_ plan: AdminPlan, _ request: AdminRequest, at now: WallTime)
         async throws
     {
-        let latest = try await MeshState(client.trust(), client.ask(ShowAdminLog()))
+        let latest = try await MeshState(client.trust(), client.ask(ShowAdminLog(isBrief: true)))
         let after = latest.applying(request.command.entries, withdrawing: request.withdrawal)
         guard AdminPlan(from: latest, to: after, at: now) != plan else { return }
         throw CommandFailure.refused(

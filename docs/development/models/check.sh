@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs every row of the verdict table; exits 1 if a verdict differs. Needs spin and a C compiler.
+# Runs every row of the verdict table; exits 1 if a verdict differs. Needs spin, a C compiler and Python.
 # Usage: docs/development/models/check.sh [quick | seconds for each row, 600 unless told]
 # quick leaves out the rows of more than about four million states, and some variants of
 # founder-appointment.pml: a few minutes in all.
@@ -49,6 +49,10 @@ row() {
 long() {
     [ -n "$quick" ] || row "$@"
 }
+
+histories=5000
+[ -z "$quick" ] || histories=500
+"$models/checkpoints.py" "$histories" || failed=1
 
 row holds register.pml -DN=3 -DQ=2 -DR=2
 row violated register.pml -DN=3 -DQ=2 -DR=2 -DLOSSES=1

@@ -34,6 +34,8 @@ package struct DutiesModel: Codable, Hashable, Sendable {
     package var voters: [String]
     /// Whether a majority of the lease voters is online.
     package var hasLeaseQuorum: Bool
+    /// Whether most lease names or changes of lease voters are used up.
+    package var areLeasesNearlyFull: Bool
     /// Whether the online machines could elect a founder after a reset.
     package var hasPossibleFounder: Bool
     /// Why this machine cannot be appointed as the founder.
@@ -52,6 +54,7 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         unendorsedHash = report.unendorsedHash?.description
         voters = report.voters.map(\.description)
         (hasLeaseQuorum, hasPossibleFounder) = (report.hasLeaseQuorum, report.hasPossibleFounder)
+        areLeasesNearlyFull = report.areLeasesNearlyFull
         founderProblem = report.founderProblem
         onlineServers = report.onlineServers.map(\.description)
         possibleServers = report.possibleServers.map(\.description)

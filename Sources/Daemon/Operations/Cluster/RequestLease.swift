@@ -111,6 +111,7 @@ extension LeaseModel.Cause {
             case .released: .init(rawValue: "released")
             case .noCluster: .init(rawValue: "no-cluster")
             case .tooManySessions: .init(rawValue: "too-many-sessions")
+            case .tooManyNames: .init(rawValue: "too-many-names")
             case .holder: .init(rawValue: "holder")
             case .fewVoters: .init(rawValue: "few-voters")
             case .barred: .init(rawValue: "barred")

@@ -13,7 +13,9 @@ package struct QuotaWarning: Sendable {
             key, percent in
             QuotaWarning(
                 text: "admin key \(shortID(key)) has used \(percent)% of its quota; \(effect)",
-                fix: "create another key with `edgevpn-swift admin add FILE`")
+                fix:
+                    "close its unused invitations with `edgevpn-swift invite close`, or create another key with `edgevpn-swift admin add FILE`"
+            )
         }
         guard logPercent >= AdminBudget.warningPercent else { return keys }
         return keys + [

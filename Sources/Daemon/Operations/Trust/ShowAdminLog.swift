@@ -9,20 +9,29 @@ import ProcessSupport
 package struct ShowAdminLog: NodeOperation {
     package static let route: Route = "GET /v1/admin-log"
 
-    package init(_ arguments: Arguments = Arguments()) {}
+    /// Whether to leave ``Answer/entries`` empty, which is most of a long log's response.
+    private let isBrief: Bool
+
+    package init(isBrief: Bool = false) { self.isBrief = isBrief }
+
+    package init(_ arguments: Arguments) {
+        isBrief = arguments.query.split(separator: "&").contains("brief=1")
+    }
+
+    package var arguments: Arguments { Arguments(query: isBrief ? "brief=1" : "") }
 
     package struct Answer: Codable, Hashable, Sendable {
         package var owner: String
-        /// Oldest first.
+        /// Oldest first. Empty with the query parameter `brief=1`.
         package var entries: [AdminEntryModel]
         /// The signed entries and past transfers, in standard base64. They contain no secret.
         package var entriesBase64: String
         /// The joins that count again if a closing or a revocation is voided, in the same form.
         package var suspendedBase64: String?
 
-        package init(_ log: AdminLogInstance, names: [NodeID: String]) {
+        package init(_ log: AdminLogInstance, names: [NodeID: String], isBrief: Bool = false) {
             owner = "\(log.state.owner)"
-            entries = log.state.history.map { AdminEntryModel($0, names: names) }
+            entries = isBrief ? [] : log.state.history.map { AdminEntryModel($0, names: names) }
             entriesBase64 = AdminEntry.encode(batch: log.exportedEntries).base64
             suspendedBase64 = AdminEntry.encode(batch: log.suspendedJoins).base64
         }
@@ -30,7 +39,7 @@ package struct ShowAdminLog: NodeOperation {
 
     package func perform(on node: RunningNode) async -> Answer {
         let (log, names) = await node.runtime.read { ($0.adminLog, $0.hostnames) }
-        return Answer(log, names: names)
+        return Answer(log, names: names, isBrief: isBrief)
     }
 }
 
@@ -41,7 +50,7 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
     /// From the signer's clock. It decides nothing.
     package var dateUnixSeconds: Int64
     /// `appoint`, `dismiss`, `transfer`, `invite`, `admit`, `revoke`, `rotate`, `policy`, `join`,
-    /// `forget`, `expose`, `acknowledge`, `assign`, `names` or `unknown`.
+    /// `forget`, `expose`, `acknowledge`, `assign`, `names`, `grant`, `checkpoint` or `unknown`.
     package var kind: String
     /// The nodes, keys or invitation that the entry applies to.
     package var subjects: [String]
@@ -50,7 +59,7 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
     package var text: String
 
     /// - Parameter names: hostnames by node ID.
-    init(_ entry: AdminEntry, names: [NodeID: String]) {
+    package init(_ entry: AdminEntry, names: [NodeID: String]) {
         func list(_ nodes: some Collection<NodeID>) -> String {
             guard nodes.count <= 8 else { return counted(nodes.count, "node") }
             return nodes.sorted().map { node in
@@ -124,6 +133,9 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
             (kind, ids, text) = (
                 "names", [], "record \(counted(names.count, "name")) of the policy file"
             )
+        case .checkpoint:
+            (kind, ids) = ("checkpoint", [])
+            text = "discard replaced policies, ended invitations and the joins of past machines"
         case .unknown(let number, _):
             (kind, ids, text) = ("unknown", [], "an entry of kind \(number), from a later release")
         }

@@ -1,6 +1,7 @@
 import AdminLog
 import ClusterPlan
 import HTTPAPI
+import Ledger
 import LinuxIO
 import MeshBase
 import MeshNode
@@ -39,7 +40,10 @@ extension TrustModel {
                 firstSeenSeconds: max(0, now.wall.seconds &- $0.firstSeen.seconds),
                 lastSeenSeconds: max(0, now.wall.seconds &- $0.lastSeen.seconds))
         }
-        invitations = log.history.compactMap { log.invitations[$0.hash] }
+        invitations = log.invitations.keys.compactMap { log.entries[$0] }
+            .sorted { ($0.date, $0.hash) < ($1.date, $1.hash) }.compactMap {
+                log.invitations[$0.hash]
+            }
             .filter { log.invitation(issuer: $0.terms.issuer)?.hash == $0.hash }
             .map { InvitationModel($0, in: log, at: now.wall) }
         alarms = report.alarms.map(AdminAlarmModel.init)
@@ -67,6 +71,9 @@ extension TrustModel {
         logPercent = budget.logPercent
         quotaPercent = Dictionary(log.admins.map { ("\($0)", budget.quotaPercent(of: $0)) }) { $1 }
         zone = node.configuration.zone
+        checkpointBlockers = node.checkpointBlockers.map(\.description)
+        synchronizedSponsors = node.checkpointScope.confirmed.sorted().map(\.description)
+        ledgerRevocations = node.ledgerEntries(bucket: LedgerBucket.policy).count
         unusedInvitation = node.configuration.unusedInvitation?.description
     }
 

@@ -50,8 +50,17 @@ package struct TrustModel: Codable, Hashable, Sendable {
     package var quotaPercent: [String: Int]?
     /// The invitation that the node was started with, if it had joined before.
     package var unusedInvitation: String?
-    /// The mesh's DNS zone. Nodes before 0.4.0 omit it.
+
+    // Nodes before 0.4.0 omit the following fields.
+
+    /// The mesh's DNS zone.
     package var zone: String?
+    /// The IDs of the members whose release prevents a checkpoint.
+    package var checkpointBlockers: [String]?
+    /// The IDs of the members whose joins the node is known to have.
+    package var synchronizedSponsors: [String]?
+    /// How many revocations the ledger holds.
+    package var ledgerRevocations: Int?
 
     package init(meshID: String, node: String, root: String, owner: String) {
         self.meshID = meshID

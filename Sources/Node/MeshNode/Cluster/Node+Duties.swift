@@ -14,6 +14,8 @@ package struct DutyReport: Hashable, Sendable {
     /// The voters that are still members.
     package let voters: [NodeID]
     package let hasLeaseQuorum: Bool
+    /// Whether most lease names or changes of voters are used up. New voters start with none used.
+    package let areLeasesNearlyFull: Bool
     /// See ``BootstrapAdvice/hasPossibleFounder``.
     package let hasPossibleFounder: Bool
     /// Why this machine cannot be appointed as the founder.
@@ -44,6 +46,7 @@ extension Node {
             unendorsedHash: unendorsedCertificate?.statement.value.hash, voters: remainingVoters,
             hasLeaseQuorum: health.leaseVoters.count { online[$0] != nil } * 2
                 > health.leaseVoters.count,
+            areLeasesNearlyFull: areLeasesNearlyFull,
             hasPossibleFounder: BootstrapAdvice(self).hasPossibleFounder,
             founderProblem: founderProblem,
             onlineServers: online.filter { $1.role == .server }.keys.sorted(),

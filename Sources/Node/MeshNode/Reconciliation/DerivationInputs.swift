@@ -55,6 +55,7 @@ struct DerivationInputs: Sendable {
     let mappedAddress: SocketAddress?
     let isLinkCrowded: Bool
     let isHeld: Bool
+    let isLogSaved: Bool
     let host: Host
     let forwarding: Forwarding
 
@@ -81,6 +82,7 @@ struct DerivationInputs: Sendable {
         mappedAddress = node.reachability.portMapper?.mapped
         isLinkCrowded = node.reachability.isLinkCrowded
         isHeld = node.cluster.hold != nil
+        isLogSaved = node.trust.isLogSaved
         host = Host(
             outside: node.routes.outside, pods: node.routes.pods.local,
             internet: node.routes.internet, forwardable: node.routes.forwardable)

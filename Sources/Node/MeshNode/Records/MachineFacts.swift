@@ -125,6 +125,8 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
 
     /// Serves API calls of other nodes, and routes Kubernetes Services.
     package static let servesCalls = closesLAN
+    /// Discards the entries of the admin log that a checkpoint retires.
+    package static let readsCheckpoints = followsAppointments
 
     /// The version of this build.
     package static let current = followsAppointments

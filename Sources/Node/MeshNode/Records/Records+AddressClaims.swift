@@ -274,6 +274,13 @@ extension Records {
 
     // MARK: - Claim priority
 
+    /// Withholds a new claim that another member contests. A server that has just started cannot tell
+    /// which claim is older, and the datastore's list would then decide for the newer one.
+    func addressForDatastore(among members: [NodeID: Member]) -> IPAddress? {
+        let mayYield = address.priority == .requested && !address.isSettled && fixedIPv4 == nil
+        return mayYield && conflictingClaimant(in: members) != nil ? nil : address.ipv4
+    }
+
     /// Raises the priority to match the datastore's state. It never drops until the data is moved
     /// to a backup, not even while a datastore found on disk is being inspected.
     mutating func raiseClaimPriority(_ cluster: Cluster, _ context: inout StepContext) {

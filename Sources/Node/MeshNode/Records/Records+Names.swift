@@ -199,7 +199,8 @@ extension Records {
         }
         peers.append(
             ClusterPeer(
-                id: node, staticKey: staticKey, ipv4: address.ipv4, ipv6: ipv6,
+                id: node, staticKey: staticKey, ipv4: addressForDatastore(among: members),
+                ipv6: ipv6,
                 hostname: hostname, dnsLabel: names[node], isAlive: true,
                 mayServe: mayServe(certificate)))
         return peers

@@ -31,6 +31,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case optionAuthorRevoked = "option-author-revoked"
     case policySettingIgnored = "policy-setting-ignored"
     case nodeWarning = "node-warning"
+    case capacityLow = "capacity-low"
 
     case nodePending = "node-pending"
     case peersPending = "peers-pending"
@@ -45,6 +46,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case adminLogFull = "admin-log-full"
     case awaitingOwner = "awaiting-owner"
     case adminQuotaLow = "admin-quota-low"
+    case adminLogHistory = "admin-log-history"
     case secretsNotReplaced = "secrets-not-replaced"
     case invitationUnused = "invitation-unused"
     case sponsorsOffline = "sponsors-offline"
@@ -175,12 +177,12 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
             .configIgnored, .addressIgnored, .nodeWarning, .notJoined, .optionFallback,
-            .optionAuthorRevoked, .policySettingIgnored:
+            .optionAuthorRevoked, .policySettingIgnored, .capacityLow:
             "node"
         case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
             .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,
             .adminQuotaExceeded, .adminLogFull, .awaitingOwner, .adminQuotaLow, .secretsNotReplaced,
-            .invitationUnused, .sponsorsOffline:
+            .invitationUnused, .sponsorsOffline, .adminLogHistory:
             "membership"
         case .serviceExposed, .nameConflict, .searchDomainsHidden: "services"
         case .policyActive, .policyUnreadable, .policyIsolates, .policyOutdated, .policyDeniesExit,

@@ -58,7 +58,8 @@ extension Node {
         if status.cluster.phase == .none, ownStatus == .member {
             status.clusterEntry = BootstrapAdvice(self).entryRemedy
         }
-        status.accessFindings = pendingFindings + sponsorFindings + accessProblems
+        status.accessFindings =
+            pendingFindings + sponsorFindings + historyFindings + capacityFindings + accessProblems
         status.contact = MeshContact(self, status)
     }
 

@@ -17,10 +17,14 @@ extension Joins {
     private static let sponsorTimeoutSeconds: Int64 = 30
 
     /// A join that this node is ready to sponsor.
-    struct Request {
+    package struct Request {
         let node: NodeID
         let issuer: NodeID
         let isFirstAttempt: Bool
+
+        package init(node: NodeID, issuer: NodeID, isFirstAttempt: Bool) {
+            (self.node, self.issuer, self.isFirstAttempt) = (node, issuer, isFirstAttempt)
+        }
     }
 
     /// The response to an invited node's hello: `notice`, unless this node grants `request`.
@@ -139,7 +143,9 @@ extension Trust {
     ///
     /// - Returns: whether this node granted a use.
     @discardableResult
-    mutating func sponsor(_ request: Joins.Request, key: SigningKey, _ context: inout StepContext)
+    package mutating func sponsor(
+        _ request: Joins.Request, key: SigningKey, _ context: inout StepContext
+    )
         -> Bool
     {
         let (node, issuer) = (request.node, request.issuer)

@@ -4,7 +4,7 @@ import MeshBase
 import PathDiscovery
 
 /// The state of joins by invitation, for this node and for the nodes that send it hellos.
-struct Joins: Sendable {
+package struct Joins: Sendable {
     /// When this node first handled each invited node's request while a sponsor was online.
     private var applicants: [NodeID: BootInstant] = [:]
     /// Limits the hellos of each open invitation, so that one invitation cannot block the others.

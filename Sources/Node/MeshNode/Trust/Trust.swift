@@ -31,6 +31,8 @@ package struct Trust: Sendable {
     /// The published confirmation, and the revocations that it covers.
     private var confirmed: (fact: LogConfirmation?, revocations: Bytes32)?
     private var confirmations = RateLimit()
+    /// Whether a restart would find the present log and secret.
+    var isLogSaved: Bool = true
 
     /// Every member confirms every change to all others, so a wave of joins is confirmed in batches.
     private static let confirmationInterval = Duration.seconds(20)
@@ -71,10 +73,13 @@ package struct Trust: Sendable {
         for result in results {
             switch result {
             case .append(let bytes):
+                isLogSaved = false
                 context.act(.persist(.adminLog(bytes, isAppended: true)))
             case .rewrite(let bytes):
+                isLogSaved = false
                 context.act(.persist(.adminLog(bytes, isAppended: false)))
             case .saveSecret(let secret):
+                isLogSaved = false
                 context.act(.persist(.discoverySecret(secret)))
             case .changed:
                 hasChanges = true
@@ -206,10 +211,11 @@ package struct Trust: Sendable {
     // MARK: - Confirmation
 
     /// Returns the confirmation to publish; `nil` while the log is empty. A new revocation or
-    /// secret is confirmed at once, and any other change within the rate limit.
+    /// secret is confirmed as soon as it is saved, and any other change within the rate limit.
     mutating func confirmation(at now: BootInstant) -> LogConfirmation? {
+        if !isLogSaved, let confirmed { return confirmed.fact }
         let fact = LogConfirmation(log)
-        guard fact != confirmed?.fact else { return fact }
+        if let confirmed, confirmed.fact == fact { return fact }
         let isUrgent =
             log.state.revocationDigest != confirmed?.revocations
             || fact?.secretHash != confirmed?.fact?.secretHash

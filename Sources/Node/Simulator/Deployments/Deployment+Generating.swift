@@ -111,6 +111,9 @@ extension Deployment {
             if random.oneIn(4) { event.machine = random.pick(0...1) }
             if event.kind.hasDuration { event.seconds = random.pick([1, 2, 8, 25, 40]) }
             if event.kind == .accessApply { event.argument = random.pick(AccessMatrix.allBits) }
+            if event.kind == .damagedFiles {
+                event.argument = random.pick(1..<1 << SimulatedDisk.ReplaceableFile.allCases.count)
+            }
             if event.kind == .cut || event.kind == .oneWayCut {
                 event.argument = random.oneIn(2) ? random.pick(0...1) : random.pick(sites.indices)
             }

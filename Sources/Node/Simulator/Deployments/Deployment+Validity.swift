@@ -68,7 +68,7 @@ extension Deployment {
         return switch event.kind {
         case .powerCut, .restart, .slowCPU, .sitePowerCut, .accessApply, .revoke, .withdraw,
             .forget, .setHostname, .setAddress, .reinstall, .destroy, .setMetered, .setRelay,
-            .hostileRoute:
+            .hostileRoute, .readOnlyDisk, .damagedFiles, .history:
             true
         case .newAddress: nat != .firewall
         case .isolation: usedSites.count > 1

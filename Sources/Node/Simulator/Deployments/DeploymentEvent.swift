@@ -24,8 +24,12 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case clusterRejoin
         // Operator commands for which `machine` selects one of the current servers
         case clusterRestore, clusterUpgrade, clusterMove, rotateServerToken
-        /// One of the current servers cannot write its votes while a lease is requested.
+        /// One of the current servers cannot write while a lease is requested and the admin log changes.
         case failingDisk
+        /// The machine restarts with a read-only disk, or after files that it can replace were damaged.
+        case readOnlyDisk, damagedFiles
+        /// Short-lived machines join, and a checkpoint retires them while the machine is off.
+        case history
 
         var removesFromMesh: Bool {
             [.revoke, .withdraw, .forget, .clusterRemove, .destroy].contains(self)
@@ -47,17 +51,20 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
             ]
             .contains(self)
         }
-        var needsAdminKey: Bool { [.revoke, .withdraw, .accessApply].contains(self) }
+        var needsAdminKey: Bool { [.revoke, .withdraw, .accessApply, .history].contains(self) }
         var hasDuration: Bool {
-            [.powerCut, .restart, .slowCPU, .sitePowerCut, .isolation, .cut, .oneWayCut].contains(
+            [
+                .powerCut, .restart, .slowCPU, .sitePowerCut, .isolation, .cut, .oneWayCut,
+                .readOnlyDisk,
+            ].contains(
                 self)
         }
     }
 
     package var kind: Kind
     package var machine: Int
-    /// The second machine of a cut, or the bits of an ``AccessMatrix``. For a revocation, any value
-    /// switches the machine off.
+    /// The second machine of a cut, the bits of an ``AccessMatrix``, or one bit for each damaged file.
+    /// For a revocation, any value switches the machine off.
     package var argument: Int?
     package var seconds: Int
     /// Whether the next event begins before this one has ended or has been repaired.

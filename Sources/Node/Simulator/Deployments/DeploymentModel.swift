@@ -19,8 +19,10 @@ struct DeploymentModel {
     var victims: Set<Int> = []
     var cuts: Set<SiteLink> = []
     var guestHost: Int?
-    /// Whether a machine of the cluster was revoked.
-    var mustClosePorts = false
+    /// The machines of the cluster that were revoked.
+    var exposed: Set<NodeID> = []
+    /// The revoked and withdrawn machines.
+    var revoked: Set<NodeID> = []
     /// Whether a mistake or a loss has occurred that the nodes need not repair by themselves.
     var mayNeedOperator: Bool
     /// The exit node of each machine that uses one.

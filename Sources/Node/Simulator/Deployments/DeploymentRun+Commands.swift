@@ -39,20 +39,24 @@ extension DeploymentRun {
             ?? members.first ?? machines[0].index
     }
 
-    /// Signs a command with the admin key, and submits it.
+    /// Signs a command with the admin key, and submits it after a checkpoint, however little that frees.
     func administer(on member: Int? = nil, _ sign: (AdminSigner) throws -> AdminCommand)
         throws(DeploymentFailure)
     {
-        let adminMachine = member ?? adminMachine
-        guard let state = simulation.node(of: adminMachine)?.adminLog.state,
-            let command = try? sign(
-                AdminSigner(
-                    key: adminKey, meshID: token.meshID, state: state,
-                    now: simulation.clock(of: adminMachine).wall)),
-            simulation.perform(on: adminMachine, { $0.trust.submit(command, &$0.context) })?
-                .rejected.isEmpty
-                == true
-        else { throw DeploymentFailure(.command, "n\(adminMachine) rejects an admin command") }
+        let index = member ?? adminMachine
+        let rejection = DeploymentFailure(.command, "n\(index) rejects an admin command")
+        guard let node = simulation.node(of: index) else { throw rejection }
+        let signer = AdminSigner(
+            key: adminKey, meshID: token.meshID, state: node.adminLog.state,
+            now: simulation.clock(of: index).wall)
+        guard let command = try? sign(signer) else { throw rejection }
+        let checkpoint = (try? signer.checkpoint(node.checkpointScope)).map {
+            AdminCommand(entries: [$0])
+        }
+        for command in [checkpoint, command].compactMap(\.self) {
+            let result = simulation.perform(on: index) { $0.trust.submit(command, &$0.context) }
+            guard result?.rejected.isEmpty == true else { throw rejection }
+        }
     }
 
     /// Repeats `cluster init` until the node accepts it.
@@ -123,7 +127,8 @@ extension DeploymentRun {
             throw DeploymentFailure(
                 .command, "n\(admin) does not know that n\(index) has the datastore's keys")
         }
-        if closingCredential, exposure != nil { model.mustClosePorts = true }
+        if closingCredential, exposure != nil { model.exposed.insert(node) }
+        model.revoked.insert(node)
         try handOverVote(of: node, on: admin)
         try administer(on: admin) {
             try closingCredential

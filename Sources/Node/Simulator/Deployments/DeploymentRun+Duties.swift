@@ -144,8 +144,8 @@ extension DeploymentRun {
             let others = voters.compactMap(index).count { $0 != machine.index }
             guard error.invariant == .leases, others * 2 <= voters.count else { throw error }
         }
-        machine.disk.isFailing = false
-        if machine.hasStoppedVoting { simulation.reloadLeases(of: machine) }
+        try rotateSecret(withFailingDiskOn: machine.index)
+        simulation.repairDisk(of: machine)
     }
 
     /// A machine of the cluster gets a lease, with a higher number than any before. The operator also

@@ -48,7 +48,8 @@ extension DeploymentRun {
         if isFirstFault, event.seconds >= Self.failoverSeconds { try checkCallDuringFault() }
     }
 
-    private func recover() throws(DeploymentFailure) {
+    func recover() throws(DeploymentFailure) {
+        try repairDisks()
         (model.victims, model.cuts, simulation.cuts) = ([], [], [])
         for machine in simulation.machines {
             (machine.serviceTime, machine.timerLateness) = (.zero, .zero)
@@ -163,6 +164,9 @@ extension DeploymentRun {
                 simulation.upgrade(on: $0)
             }
         case .failingDisk: try requestLease(withFailingDiskOn: index)
+        case .readOnlyDisk: try restart(index) { $0.disk.isFailing = true }
+        case .damagedFiles: damageFiles(event.argument ?? 0, on: index)
+        case .history: try addHistory(whileOff: index)
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
     }

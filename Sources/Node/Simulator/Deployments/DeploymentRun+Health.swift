@@ -41,7 +41,7 @@ extension DeploymentRun {
                 .cluster, "n\(index) knows of its revocation, and runs its datastore")
         }
         return model.clusterMachines.first {
-            model.mustClosePorts
+            !model.exposed.isEmpty
                 && simulation.node(of: $0.index).map {
                     $0.cluster.closesPorts(.open, servesLAN: true, $0.trust)
                 } == false

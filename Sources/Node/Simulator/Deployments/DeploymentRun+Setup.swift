@@ -103,7 +103,7 @@ extension DeploymentRun {
             invited.map(\.index), sponsor: sponsor?.index ?? deployment.firstMachine, spareUses: 1)
     }
 
-    /// No node can miss a policy or a cluster of which every trace was lost.
+    /// No node can miss a policy, a revocation or a cluster of which every trace was lost.
     func repeatLostSetup() throws(DeploymentFailure) {
         if simulation.included.allSatisfy({
             !$0.settings.runsDatastore && $0.withNode { $0.cluster.founding.readyCAHash } == nil
@@ -112,11 +112,19 @@ extension DeploymentRun {
                 try restart(machine.index) { $0.settings.clusterKind = .etcd }
             }
         }
-        guard let access = model.deployment.access,
+        if let access = model.deployment.access,
             simulation.included.allSatisfy(\.disk.adminLog.isEmpty)
-        else { return }
-        try run(seconds: 1)
-        try apply(access)
+        {
+            try run(seconds: 1)
+            try apply(access)
+        }
+        let lost = model.revoked.filter { node in
+            simulation.included.allSatisfy { $0.withNode { $0.isRevoked(node) } == false }
+        }
+        guard !lost.isEmpty else { return }
+        model.exposed.subtract(lost)
+        let secret = newSecret()
+        try administer { try $0.withdraw(lost, secret: secret) }
     }
 
     func invite(_ machines: [Int], sponsor: Int, spareUses: Int = 0) throws(DeploymentFailure) {

@@ -39,6 +39,9 @@ package struct CertificateRenewal: Sendable {
     static let window: UInt64 = 60 * 86_400
     /// A restart that renews nothing is repeated once before the expiry.
     private static let restartInterval: UInt64 = 45 * 86_400
+    /// From then on, a server that stays down no longer delays the others. Their restart can pause the
+    /// datastore, but an expiry would stop it.
+    private static let urgentWindow: UInt64 = 7 * 86_400
     /// A move is not announced, but it changes the servers or fails within this time.
     private static let quietPeriod: Duration = .seconds(1_800)
     private static let leaseLimit: Duration = .seconds(60)
@@ -121,7 +124,8 @@ package struct CertificateRenewal: Sendable {
             conditions.servers.values.count(where: { $0 }), conditions.servers.count
         )
         // An agent's restart takes nothing from the quorum.
-        return ready * 2 > all && (role == .agent || ready == all)
+        return ready * 2 > all
+            && (role == .agent || ready == all || expiry < conditions.wallTime + Self.urgentWindow)
     }
 
     private mutating func restart(

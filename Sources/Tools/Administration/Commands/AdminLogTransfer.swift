@@ -11,7 +11,7 @@ extension APIClient {
     /// Returns the number of entries.
     package func exportAdminLog(to file: String) async throws -> Int {
         _ = try await trust()
-        let entries = try await ask(ShowAdminLog()).decoded()
+        let entries = try await ask(ShowAdminLog(isBrief: true)).decoded()
         try createFile(file, contents: AdminEntry.encode(batch: entries))
         return entries.count
     }

@@ -35,7 +35,8 @@ extension AdminSession {
         try requireOwner()
         // Entries that the node has not received yet would be voided without being shown.
         let latest = try await AdminSession(
-            client, trust: try await settle(within: .seconds(5)), log: client.ask(ShowAdminLog()),
+            client, trust: try await settle(within: .seconds(5)),
+            log: client.ask(ShowAdminLog(isBrief: true)),
             key: key, prompt: prompt)
         return try await latest.dismissNow(name, keep: keep)
     }

@@ -63,7 +63,8 @@ extension AdminSession {
         _ prompt: Prompt
     ) async throws -> AdminOutcome {
         let session = try await AdminSession(
-            client, trust: trust, log: client.ask(ShowAdminLog()), key: key, prompt: prompt)
+            client, trust: trust, log: client.ask(ShowAdminLog(isBrief: true)), key: key,
+            prompt: prompt)
         let command = try session.sign {
             try $0.takeOwnership(
                 from: nil, keeping: try session.ownerObjects(), appointing: [], secret: $1)

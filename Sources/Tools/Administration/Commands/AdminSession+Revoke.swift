@@ -108,7 +108,7 @@ extension AdminSession {
     ///
     /// - Returns: whether the ledger has it.
     private func publishInLedger(_ nodes: [NodeID]) async -> Bool {
-        guard "\(key.id)" == trust.root else { return false }
+        guard "\(key.id)" == trust.root, !sparesLedger else { return false }
         var rest = nodes[...]
         while !rest.isEmpty {
             var list = RevocationList()

@@ -49,7 +49,8 @@ package struct Withdrawal: Encodable {
         }
     }
 
-    /// Revokes in the ledger with the root key, and in the admin log with any other admin key.
+    /// Revokes in the ledger with the root key, and in the admin log with any other admin key or if
+    /// the ledger is nearly full.
     ///
     /// - Parameter keyFile: `nil` to look in the key store.
     package static func perform(
@@ -61,7 +62,7 @@ package struct Withdrawal: Encodable {
         var withdrawal = try Withdrawal(
             machines: machines, throughSerial: serial, issuers: issuers, beforeEpoch: beforeEpoch,
             trust: trust)
-        let log = trust.owner.isEmpty ? nil : try await client.ask(ShowAdminLog())
+        let log = trust.owner.isEmpty ? nil : try await client.ask(ShowAdminLog(isBrief: true))
         let session = try AdminSession(client, trust: trust, log: log, key: key, prompt: prompt)
         let outcome = try await session.perform(withdrawal.request(in: session), wait: .zero)
         (withdrawal.dryRun, withdrawal.plan, withdrawal.risks) = (
@@ -76,9 +77,11 @@ package struct Withdrawal: Encodable {
             machines.map { "machine \($0) revoked" } + issuers.map { "issuer \($0) revoked" }
             + (beforeEpoch.map { ["epochs before \($0) revoked"] } ?? [])
         let isBroad = !issuers.isEmpty || beforeEpoch != nil
+        let needsLedger = isBroad || list.serials.values.contains { $0 != .max }
         let usesLog =
-            "\(session.key.id)" != session.trust.root && session.state.isAdmin(session.key.id)
-        if usesLog, isBroad || list.serials.values.contains(where: { $0 != .max }) {
+            session.state.isAdmin(session.key.id)
+            && ("\(session.key.id)" != session.trust.root || !needsLedger && session.sparesLedger)
+        if usesLog, needsLedger {
             throw CommandFailure.refused(
                 "only the key that created the token can revoke a serial number, an issuer or an "
                     + "epoch", fix: "specify only machines, or run `edgevpn-swift token close`")
@@ -99,6 +102,14 @@ package struct Withdrawal: Encodable {
             ]
         }
         return request
+    }
+}
+
+extension AdminSession {
+    /// Whether the ledger's remaining revocations are kept for what the admin log cannot express.
+    var sparesLedger: Bool {
+        trust.ledgerRevocations ?? 0 >= LedgerLimits.rootEntries / 2
+            && !trust.members.contains(where: \.outdated)
     }
 }
 

@@ -52,11 +52,16 @@ package struct AdminRequest {
     }
 
     /// The one set of guards for all commands.
-    package func risks(of plan: AdminPlan, from before: MeshState, to after: MeshState)
+    ///
+    /// - Parameter checkpoint: one that is submitted before the command.
+    package func risks(
+        of plan: AdminPlan, from before: MeshState, to after: MeshState,
+        checkpoint: AdminEntry? = nil
+    )
         -> [AdminRisk]
     {
         sideEffects(plan, before, after) + accessRisks(plan) + quorumRisks(plan)
-            + releaseRisks(plan, after)
+            + releaseRisks(plan, after, checkpoint)
             + otherRisks
     }
 
@@ -160,9 +165,11 @@ package struct AdminRequest {
     }
 
     /// What the log's limits and the members of earlier releases make of the entries.
-    private func releaseRisks(_ plan: AdminPlan, _ after: MeshState) -> [AdminRisk] {
+    private func releaseRisks(_ plan: AdminPlan, _ after: MeshState, _ checkpoint: AdminEntry?)
+        -> [AdminRisk]
+    {
         guard let signer = command.entries.first?.signer else { return [] }
-        let budget = AdminBudget(after.log)
+        let budget = AdminBudget(after.log, after: checkpoint)
         let quota = budget.quotaPercent(of: signer)
         var risks = QuotaWarning.all(
             logPercent: budget.logPercent, quotaPercent: ["\(signer)": quota]

@@ -100,7 +100,7 @@ extension Recovery {
         let (origin, label) = (backup.header.origin, backup.summary.originLabel)
         let fix =
             "use this file only if it was made while that machine was a server that you trusted"
-        if try await client.ask(ShowAdminLog()).state().revoked.contains(origin) {
+        if try await client.ask(ShowAdminLog(isBrief: true)).state().revoked.contains(origin) {
             return [
                 AdminRisk(
                     .confirmation, "\(label) wrote the backup, and has been revoked", fix: fix)
@@ -127,7 +127,7 @@ extension Recovery {
 
     private func ownerSession() async throws -> AdminSession {
         try await AdminSession(
-            client, trust: trust, log: client.ask(ShowAdminLog()), key: ownerKey(),
+            client, trust: trust, log: client.ask(ShowAdminLog(isBrief: true)), key: ownerKey(),
             prompt: Prompt(isAssumed: true))
     }
 

@@ -4,7 +4,7 @@ import Operations
 import ProcessSupport
 
 extension Recovery {
-    /// Takes over the duties of voters that are gone. The cluster keeps running.
+    /// Takes over the duties of voters that are gone, or whose limits are nearly used up. The cluster keeps running.
     package func appointVoters() async throws -> AdminOutcome {
         guard duties.caHash != nil, let server = duties.onlineServers.first else {
             throw CommandFailure.refused(
@@ -12,10 +12,14 @@ extension Recovery {
                 fix: "run `edgevpn-swift doctor` for the next step")
         }
         var plan: [String] = []
-        if !duties.hasLeaseQuorum {
+        let needsVoters = !duties.hasLeaseQuorum || duties.areLeasesNearlyFull
+        if needsVoters {
             plan.append(
                 "leases: \(label([server])) becomes the first of new voters, with higher fencing numbers"
             )
+        }
+        if duties.hasLeaseQuorum, needsVoters {
+            plan.append("leases: every held lease ends, and all lease names become free")
         }
         if duties.unendorsedHash != nil {
             plan.append("bootstrap: new machines accept its certificate without its voters")
@@ -29,14 +33,15 @@ extension Recovery {
             "if the previous lease voters are only cut off, both sides can grant a lease until they meet",
             fix: "the new holders have higher fencing numbers")
         if let outcome = try approve(
-            plan, risks: duties.hasLeaseQuorum ? [] : [overlap] + releaseRisks)
+            plan,
+            risks: (duties.hasLeaseQuorum ? [] : [overlap]) + (needsVoters ? releaseRisks : []))
         {
             return outcome
         }
         if let hash = duties.unendorsedHash {
             try await client.endorse(hash, signedWith: ownerKey())
         }
-        guard !duties.hasLeaseQuorum else { return AdminOutcome("endorsed the bootstrap") }
+        guard needsVoters else { return AdminOutcome("endorsed the bootstrap") }
         try await submit(.leaseVoter, server, generation: duties.generation + 1)
         return AdminOutcome("appointed new lease voters; `lock` and `elect` work again in 20 s")
     }

@@ -4,7 +4,7 @@ import ProcessSupport
 
 struct AdminKeyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "admin", abstract: "Manage admin keys, and export or import the admin log.",
+        commandName: "admin", abstract: "Manage admin keys and the admin log.",
         discussion: """
             The key that `token new` saves is the mesh's owner key. Only the owner key can add \
             and dismiss other admin keys. `audit` lists the keys.
@@ -15,7 +15,8 @@ struct AdminKeyCommand: AsyncParsableCommand {
               edgevpn-swift admin add colleague.key
             """,
         subcommands: [
-            Add.self, Dismiss.self, Move.self, New.self, Acknowledge.self, Export.self, Import.self,
+            Add.self, Dismiss.self, Move.self, New.self, Acknowledge.self, Checkpoint.self,
+            Export.self, Import.self,
         ])
 
     struct Add: AsyncParsableCommand {
@@ -110,6 +111,21 @@ struct AdminKeyCommand: AsyncParsableCommand {
         @OptionGroup var admin: AdminOptions
 
         func run() async throws { try await admin.run { try await $0.acknowledge(ids) } }
+    }
+
+    struct Checkpoint: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "checkpoint",
+            abstract: "Discard the admin log's history. Requires the admin key.",
+            discussion: """
+                Every node discards replaced policies, ended invitations, and the joins of machines \
+                that are no longer members. Revocations always stay. Other admin commands do this \
+                by themselves, so you need this command only when `doctor` advises it.
+                """)
+
+        @OptionGroup var admin: AdminOptions
+
+        func run() async throws { try await admin.run { try await $0.checkpoint() } }
     }
 
     struct Export: AsyncParsableCommand {

@@ -68,7 +68,8 @@ extension ClusterCommand {
             discussion: """
                 Run this on a server when `doctor` advises it. It makes `lock` and `elect` work \
                 again after most lease voters are lost, and lets new machines join after all \
-                voters of the bootstrap were revoked. The cluster keeps running.
+                voters of the bootstrap were revoked. It also frees the lease names when most are \
+                in use. The cluster keeps running.
                 """)
 
         @OptionGroup var options: RecoveryOptions

@@ -1,0 +1,46 @@
+import AdminLog
+import Consensus
+import MeshBase
+
+/// Reports the limits that fill over the years, early enough for a remedy that keeps the cluster.
+extension Node {
+    private struct Capacity {
+        let percent: Int
+        /// Completes "N% of".
+        let resource: String
+        /// What happens at the limit.
+        let effect: String
+        let remedy: Remedy
+    }
+
+    private static let urgentPercent: Int = 95
+
+    var areLeasesNearlyFull: Bool {
+        max(cluster.leases.namePercent, cluster.leases.changePercent) >= AdminBudget.warningPercent
+    }
+
+    var capacityFindings: [Diagnostic] {
+        let newVoters = Remedy(.run(.clusterAppoint, on: .thisMachine))
+        let all = [
+            Capacity(
+                percent: cluster.leases.namePercent, resource: "the lease names",
+                effect: "`lock` and `elect` accept no new name", remedy: newVoters),
+            Capacity(
+                percent: cluster.leases.changePercent, resource: "the changes of lease voters",
+                effect: "the voters no longer follow the servers", remedy: newVoters),
+            Capacity(
+                percent: members.count * 100 / Members.memberLimit, resource: "the member table",
+                effect: "no machine can join",
+                remedy: Remedy(
+                    .manual(
+                        "run `edgevpn-swift forget` for the machines that are gone, and start "
+                            + "short-lived machines with --ephemeral"))),
+        ]
+        return all.filter { $0.percent >= AdminBudget.warningPercent }.map {
+            Diagnostic(
+                .capacityLow, $0.percent < Self.urgentPercent ? .note : .problem,
+                "the mesh has used \($0.percent)% of \($0.resource); at 100%, \($0.effect)",
+                remedy: $0.remedy)
+        }
+    }
+}

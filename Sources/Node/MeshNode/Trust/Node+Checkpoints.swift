@@ -1,0 +1,68 @@
+import AdminLog
+import MeshBase
+
+/// Decides when the admin log may discard history, and reports history that no command has discarded.
+extension Node {
+    /// After a start, ephemeral members have this long to reappear.
+    private static let rediscoveryTime: Duration = .seconds(120)
+
+    /// The members that store the log but cannot read a checkpoint. They would keep offering the
+    /// retired entries, and grant retired uses again.
+    package var checkpointBlockers: [NodeID] {
+        members.filter { (.hasAdminLog ..< .readsCheckpoints).contains($1.facts.release) }.keys
+            .sorted()
+    }
+
+    package var checkpointScope: CheckpointScope {
+        let all = trustReport.members
+        let hasSettled = context.now.boot - joins.startedAt >= Self.rediscoveryTime
+        let confirmed = all.filter {
+            hasSettled && $0.confirmedDigest == adminLog.state.digest
+                && ($0.id == id || members[$0.id]?.isPresent == true)
+        }
+        return CheckpointScope(
+            members: Dictionary(all.map { ($0.id, $0.credential) }) { $1 },
+            confirmed: Set(confirmed.map(\.id)))
+    }
+
+    var historyFindings: [Diagnostic] {
+        let log = adminLog.state
+        guard !log.entries.isEmpty else { return [] }
+        let blockers = checkpointBlockers.map {
+            Remedy.Machine($0, name: hostnames[$0] ?? $0.short)
+        }
+        let names = blockers.names(joinedBy: "and")
+        var findings: [Diagnostic] = []
+        if log.hasCheckpoint, !blockers.isEmpty {
+            findings.append(
+                Diagnostic(
+                    .membersOutdated, .note,
+                    "these members run a release that cannot read the admin log's checkpoints, so they "
+                        + "may be unable to sponsor a join or confirm a change: \(names)",
+                    fix: "upgrade them"))
+        }
+        guard let (key, savings) = largestSavings, savings >= AdminLimits.overdueSavings else {
+            return findings
+        }
+        let command =
+            "run `edgevpn-swift admin checkpoint` with "
+            + (key == log.owner ? "the owner key" : "admin key \(key.short)")
+        return findings + [
+            Diagnostic(
+                .adminLogHistory, .note,
+                "the admin log has about \(savings / 1_024) KiB of history, which every new machine "
+                    + "must download",
+                fix: blockers.isEmpty
+                    ? command : "upgrade \(names), or `forget` those that are gone; then \(command)"
+            )
+        ]
+    }
+
+    /// Of two keys that free the same space, the admin's comes first, because the owner's may be offline.
+    private var largestSavings: (key: NodeID, savings: Int)? {
+        let (log, scope) = (adminLog.state, checkpointScope)
+        return (log.admins.sorted() + [log.owner]).compactMap { key in
+            log.proposeCheckpoint(by: key, scope, at: context.now.wall).map { (key, $0.savings) }
+        }.max { $0.1 < $1.1 }
+    }
+}
