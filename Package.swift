@@ -312,8 +312,8 @@ let package = Package(
         .executableTarget(
             name: "benchmark-tools",
             dependencies: values + [
-                "AccessPolicy", "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux",
-                boringSSL,
+                "AccessPolicy", "AdminLog", "Administration", "DataPlane", "WireGuard", "LinuxIO",
+                "ProcessSupport", "CPacketCipher", "CLinux", boringSSL,
             ],
             path: "Benchmarks/Tools", swiftSettings: settings),
         .executableTarget(

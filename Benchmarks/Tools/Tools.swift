@@ -11,6 +11,7 @@ import NetAddress
 ///     benchmark-tools discard PORT
 ///     benchmark-tools initiations ADDRESS:PORT PER-SECOND SECONDS PUBLIC-KEY
 ///     benchmark-tools link INTERFACE MBIT BUFFER-MS DELAY-MS JITTER-MS LOSS-PPM SEED
+///     benchmark-tools history KEY-FILE DIRECTORY DAYS JOINS-PER-DAY checkpoints|whole
 ///
 /// Nothing in Sources/ depends on them.
 @main
@@ -39,6 +40,10 @@ enum Tools {
             try InitiationFlood.run(
                 to: address(words[1]), perSecond: number(words[2]), seconds: number(words[3]),
                 key: words[4])
+        case ("history", 6):
+            var history = try LogHistory(
+                keyFile: words[1], usesCheckpoints: words[5] == "checkpoints")
+            try history.write(days: number(words[3]), joins: Int(words[4]) ?? 0, to: words[2])
         case ("link", 8):
             let numbers = words.dropFirst(2).compactMap { UInt64($0) }
             guard numbers.count == 6, numbers[0] > 0 else { fallthrough }

@@ -221,6 +221,39 @@ struct SyncTests {
         #expect(network.sites[2].savedSecret == nil)
     }
 
+    @Test("A dismissal that brings back a discarded policy never leaves a node without one")
+    func dismissalRevivesPolicy() throws {
+        var owner = Site()
+        try owner.run { try $0.appoint(adminX.publicKey) }
+        try owner.run(as: adminX) { try $0.setPolicy([1]) }
+        var other = owner
+        try other.run(as: adminX) { try $0.setPolicy([2]) }
+        try other.checkpoint(as: adminX)
+        // Only the dismissal is among the recent entries.
+        owner = try owner.restarted()
+        try owner.run { try $0.dismiss(adminX.publicKey, omitting: [], keeping: [:], secret: nil) }
+        var network = Network([owner, other])
+        network.connect(0, 1)
+        for _ in 0..<40 {
+            try network.settle(within: .milliseconds(51))
+            #expect(network.sites[1].state.policy != nil)
+        }
+        #expect(network.agrees && network.sites[1].state.policy?.content == [1])
+    }
+
+    @Test("A node that was off across a checkpoint catches up, and brings back no history")
+    func offlineAcrossCheckpoint() throws {
+        var site = Site()
+        for version: UInt8 in 0..<50 { try site.run { try $0.setPolicy([version]) } }
+        let sleeper = site
+        try site.run { try $0.setPolicy([50]) }
+        try site.checkpoint()
+        var network = Network([try site.restarted(), sleeper])
+        network.connect(0, 1)
+        try network.settle()
+        #expect(network.agrees && network.sites[1].state.entries.count == 2)
+    }
+
     @Test("Malformed, unsolicited and strangers' frames change nothing during a pull")
     func rejectedFrames() throws {
         var (source, site) = (Site(), Site())

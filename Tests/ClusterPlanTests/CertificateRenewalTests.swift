@@ -89,6 +89,12 @@ private struct Machine {
         #expect(restarts(Machine(daysLeft: 9)) { $0.conditions.role = nil } == 0)
     }
 
+    @Test("In the last week, a server that stays down no longer delays the others")
+    func expiryIsNear() {
+        #expect(restarts(Machine(daysLeft: 6, servers: [true, true, false])) == 1)
+        #expect(restarts(Machine(daysLeft: 6, servers: [true, false, false])) == 0)
+    }
+
     @Test("K3s does not restart during a restore, without the lease, or for an outdated report")
     func waitsForOtherOperations() {
         #expect(restarts(Machine(daysLeft: 9)) { $0.conditions.isRestoring = true } == 0)

@@ -59,6 +59,25 @@ private final class Client {
         _ = worker.round()
     }
 
+    /// Routes the address to each of `count` other machines, which then leave the mesh.
+    func meetRouters(_ count: UInt64) {
+        let shared = prefixes("10.0.0.9/32")
+        for first in stride(from: 0, to: count, by: 100) {
+            let peers = (first..<first + 100).map { number in
+                var peer = ForwardingPeer(
+                    key: StaticPublicKey(
+                        Bytes32(word0: 0x100 + number, word1: 0, word2: 0, word3: 0)),
+                    endpoint: remote.address, sending: nil, receiving: [])
+                peer.standbyPrefixes = shared
+                return peer
+            }
+            let route = AnycastRoute(
+                shared[0], keepers: [], movesFlows: true, isLocal: false, ports: nil)
+            end.plane.publish(ForwardingSnapshot(peers: peers, anycastRoutes: [route]))
+            _ = worker.round()
+        }
+    }
+
     /// Hands the node a packet from a peer or the interface, and returns the peer that it went to.
     @discardableResult
     func pass(_ packet: [UInt8], from sender: Int? = nil) throws -> Int? {
@@ -230,6 +249,18 @@ struct AnycastTests {
         #expect(try second.pass(Flow().next) == nil && second.written == nil)
         second.route(via: 0)
         #expect(try second.pass(Flow().next) == 1)
+    }
+
+    @Test(
+        "Flows are still pinned after more routers have come and gone than there are tags",
+        .needsReleaseBuild)
+    func tagsAreReused() throws {
+        let (client, flow) = (try Client(), Flow())
+        client.meetRouters(4_200)
+        client.route(via: 0, ports: nil)
+        try client.pass(flow.first)
+        client.route(via: 1, ports: nil)
+        #expect(try client.pass(flow.next) == 0)
     }
 
     @Test("A flood of new flows evicts no established connection", .needsReleaseBuild)

@@ -23,6 +23,11 @@ enum FileDamage: CaseIterable {
     }
 }
 
+extension NodeStore {
+    /// Writes any record on the calling thread.
+    func write(_ record: DurableRecord) throws(StorageError) { try write(record, others: save) }
+}
+
 @Suite("A damaged, read-only or stalled state disk")
 final class BadDiskTests {
     private let path = NSTemporaryDirectory() + "bad-disk-\(UUID().uuidString.prefix(8))"
@@ -94,12 +99,39 @@ final class BadDiskTests {
 
         store.disk.setLimit(.seconds(60))
         disk.room = .enough
-        for _ in 0..<6_000 where store.problem != nil {
+        for _ in 0..<6_000 where store.problem ?? store.leases.problem != nil {
             try await Task.sleep(for: .milliseconds(10))
+            store.leases.reopen()
             store.writePending(ledger: [])
         }
         #expect(store.problem == nil && [[1], [2]].contains(store.leases.saved.record))
         try store.write(.leases([6]))
         #expect(store.leases.saved.record == [6])
+    }
+
+    @Test("Changes return while the disk hangs, and are saved in order once it works")
+    func slowDisk() async throws {
+        do {
+            let writer = StateWriter(try open(), node: NodeID(.zero), patience: .zero)
+            disk.room = .stalled
+            for value: UInt8 in 1...50 {
+                writer.write(.peerCache([value]))
+                writer.write(entries: [[value]], of: { [] })
+            }
+            writer.write(.adminLog([1], isAppended: false))
+            #expect(!writer.status.isAdminLogSaved)
+            disk.room = .enough
+            let status = await withCheckedContinuation { done in
+                writer.notify { done.resume(returning: $0) }
+            }
+            #expect(status.problem == nil && writer.status.isAdminLogSaved)
+        }
+        var restored: RestoredState?
+        // The writer's thread releases the directory's lock when it has returned.
+        for _ in 0..<6_000 where restored == nil {
+            try await Task.sleep(for: .milliseconds(10))
+            restored = try? open().restored
+        }
+        #expect(restored?.peerCache == [50] && restored?.ledgerEntries == (1...50).map { [$0] })
     }
 }

@@ -17,8 +17,8 @@ import Foundation
 ///
 /// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, ``LinksRun`` TCP on slow and
 /// lossy links, ``AccessRun`` the cost of an access policy, ``OverloadRun`` the highest rates,
-/// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node, and
-/// ``SiteRun`` a site that starts at once.
+/// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node,
+/// ``HistoryRun`` that of an old mesh, and ``SiteRun`` a site that starts at once.
 @main
 enum Run {
     static func main() {
@@ -33,6 +33,7 @@ enum Run {
             case "site": try SiteRun.run(Array(arguments.dropFirst()))
             case "cluster": try ClusterRun.run(Array(arguments.dropFirst()))
             case "process": try ProcessRun.run(Array(arguments.dropFirst()))
+            case "history": try HistoryRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }
         } catch {

@@ -5,6 +5,11 @@ import MeshBase
 extension Node {
     package typealias Handler = @Sendable (inout Node) -> Void
 
+    /// The counter in ``drops`` of the steps whose derived state kept changing.
+    package static let unsettledReason: String = "unsettled state"
+    /// Two decisions that keep reversing each other must not hang the node. The next step continues.
+    private static let derivationLimit: Int = 1_024
+
     private enum Work {
         case output(StepOutput)
         case handler(Handler)
@@ -32,7 +37,14 @@ extension Node {
             handler(&self)
             drain()
         }
+        var remaining = Self.derivationLimit
         while let state = nextStaleState() {
+            guard remaining > 0 else {
+                stale.insert(state)
+                context.drop(Self.unsettledReason)
+                break
+            }
+            remaining -= 1
             reconcile(state)
             drain()
         }

@@ -33,6 +33,9 @@ extension Simulation {
     private func checkDerivedState() {
         let machine = machines[steps % machines.count]
         guard let node = machine.node, node.supersededBy == nil else { return }
+        if node.drops[Node.unsettledReason] != nil {
+            report("\(machine.name) has derived state that does not settle")
+        }
         let third = steps / machines.count % 3
         for state in DerivedState.allCases
         where state.rawValue % 3 == third && node.isOutdated(state) {

@@ -169,7 +169,8 @@ struct AdminReplica: Sendable {
         for entry in batch {
             guard let use = entry.join else { continue }
             if let problem = state.problem(with: use, in: entry) {
-                result.rejected[entry.hash] = problem
+                result.rejected[entry.hash] =
+                    result.rejected[use.invitation] == .retired ? .retired : problem
                 continue
             }
             if let holder = state.invitations[use.invitation]?.joins[use.number] {

@@ -149,6 +149,58 @@ extension MeshTests {
             }
         }
 
+        @Test("Admin commands discard replaced policies, also on a machine that was off")
+        func checkpoints() async throws {
+            try await withMesh { mesh in
+                let all = try await machines(["anna", "bert"], in: mesh)
+                let (anna, bert) = (all[0], all[1])
+                _ = try await anna.up(options)
+                let bertsNode = try await bert.up(options)
+                try await anna.waitForPeer(bert, "alive")
+                func apply(_ port: Int) async throws {
+                    let ids = (1...1_000).map { String(format: "%064x", $0) }.joined(
+                        separator: ", ")
+                    let file = try mesh.lab.file(
+                        "policy-\(port)",
+                        "groups: {all: [anna, bert], old: [\(ids)]}\n"
+                            + "rules: [{from: all, to: all, allow: [tcp/\(port)]}]\n")
+                    try await anna.operate(["access", "apply", file, "--yes", "--force"])
+                }
+                func policies(on machine: MeshMachine) async throws -> Int {
+                    try await machine.operate(["audit"]).ranges(of: "set the access policy").count
+                }
+                try await apply(1)
+                bertsNode.send(SIGTERM)
+                try await bertsNode.end(within: waitLimit)
+                for port in 2...4 { try await apply(port) }
+                try await anna.operate(["admin", "checkpoint", "--dry-run"])
+                #expect(try await policies(on: anna) == 2)
+                #expect(try await anna.operate(["admin", "checkpoint"]).contains("discarded"))
+                #expect(try await anna.operate(["admin", "checkpoint"]).contains("no history"))
+                _ = try await bert.up(options)
+                try await eventually("bert has the last policy") {
+                    try await bert.operate(["audit"]).contains("version 4")
+                }
+                #expect(try await [policies(on: anna), policies(on: bert)] == [1, 1])
+            }
+        }
+
+        @Test("withdraw keeps working after more revocations than the ledger holds")
+        func manyWithdrawals() async throws {
+            try await withMesh { mesh in
+                let anna = try await machines(["anna"], in: mesh)[0]
+                _ = try await anna.up(options)
+                for number in 1...130 {
+                    try await anna.operate(["withdraw", String(format: "%064x", number)])
+                }
+                let trust = try jsonObject(
+                    in: await anna.host.run([
+                        "curl", "-s", "--unix-socket", anna.socket, "http://localhost/v1/trust",
+                    ]))
+                #expect((trust["revoked"] as? [Any])?.count == 130)
+            }
+        }
+
         @Test("The owner key can be moved, and can undo what a dismissed admin signed")
         func keys() async throws {
             try await withMesh { mesh in

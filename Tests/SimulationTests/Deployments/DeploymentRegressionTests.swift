@@ -192,4 +192,28 @@ struct DeploymentRegressionTests {
         }
         expectPasses(Deployment(seed: 1, token: .meshOnly, machines: machines, events: events))
     }
+
+    @Test("A revocation of which every copy is lost is repeated after the rebuild")
+    func lostRevocation() {
+        let machines = [Machine(0, role: .server), Machine(1, role: .server)]
+        let events: [DeploymentEvent] = [.init(.revoke, 1), .init(.reinstallServers, 0)]
+        expectPasses(Deployment(seed: 47, token: .founder, machines: machines, events: events))
+    }
+
+    @Test(
+        "A cluster with invited machines outlasts bad disks and a checkpoint",
+        arguments: [
+            DeploymentEvent(.history, 3), .init(.failingDisk, 1),
+            .init(.readOnlyDisk, 1, seconds: 40),
+            .init(.damagedFiles, 1, 127),
+        ])
+    func storageFaults(event: DeploymentEvent) {
+        let machines = [
+            Machine(0, pings: 3), Machine(1), Machine(2), Machine(3, [.invited], pings: 1),
+        ]
+        expectPasses(
+            Deployment(
+                seed: 1, token: .counted, machines: machines, access: AccessMatrix(bits: 0x7FFF),
+                events: [event]))
+    }
 }

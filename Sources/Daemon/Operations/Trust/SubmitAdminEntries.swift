@@ -73,7 +73,7 @@ package struct ImportAdminLog: NodeOperation, Codable {
 /// The result of storing entries, by entry hash.
 package struct AdminImportModel: Codable, Hashable, Sendable {
     package var added: [String] = []
-    /// The entries that the node had already.
+    /// The entries that the node had already, or that a checkpoint has discarded.
     package var known: [String] = []
     /// The reason for each rejection.
     package var rejected: [String: String] = [:]
@@ -82,8 +82,9 @@ package struct AdminImportModel: Codable, Hashable, Sendable {
 
     fileprivate init(_ result: AdminImport) {
         added = result.added.map { "\($0)" }
-        known = result.known.map { "\($0)" }
-        for (hash, reason) in result.rejected { rejected["\(hash)"] = "\(reason)" }
+        let retired = result.rejected.filter { $1 == .retired }.keys.sorted()
+        known = (result.known + retired).map { "\($0)" }
+        for (hash, reason) in result.rejected where reason != .retired { rejected["\(hash)"] = "\(reason)" }
     }
 }
 

@@ -22,7 +22,7 @@ struct StaleState: Sendable {
         for state in DerivedState.allCases where state != .neighbors { insert(state) }
     }
 
-    private mutating func insert(_ states: DerivedState...) {
+    mutating func insert(_ states: DerivedState...) {
         for state in states { bits |= 1 << UInt32(state.rawValue) }
     }
 

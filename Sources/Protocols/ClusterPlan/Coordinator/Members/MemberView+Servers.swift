@@ -106,7 +106,7 @@ extension MemberView {
         var next: NodeID? = founder
         while let publisher = next, list.members.count < EtcdPlan.agentLimit {
             if let fact = mesh.memberFacts[publisher], fact.cluster == cluster { list.add(fact) }
-            next = waiting.firstIndex { list.contains($0, at: mesh.peers[$0]?.ipv4) }
+            next = waiting.firstIndex { list.hasOwner($0) || list.contains($0, at: mesh.peers[$0]?.ipv4) }
                 .map { waiting.remove(at: $0) }
         }
         return list
@@ -123,6 +123,10 @@ struct TrustedList {
         members += fact.members
         for owner in fact.owners where owners[owner.name] == nil { owners[owner.name] = owner.node }
     }
+
+    /// Holds whatever address the node has at present. The list decides contested addresses, so it
+    /// must not change with that decision.
+    func hasOwner(_ node: NodeID) -> Bool { members.contains { owners[$0.name] == node } }
 
     func contains(_ node: NodeID, at address: IPAddress?) -> Bool {
         members.contains { isOwner(node, of: $0, at: address) }
