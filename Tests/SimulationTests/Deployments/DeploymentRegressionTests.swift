@@ -193,6 +193,40 @@ struct DeploymentRegressionTests {
         expectPasses(Deployment(seed: 1, token: .meshOnly, machines: machines, events: events))
     }
 
+    @Test("A machine whose contested address is withheld from the datastore settles")
+    func contestedAddress() {
+        let events: [DeploymentEvent] = [
+            .init(.reinstallInTurn, 1), .init(.setAddress, 0), .init(.oneWayCut, 1, 0, seconds: 2),
+            .init(.reinstallInTurn, 0),
+        ]
+        expectPasses(
+            Deployment(
+                seed: 270, token: .founder,
+                sites: [Site(nat: nil, latency: 21), Site(nat: .fullCone, latency: 21)],
+                machines: [Machine(0, [.hub], pings: 1), Machine(1, site: 1, pings: 0)],
+                options: [.birthdayPunching, .openRouters, .sameSubnets, .wrongClocks],
+                access: AccessMatrix(bits: 7_109), events: events))
+    }
+
+    @Test("An agent that has been gone since before a power cut does not block a promotion")
+    func promotionAfterPowerCut() {
+        let machines = [
+            Machine(0, [.exitNode, .hub, .late, .noRelay], pings: 5),
+            Machine(1, [.exitNode], pings: 2),
+            Machine(2, pings: 3), Machine(3, [.late, .noRelay], pings: 5),
+            Machine(4, [.exitNode], pings: 2), Machine(5, [.late], pings: 2),
+        ]
+        let events: [DeploymentEvent] = [
+            .init(.destroy, 0), .init(.clusterRemove, 1), .init(.hostileRoute, 2),
+            .init(.sitePowerCut, 3, seconds: 40),
+        ]
+        expectPasses(
+            Deployment(
+                seed: 250, token: .threeNodes, sites: [Site(nat: .portRestricted, latency: 45)],
+                machines: machines, options: [.noMulticast, .openRouters],
+                access: AccessMatrix(bits: 24_976), events: events))
+    }
+
     @Test("A revocation of which every copy is lost is repeated after the rebuild")
     func lostRevocation() {
         let machines = [Machine(0, role: .server), Machine(1, role: .server)]

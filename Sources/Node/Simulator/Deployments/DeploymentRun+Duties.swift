@@ -124,10 +124,12 @@ extension DeploymentRun {
     }
 
     var leaseProblem: DeploymentFailure? {
-        let voters = servers.first.flatMap(simulation.status)?.leaseVoters ?? []
-        guard !voters.isEmpty, voters.count(where: { index(of: $0) != nil }) * 2 <= voters.count
-        else { return nil }
-        return DeploymentFailure(.leases, "most lease voters are gone")
+        // A server may not have received the latest change yet.
+        let isLost = servers.compactMap { simulation.status(of: $0)?.leaseVoters }.contains {
+            voters in
+            !voters.isEmpty && voters.count(where: { index(of: $0) != nil }) * 2 <= voters.count
+        }
+        return isLost ? DeploymentFailure(.leases, "most lease voters are gone") : nil
     }
 
     /// The other voters grant the lease if they are a majority. A grant that rests on an unwritten vote

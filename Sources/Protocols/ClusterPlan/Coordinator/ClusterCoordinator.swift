@@ -206,12 +206,7 @@ package struct ClusterCoordinator: Sendable {
     package mutating func leave(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) throws(ClusterLeaveError) {
-        let unheard = mesh.peers.filter {
-            $1.isAlive
-                && !mesh.mayBeAlive($1, gracePeriod: ClusterTiming.discoveryPeriod, at: now.boot)
-        }
-        var state = evidence(
-            presence: unheard.mapValues { _ in .unheard }, revoked: mesh.revoked, at: now.boot)
+        var state = evidence(revoked: mesh.revoked, at: now.boot)
         state.datastore = configuration.kind.choice
         try lifecycle.leave(mesh: mesh, health: state, at: now, random: &random)
         publisher.publishNotReady(mesh: mesh, isLeaving: true, into: &actions)
@@ -420,7 +415,7 @@ package struct ClusterCoordinator: Sendable {
     /// Collects this node's inputs for evaluating cluster health.
     ///
     /// - Parameters:
-    ///   - presence: detailed liveness; defaults to ``ClusterPeer/isAlive``.
+    ///   - presence: detailed liveness; by default, it follows from the peers.
     ///   - revoked: nodes that were revoked with the admin key.
     package func evidence(
         presence: [NodeID: MachinePresence] = [:], revoked: Set<NodeID> = [], at now: BootInstant

@@ -71,7 +71,7 @@ struct HealthMonitor: Sendable {
     /// Collects this node's inputs for evaluating cluster health.
     ///
     /// - Parameters:
-    ///   - presence: detailed liveness; defaults to ``ClusterPeer/isAlive``.
+    ///   - presence: detailed liveness; by default, it follows from the peers.
     ///   - revoked: nodes that were revoked with the admin key.
     func evidence(
         lifecycle: Lifecycle, mesh: MeshView, joinStatus: ClusterJoinStatus,
@@ -84,7 +84,9 @@ struct HealthMonitor: Sendable {
         machines.reserveCapacity(mesh.peers.count)
         for (id, peer) in mesh.peers {
             let fact = mesh.roleFacts[id].flatMap { $0.cluster == cluster ? $0 : nil }
-            let presence = presence[id] ?? (peer.isAlive ? .here : .silent)
+            let mayBeAlive = mesh.mayBeAlive(
+                peer, gracePeriod: ClusterTiming.discoveryPeriod, at: now)
+            let presence = presence[id] ?? (mayBeAlive ? .here : peer.isAlive ? .unheard : .silent)
             machines[id] = ClusterHealthState.Machine(
                 name: peer.dnsLabel, presence: presence, role: fact?.role,
                 isReady: fact?.isReady ?? true, standing: mesh.joinStatuses[id],

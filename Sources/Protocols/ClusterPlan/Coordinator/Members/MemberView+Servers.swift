@@ -106,8 +106,10 @@ extension MemberView {
         var next: NodeID? = founder
         while let publisher = next, list.members.count < EtcdPlan.agentLimit {
             if let fact = mesh.memberFacts[publisher], fact.cluster == cluster { list.add(fact) }
-            next = waiting.firstIndex { list.hasOwner($0) || list.contains($0, at: mesh.peers[$0]?.ipv4) }
-                .map { waiting.remove(at: $0) }
+            next = waiting.firstIndex {
+                list.hasOwner($0) || list.contains($0, at: mesh.peers[$0]?.ipv4)
+            }
+            .map { waiting.remove(at: $0) }
         }
         return list
     }
