@@ -57,6 +57,20 @@ import Testing
         #expect(readinessFailure().hasSuffix("is not a kubeconfig"))
     }
 
+    @Test("Reads share a connection, and a new one replaces it when the server has closed it")
+    func reuse() {
+        let api = FakeAPI(in: scratch.path)
+        api.writeKubeconfig(kubeconfig)
+        write(scratch.path + "/keep-alive", "")
+        // Tests that run at the same time can evict the connection.
+        for _ in 0..<20 { #expect(readinessFailure() == "none") }
+        let opened = run(["/bin/cat", scratch.path + "/connections"]).output.count(
+            where: \.isNewline)
+        #expect(opened < 10)
+        unlink(scratch.path + "/keep-alive")
+        for _ in 0..<3 { #expect(readinessFailure() == "none") }
+    }
+
     @Test("An interrupt aborts a request")
     func interrupt() {
         let api = FakeAPI(in: scratch.path)
@@ -102,6 +116,23 @@ import Testing
         let output = call.takeOutput()
         #expect(outcomes == [.response([8, 7])])
         #expect(output == frame(4, flags: 1, []) + frame(6, flags: 1, Array(1...8)))
+    }
+
+    @Test("A later call uses the next stream, renews the window and ignores the previous stream")
+    func laterCall() throws {
+        var first = GRPCCall(path: "/a", authority: "b", message: [])
+        _ = try first.receive(response + frame(3, [0, 0, 0, 0]))
+        _ = first.takeOutput()
+        var second = GRPCCall(path: "/a", authority: "b", message: [], on: first.connection)
+        let output = second.takeOutput()
+        #expect(output.starts(with: [0, 0, 4, 8, 0, 0, 0, 0, 0, 0, 0, 0, 9]))
+        #expect(output.suffix(6) == [3, 0, 0, 0, 0, 0])
+        var trailers = frame(1, flags: 5, field("grpc-status", "14") + field("grpc-message", "no"))
+        trailers[8] = 3
+        let goAway: [UInt8] = [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0]
+        let outcome = try second.receive(goAway + trailers)
+        #expect(outcome == .failure("no"))
+        #expect(second.connection == nil)
     }
 
     @Test("A stream may exceed the response limit, and renews both flow control windows")

@@ -7,6 +7,7 @@ control it through other files in the directory:
     members       the response of the peer port
     failure       makes every API request fail with this message
     forbid-lists  makes it treat the client as a kubelet
+    keep-alive    makes it keep connections open, which it logs to `connections`
     raw           sent in place of any response
 """
 import json
@@ -86,6 +87,13 @@ class Handler(socketserver.StreamRequestHandler):
     disable_nagle_algorithm = True
 
     def handle(self):
+        with open("connections", "a") as log:
+            print("opened", file=log)
+        self.exchange()
+        while Path("keep-alive").exists() and self.rfile.peek(1):
+            self.exchange()
+
+    def exchange(self):
         method, target, _ = self.rfile.readline().decode().split()
         headers = dict(line.decode().split(": ", 1) for line in iter(self.rfile.readline, b"\r\n"))
         body = self.rfile.read(int(headers["Content-Length"])).decode()

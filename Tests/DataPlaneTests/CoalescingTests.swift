@@ -49,18 +49,26 @@ struct CoalescingTests {
         #expect(tunnel.b.plane.drops(.deviceRefused) == 0)
     }
 
-    @Test("Datagrams to a VXLAN port are never coalesced", arguments: [4789, 8472, 4790])
-    func vxlan(port: Int) throws {
-        let tunnel = try Tunnel()
+    @Test(
+        "Overlay datagrams are coalesced, also without checksums, unless the kernel loses them",
+        arguments: [4789, 8472, 6081, 4790], [false, true])
+    func overlays(port: Int, isKernelSafe: Bool) throws {
+        let tunnel = try Tunnel(acceptsOverlays: isKernelSafe)
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         let template = PacketTemplate(isTCP: false, ports: (40_000, port))
-        let sent = (0..<5).map { template.packet(pattern(1_000, seed: $0)) }
-        let written = deliver(sent, over: tunnel, &a, &b)
-        if port == 4790 {
-            #expect(written.contains { $0.header[1] != 0 })
-        } else {
-            #expect(written.map(\.packet) == sent)
+        for hasChecksum in [true, false] {
+            var sent = (0..<5).map { template.packet(pattern(1_000, seed: $0)) }
+            for index in sent.indices where !hasChecksum {
+                sent[index].replaceSubrange(26..<28, with: [0, 0])
+            }
+            let written = deliver(sent, over: tunnel, &a, &b)
+            if port == 4790 ? hasChecksum : isKernelSafe {
+                #expect(written.contains { $0.header[1] != 0 })
+                #expect(written.flatMap { $0.packet[28...] } == sent.flatMap { $0[28...] })
+            } else {
+                #expect(written.map(\.packet) == sent)
+            }
         }
     }
 

@@ -18,8 +18,11 @@ final class Endpoint {
     let socket: Int32
     let address: SocketAddress
 
-    init(mtu: Int = 1420, hasDevice: Bool = true, flowFile: String? = nil) throws {
-        let (device, kernel) = try devicePair("pair")
+    init(
+        mtu: Int = 1420, hasDevice: Bool = true, flowFile: String? = nil,
+        acceptsOverlays: Bool = false
+    ) throws {
+        let (device, kernel) = try devicePair("pair", acceptsOverlays: acceptsOverlays)
         self.kernel = kernel
         self.device = device.descriptor
         let socket = try UDPSocket(port: 0)
@@ -59,7 +62,7 @@ final class Endpoint {
 }
 
 /// Returns a fake TUN queue backed by a socket pair, and the kernel's side of it.
-func devicePair(_ name: String) throws -> (TunDevice, Int32) {
+func devicePair(_ name: String, acceptsOverlays: Bool = false) throws -> (TunDevice, Int32) {
     var pair: [Int32] = [-1, -1]
     try #require(socketpair(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0, &pair) == 0)
     var size: Int32 = 4 << 20
@@ -67,7 +70,11 @@ func devicePair(_ name: String) throws -> (TunDevice, Int32) {
         setsockopt(side, SOL_SOCKET, SO_SNDBUF, &size, 4)
         _ = fcntl(side, F_SETFL, O_NONBLOCK)
     }
-    return (TunDevice(adopting: pair[0], name: name, offloadsUDP: true), pair[1])
+    return (
+        TunDevice(
+            adopting: pair[0], name: name, offloadsUDP: true,
+            acceptsCoalescedOverlays: acceptsOverlays), pair[1]
+    )
 }
 
 /// Two ends, `a` 10.0.0.1 and `b` 10.0.0.2, with a session between them.
@@ -79,9 +86,11 @@ struct Tunnel {
     static let keyA = StaticPublicKey(Bytes32(word0: 0xA, word1: 0, word2: 0, word3: 0))
     static let keyB = StaticPublicKey(Bytes32(word0: 0xB, word1: 0, word2: 0, word3: 0))
 
-    init(suite: PacketSuite = .chaCha20Poly1305, mtu: Int = 1420) throws {
+    init(suite: PacketSuite = .chaCha20Poly1305, mtu: Int = 1420, acceptsOverlays: Bool = false)
+        throws
+    {
         a = try Endpoint(mtu: mtu)
-        b = try Endpoint(mtu: mtu)
+        b = try Endpoint(mtu: mtu, acceptsOverlays: acceptsOverlays)
         (sessionA, sessionB) = sessionPair(suite: suite, at: SystemClock.boot())
         publish()
     }

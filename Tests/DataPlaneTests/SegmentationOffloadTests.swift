@@ -101,7 +101,7 @@ struct SegmentationOffloadTests {
         let limit = SystemClock.boot() + .seconds(20)
         while received.count < 10, SystemClock.boot() < limit {
             _ = worker.round()
-            ends[1].receiveDatagrams(limit: 10) { bytes, _ in received.append(bytes) }
+            ends[1].receiveRuns { run, _ in run.forEachDatagram { received.append(Array($0)) } }
         }
         #expect(received == datagrams)
         #expect((refusing_socket_joined(relay.socket) > 0) == isUsable)

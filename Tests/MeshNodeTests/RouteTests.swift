@@ -152,7 +152,7 @@ struct RouteTests {
         }
         #expect(
             MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [
-                .ephemeral, .homeRelay, .voterCandidate, .routesWithoutNAT,
+                .ephemeral, .homeRelay, .voterCandidate, .routesWithoutNAT, .relayLimitReached,
             ])
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
         // A node with these facts is not in a cluster, so it has no pods.

@@ -1,6 +1,7 @@
 import Foundation
 
-// Other VPNs, if installed. Each uses its usual settings, MTU 1420 and newly generated keys.
+// Other VPNs, if installed. Each uses MTU 1420 and newly generated keys. Nebula gets large socket
+// buffers, as our nodes do.
 extension Lab {
     /// The name, binary and start function of each VPN.
     static func others(nebula: String) -> [(
@@ -93,7 +94,7 @@ extension Lab {
         let text = """
             pki: {ca: \(authority)/ca.crt, cert: \(own).crt, key: \(own).key}
             \(discovery)
-            listen: {host: 0.0.0.0, port: 7106}
+            listen: {host: 0.0.0.0, port: 7106, read_buffer: 8388608, write_buffer: 8388608}
             tun: {dev: nebula0, mtu: \(mtu)}
             cipher: aes
             logging: {level: error}

@@ -24,13 +24,17 @@ struct ProcessFamily {
     /// Includes the threads and children that have exited.
     var cpuSeconds: Double { members.values.flatMap { $0[11...14] }.reduce(0, +) / 100 }
 
+    var writtenBytes: Double { sum("write_bytes", in: "io") }
+
     /// Sums a field of smaps_rollup.
-    func megabytes(_ field: String) -> Double {
+    func megabytes(_ field: String) -> Double { sum(field, in: "smaps_rollup") * 1_024 / 1e6 }
+
+    private func sum(_ field: String, in file: String) -> Double {
         members.keys.reduce(0) { sum, process in
-            let words = Machine.text("/proc/\(process)/smaps_rollup").split(
+            let words = Machine.text("/proc/\(process)/\(file)").split(
                 whereSeparator: \.isWhitespace)
             let value = words.drop { $0 != field + ":" }.dropFirst().first.flatMap { Double($0) }
-            return sum + (value ?? 0) * 1_024 / 1e6
+            return sum + (value ?? 0)
         }
     }
 }

@@ -18,6 +18,7 @@ import Foundation
 /// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, ``LinksRun`` TCP on slow and
 /// lossy links, ``AccessRun`` the cost of an access policy, ``OverloadRun`` the highest rates,
 /// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node,
+/// ``PathsRun`` that of overlays and TLS, ``IdleRun`` that of an idle cluster,
 /// ``HistoryRun`` that of an old mesh, and ``SiteRun`` a site that starts at once.
 @main
 enum Run {
@@ -33,6 +34,8 @@ enum Run {
             case "site": try SiteRun.run(Array(arguments.dropFirst()))
             case "cluster": try ClusterRun.run(Array(arguments.dropFirst()))
             case "process": try ProcessRun.run(Array(arguments.dropFirst()))
+            case "paths": try PathsRun.run(Array(arguments.dropFirst()))
+            case "idle": try IdleRun.run(Array(arguments.dropFirst()))
             case "history": try HistoryRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }

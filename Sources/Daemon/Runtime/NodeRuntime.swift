@@ -38,7 +38,7 @@ package actor NodeRuntime {
     let sockets: [UDPSocket]
     let store: NodeStore
     let writer: StateWriter
-    private let dataPlane: PacketPlane
+    let dataPlane: PacketPlane
     let interface: PersistentDevice?
     var multicast: MulticastService?
     private let changes: NetlinkEvents
@@ -82,6 +82,7 @@ package actor NodeRuntime {
     var ledgerWaiters: [(deadline: BootInstant, done: CheckedContinuation<UInt64, Never>)] =
         []
     private var nextReseed = BootInstant.zero
+    var relayDrops: UInt64 = 0
     var stopAt: BootInstant?
     var hasFailed: String?
     /// `nil` once startup is complete.
@@ -200,6 +201,7 @@ package actor NodeRuntime {
     private func runPeriodicTasks() {
         let now = SystemClock.boot()
         if store.disk.takeResumption() { retryWrites() }
+        noteRelayDrops()
         guard nextReseed <= now else { return }
         nextReseed = now + .seconds(60)
         node.stir(SystemRandom.bytes32())
@@ -402,26 +404,6 @@ package actor NodeRuntime {
     var visibleNames: NameTable { node.names.filtered(by: filter, at: node.ipv6) }
 
     // MARK: - For the API
-
-    package func status() -> NodeStatus {
-        var status = node.status(at: SystemClock.boot())
-        status.problems += peerWarnings + diskProblems
-        if !store.quarantine.isEmpty {
-            let count = counted(store.quarantine.count, "ledger entry is", "ledger entries are")
-            status.problems.append(
-                Diagnostic(
-                    .ledgerQuarantine, .problem,
-                    "\(count) quarantined because this node "
-                        + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
-                        + "remove "
-                        + store.directory.path(of: "quarantine")))
-        }
-        for reason in PacketDropReason.allCases {
-            let count = dataPlane.drops(reason)
-            if count > 0 { status.drops["packet \(reason)"] = count }
-        }
-        return status
-    }
 
     /// Passes the result of a host command to the node.
     package func report(_ report: HostReport) {

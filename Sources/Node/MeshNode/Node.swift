@@ -125,6 +125,7 @@ package struct Node {
         case .leasesReloaded(let saved):
             membership.dropWaitingFrames()
             cluster.reloadLeases(saved, configuration, &context)
+        case .relayLimitReached: noteRelayDrops()
         case .adminLogSaved: trust.isLogSaved = true
         case .defaultRouteChanged:
             membership.defaultRouteChanged()
@@ -199,6 +200,7 @@ package struct Node {
     private mutating func changeSettings(to new: NodeSettings) {
         guard new != settings else { return }
         routes.settingsChanged(from: settings, to: new, on: id, at: context.now.boot)
+        if new.relay != settings.relay { reachability.relayDroppedAt = nil }
         configuration.settings = new
         context.revisions.settings &+= 1
         records.setHostname(new.hostname, &context)

@@ -56,6 +56,8 @@ package enum NodeInput: Sendable {
     case leasesReloaded(SavedLeases)
     /// Every write of the admin log and of the discovery secret so far is durable.
     case adminLogSaved
+    /// The packet threads have dropped relayed packets at the bandwidth limit.
+    case relayLimitReached
     /// A request from the API.
     case command(NodeCommand)
     /// The deadline passed.

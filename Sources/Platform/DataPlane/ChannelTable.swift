@@ -90,20 +90,29 @@ struct ChannelTable: BitwiseCopyable {
     }
 }
 
-/// A token bucket for relayed bytes. It holds at most 100 ms of traffic.
-struct RelayTokenBucket: BitwiseCopyable {
+/// A token bucket for relayed bytes. It holds 100 ms of traffic, and a reserve for small datagrams, so
+/// that a bulk transfer at the limit does not starve heartbeats and acknowledgments.
+package struct RelayTokenBucket: BitwiseCopyable {
     private var bytes: UInt64 = 0
     private var updated: UInt64 = 0
 
+    private static var reserve: UInt64 { 16_384 }
+    private static var smallDatagramSize: Int { 512 }
+
+    package init() {}
+
     /// Consumes `count` bytes at `now` (nanoseconds). Returns `false` if the bucket has too few.
-    mutating func spend(_ count: Int, rate: UInt64, at now: UInt64) -> Bool {
+    package mutating func spend(_ count: Int, datagramSize: Int, rate: UInt64, at now: UInt64)
+        -> Bool
+    {
         if rate == .max { return true }
         let elapsed = min(now &- updated, 100_000_000)
-        let burst = max(rate / 10, 65_536)
+        let burst = max(rate / 10, 65_536) &+ Self.reserve
         bytes = min(burst, bytes &+ rate / 1_000 &* (elapsed / 1_000) / 1_000)
         // Let very short intervals accumulate, so that they are not lost to rounding.
         if elapsed >= 1_000 { updated = now }
-        guard bytes >= UInt64(count) else { return false }
+        let floor = datagramSize > Self.smallDatagramSize ? Self.reserve : 0
+        guard bytes >= UInt64(count) &+ floor else { return false }
         bytes &-= UInt64(count)
         return true
     }

@@ -68,10 +68,10 @@ enum TransportProtocol {
     static let acknowledge: UInt8 = 0x10
     static let congestionReduced: UInt8 = 0x80
 
-    /// Whether `port` is IANA's VXLAN port (RFC 7348 section 5) or Linux's default one. Linux 6.2
-    /// to 6.8.4 drops coalesced datagrams that reach a VXLAN interface.
+    /// Whether `port` is that of VXLAN (RFC 7348 section 5, or Linux's default) or of Geneve (RFC 8926
+    /// section 3.3).
     @inline(__always)
-    static func isVXLAN(port: Int) -> Bool { port == 4789 || port == 8472 }
+    static func isOverlay(port: Int) -> Bool { port == 4789 || port == 8472 || port == 6081 }
 }
 
 /// Classifies datagrams outside any session by their first bytes and length. This only keeps noise

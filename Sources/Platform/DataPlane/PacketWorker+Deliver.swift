@@ -38,10 +38,12 @@ extension PacketWorker {
                 header >= transport &+ 20 && payload > 0
                 && flags & ~TransportProtocol.push == TransportProtocol.acknowledge
         } else {
+            // Coalescing adds a checksum to datagrams without one. Overlays often have none, and
+            // their receivers accept both.
+            let isOverlay = TransportProtocol.isOverlay(port: bytes.network16(transport &+ 2))
             isEligible =
                 payload > 0 && bytes.network16(transport &+ 4) == count &- transport
-                && bytes.network16(transport &+ 6) != 0
-                && !TransportProtocol.isVXLAN(port: bytes.network16(transport &+ 2))
+                && (isOverlay ? coalescesOverlays : bytes.network16(transport &+ 6) != 0)
         }
         let index = flows.find(
             bytes, isIPv6: isIPv6, isTCP: isTCP, transport: transport, hash: hash)
@@ -140,6 +142,7 @@ extension PacketWorker {
     private func hasValidChecksum(
         _ packet: UnsafePointer<UInt8>, count: Int, isIPv6: Bool, isTCP: Bool, transport: Int
     ) -> Bool {
+        if !isTCP, packet.network16(transport &+ 6) == 0 { return true }
         let pseudo = InternetChecksum.pseudoHeader(
             packet, isIPv6: isIPv6,
             transport: isTCP ? TransportProtocol.tcp : TransportProtocol.udp,

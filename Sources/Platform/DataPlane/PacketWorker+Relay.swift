@@ -35,7 +35,10 @@ extension PacketWorker {
             // An endpoint has moved, or the source is unknown. The control thread decides.
             return false
         }
-        guard allowance.spend(total, rate: view.channels.bytesPerSecond, at: now) else {
+        guard
+            allowance.spend(
+                total, datagramSize: segment, rate: view.channels.bytesPerSecond, at: now)
+        else {
             drop(.relayBudgetSpent)
             return true
         }

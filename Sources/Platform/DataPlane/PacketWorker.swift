@@ -21,6 +21,7 @@ package struct PacketWorker: ~Copyable {
     let queue: TunQueue
     var hasDevice: Bool
     let offloadsUDP: Bool
+    let coalescesOverlays: Bool
     let socket: UDPEndpoint
     let mtu: Int
     let roamsEndpoints: Bool
@@ -93,6 +94,7 @@ package struct PacketWorker: ~Copyable {
         queue = shared.device?.queue ?? .absent
         hasDevice = shared.device != nil
         offloadsUDP = shared.device?.offloadsUDP ?? false
+        coalescesOverlays = shared.device?.acceptsCoalescedOverlays ?? false
         rejectsCoalesced = shared.device?.acceptsCoalescedPackets == false
         socket = shared.socket.endpoint
         departure = DepartureSample(dueAt: shared.socket.endpoint.enableDepartures() ? 0 : .max)

@@ -131,6 +131,12 @@ package final class StreamSocket: Sendable {
 }
 
 extension StreamSocket {
+    /// Fails the connection when sent data stays unacknowledged for `limit` (TCP_USER_TIMEOUT).
+    package func setAcknowledgmentLimit(_ limit: Duration) {
+        let milliseconds = Int32(clamping: limit.components.seconds * 1_000)
+        setOption(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, milliseconds)
+    }
+
     /// Reads and clears the socket's error (SO_ERROR). 0 if there is none.
     package var pendingError: Int32 {
         var code: Int32 = 0

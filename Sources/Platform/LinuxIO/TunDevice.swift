@@ -11,6 +11,8 @@ package final class TunDevice: Sendable {
     package let offloadsUDP: Bool
     /// Whether the interface accepts coalesced packets with an offloaded checksum.
     package let acceptsCoalescedPackets: Bool
+    /// See ``KernelVersion/deliversCoalescedOverlays``.
+    package let acceptsCoalescedOverlays: Bool
 
     /// The transmit queue length, in packets. With small packets, the kernel's default of 500
     /// overflows within a sender's time slice of a few milliseconds. With large packets, the
@@ -51,6 +53,7 @@ package final class TunDevice: Sendable {
         descriptor = opened
         offloadsUDP = hasUDP
         acceptsCoalescedPackets = true
+        acceptsCoalescedOverlays = KernelVersion.running.deliversCoalescedOverlays
         let spelled = field.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
         self.name = String(decoding: spelled, as: UTF8.self)
     }
@@ -88,8 +91,9 @@ package final class TunDevice: Sendable {
     /// queue. Another process may have opened it.
     package init(
         adopting descriptor: Int32, name: String, offloadsUDP: Bool,
-        acceptsCoalescedPackets: Bool = true
+        acceptsCoalescedPackets: Bool = true, acceptsCoalescedOverlays: Bool = false
     ) {
+        self.acceptsCoalescedOverlays = acceptsCoalescedOverlays
         self.acceptsCoalescedPackets = acceptsCoalescedPackets
         self.descriptor = descriptor
         self.name = name

@@ -12,21 +12,21 @@ package final class UDPSocket: Sendable {
 
     /// - Parameters:
     ///   - port: 0 lets the kernel choose.
+    ///   - ip: The local address, or `nil` for all.
     ///   - firewallMark: The SO_MARK of every packet, or 0 for none. Needs CAP_NET_ADMIN.
     ///   - sharesPort: Sets SO_REUSEPORT, so that several sockets can share the flows.
     ///   - bufferBytes: The requested send and receive buffer size. The kernel may grant less.
     package init(
-        port: UInt16, firewallMark: UInt32 = 0, sharesPort: Bool = false,
+        port: UInt16, on ip: IPAddress? = nil, firewallMark: UInt32 = 0, sharesPort: Bool = false,
         bufferBytes: Int = 4 << 20
     ) throws(SystemCallError) {
         var options = clinux_socket_options()
         options.firewall_mark = firewallMark
         options.reuse_port = sharesPort ? 1 : 0
         options.buffer_bytes = Int32(clamping: bufferBytes)
-        var wildcard = clinux_address()
-        wildcard.port = port
+        var local = clinux_address(SocketAddress(ip: ip ?? .v6(0, 0), port: port))
         var family: Int32 = 0
-        let opened = clinux_udp_open(&wildcard, &options, &family)
+        let opened = clinux_udp_open(&local, &options, &family)
         guard opened >= 0 else { throw SystemCallError("bind UDP port \(port)", code: opened) }
         let bound = clinux_udp_port(opened)
         guard bound > 0 else {
@@ -93,27 +93,27 @@ package final class UDPSocket: Sendable {
     package func send(_ datagram: [UInt8], to destination: SocketAddress, hops: UInt8? = nil)
         -> Bool
     {
-        send(datagram, segmentSize: 0, to: destination, hops: hops)
+        datagram.withUnsafeBufferPointer { send($0, segmentSize: 0, to: destination, hops: hops) }
     }
 
     /// Sends equal-sized datagrams as one GSO message. Returns whether the kernel accepted it.
     package func send(joined datagrams: [[UInt8]], to destination: SocketAddress) -> Bool {
-        send(
-            Array(datagrams.joined()), segmentSize: datagrams.first?.count ?? 0, to: destination)
+        Array(datagrams.joined()).withUnsafeBufferPointer {
+            send($0, segmentSize: datagrams.first?.count ?? 0, to: destination)
+        }
     }
 
-    private func send(
-        _ bytes: [UInt8], segmentSize size: Int, to destination: SocketAddress, hops: UInt8? = nil
+    func send(
+        _ bytes: UnsafeBufferPointer<UInt8>, segmentSize size: Int, to destination: SocketAddress?,
+        hops: UInt8? = nil
     ) -> Bool {
-        bytes.withUnsafeBufferPointer { bytes in
-            var message = clinux_outgoing()
-            message.bytes = bytes.baseAddress
-            message.count = UInt32(truncatingIfNeeded: bytes.count)
-            message.segment = UInt32(truncatingIfNeeded: size)
-            message.to = clinux_address(destination)
-            guard let hops else { return endpoint.send(&message, count: 1) == 1 }
-            return clinux_udp_send_short(descriptor, family, &message, Int32(hops)) == 1
-        }
+        var message = clinux_outgoing()
+        message.bytes = bytes.baseAddress
+        message.count = UInt32(truncatingIfNeeded: bytes.count)
+        message.segment = UInt32(truncatingIfNeeded: size)
+        if let destination { message.to = clinux_address(destination) }
+        guard let hops else { return endpoint.send(&message, count: 1) == 1 }
+        return clinux_udp_send_short(descriptor, family, &message, Int32(hops)) == 1
     }
 }
 

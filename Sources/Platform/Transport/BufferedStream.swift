@@ -11,6 +11,8 @@ package final class BufferedStream {
     package private(set) var hasEnded = false
     package var hasFailed = false
     private let tls: TLSSession?
+    /// What has been queued since the last flush. TLS encrypts it together, in few records.
+    private var queued: [UInt8] = []
     private var output: [UInt8] = []
 
     package init(_ socket: StreamSocket, tls: TLSSession?, isConnecting: Bool) {
@@ -20,7 +22,7 @@ package final class BufferedStream {
     }
 
     /// The number of bytes that the kernel has not accepted yet.
-    package var unsentCount: Int { output.count }
+    package var unsentCount: Int { queued.count + output.count }
 
     /// Reads at most `limit` bytes and appends their plaintext. Returns whether more may be waiting.
     @discardableResult
@@ -38,19 +40,13 @@ package final class BufferedStream {
     }
 
     /// Queues `bytes` until the next ``flush()``.
-    package func enqueue(_ bytes: [UInt8]) {
-        if let tls { tls.send(bytes) } else { output += bytes }
-        collectRecords()
-    }
+    package func enqueue(_ bytes: [UInt8]) { queued += bytes }
 
     /// Queues `message` after a two-byte length.
-    package func enqueue(withLength message: [UInt8]) {
-        let high = UInt8(truncatingIfNeeded: message.count >> 8)
-        let low = UInt8(truncatingIfNeeded: message.count)
-        guard tls == nil else { return enqueue([high, low] + message) }
-        output.append(high)
-        output.append(low)
-        output += message
+    package func enqueue(withLength message: UnsafeBufferPointer<UInt8>) {
+        queued.append(UInt8(truncatingIfNeeded: message.count >> 8))
+        queued.append(UInt8(truncatingIfNeeded: message.count))
+        queued += message
     }
 
     private func collectRecords() {
@@ -61,6 +57,8 @@ package final class BufferedStream {
 
     /// Writes as much as the kernel accepts.
     package func flush() {
+        if let tls { tls.send(queued) } else { output += queued }
+        queued.removeAll(keepingCapacity: true)
         collectRecords()
         var sent = 0
         defer { output.removeFirst(sent) }
@@ -76,7 +74,7 @@ package final class BufferedStream {
     /// Polls for `interest`, and for output while bytes are queued. An error fails the stream.
     package func watch(_ interest: ReadinessPoller.Interest, with poller: borrowing ReadinessPoller)
     {
-        let wanted = output.isEmpty ? interest : interest.union(.output)
+        let wanted = unsentCount == 0 ? interest : interest.union(.output)
         guard wanted != watched else { return }
         watched = wanted
         if (try? poller.change(socket.descriptor, to: wanted, token: token)) == nil {

@@ -5,11 +5,10 @@ import NetAddress
 import PathDiscovery
 import Transport
 
-/// A TCP connection that carries datagrams, paired with a loopback socket. The packet threads use
-/// that socket's address as the remote end's virtual address.
+/// A TCP connection that carries datagrams to and from a ``LoopbackSocket``.
 final class BridgedStream {
     let connection: BufferedStream
-    let loopback: DatagramSocket
+    let loopback: LoopbackSocket
     let remote: SocketAddress
     /// `nil` for an inbound connection.
     let outboundKind: StreamKind?
@@ -36,7 +35,7 @@ final class BridgedStream {
     private static let idleTimeout = Duration.seconds(120)
 
     init(
-        _ socket: StreamSocket, loopback: DatagramSocket, remote: SocketAddress,
+        _ socket: StreamSocket, loopback: LoopbackSocket, remote: SocketAddress,
         outboundKind: StreamKind?, tls: TLSSession?, at now: BootInstant
     ) {
         connection = BufferedStream(socket, tls: tls, isConnecting: outboundKind != nil)
@@ -52,7 +51,7 @@ final class BridgedStream {
         lastUse = now
     }
 
-    var virtualAddress: SocketAddress { loopback.localAddress }
+    var virtualAddress: SocketAddress { loopback.address }
 
     /// Whether the stream has failed, ended or timed out.
     func isOver(at now: BootInstant) -> Bool {
@@ -88,6 +87,8 @@ final class BridgedStream {
         guard !plain.isEmpty else { return }
         unansweredSince = nil
         framing.append(plain)
+        var writer = DatagramRunWriter(loopback.socket)
+        defer { writer.flush() }
         while true {
             switch framing.next() {
             case .incomplete: return
@@ -100,23 +101,27 @@ final class BridgedStream {
                     connection.hasFailed = true
                     return
                 }
-                if isProven || allowsUnauthenticated(remote) { loopback.send(datagram, to: nil) }
+                if isProven {
+                    writer.write(datagram)
+                } else if allowsUnauthenticated(remote) {
+                    writer.write(datagram)
+                    writer.flush()
+                }
             }
         }
     }
 
     /// Forwards datagrams from the node to the network.
     func send(at now: BootInstant) {
-        for _ in 0..<64 {
-            guard case .datagram(let datagram) = loopback.receive(limit: 9_216) else { return }
+        loopback.socket.receiveRuns { run, _ in
             lastUse = now
             if !isProven {
                 isProven = true
                 framing.limit = StreamFraming.memberLimit
             }
             if unansweredSince == nil { unansweredSince = now }
-            guard connection.unsentCount < Self.outputLimit else { continue }
-            connection.enqueue(StreamFraming.frame(datagram.bytes))
+            guard connection.unsentCount < Self.outputLimit else { return }
+            run.forEachDatagram(connection.enqueue(withLength:))
         }
     }
 

@@ -2,16 +2,16 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// An additional UDP socket. Each remote address that responds to it gets a flow: a loopback socket
-/// whose address the packet threads use as that remote's virtual address.
+/// An additional UDP socket. Each remote address that responds to it gets a flow with a
+/// ``LoopbackSocket``.
 final class ExtraSocket {
     final class Flow {
         let remote: SocketAddress
-        let loopback: DatagramSocket
+        let loopback: LoopbackSocket
         var token: UInt64 = 0
         var lastUse: BootInstant
 
-        init(_ remote: SocketAddress, _ loopback: DatagramSocket, at now: BootInstant) {
+        init(_ remote: SocketAddress, _ loopback: LoopbackSocket, at now: BootInstant) {
             self.remote = remote
             self.loopback = loopback
             lastUse = now
@@ -60,9 +60,6 @@ final class ExtraSocket {
     /// Forwards datagrams from the packet threads to the flow's remote end.
     func forward(from flow: Flow, at now: BootInstant) {
         flow.lastUse = now
-        for _ in 0..<64 {
-            guard case .datagram(let datagram) = flow.loopback.receive(limit: 9_216) else { return }
-            socket.send(datagram.bytes, to: flow.remote)
-        }
+        flow.loopback.socket.receiveRuns { run, _ in socket.send(run, to: flow.remote) }
     }
 }

@@ -173,7 +173,7 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
         _ socket: StreamSocket, remote: SocketAddress, outboundKind: StreamKind?, tls: TLSSession?,
         request: [UInt8]? = nil
     ) throws(SystemCallError) {
-        let loopback = try DatagramSocket(connectingTo: packetThreads, from: .streamHost)
+        let loopback = try LoopbackSocket(on: .streamHost, toPort: settings.port)
         let stream = BridgedStream(
             socket, loopback: loopback, remote: remote, outboundKind: outboundKind, tls: tls,
             at: SystemClock.boot())
@@ -182,17 +182,13 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
         connection.token = try loop.watch(
             socket.descriptor, .stream(stream), for: connection.watched)
         do throws(SystemCallError) {
-            stream.loopbackToken = try loop.watch(loopback.descriptor, .streamBridge(stream))
+            stream.loopbackToken = try loop.watch(loopback.socket.descriptor, .streamBridge(stream))
         } catch {
             loop.remove(connection.token)
             throw error
         }
         streams[stream.virtualAddress] = stream
         if outboundKind == nil { bridge.report(.accepted(stream.virtualAddress, from: remote)) }
-    }
-
-    private var packetThreads: SocketAddress {
-        SocketAddress(ip: .v4(0x7F00_0001), port: settings.port)
     }
 
     private func finishConnecting(_ stream: BridgedStream, at now: BootInstant) {
@@ -241,16 +237,16 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
 
     private func close(_ flow: ExtraSocket.Flow) {
         loop.remove(flow.token)
-        bridge.report(.ended(flow.loopback.localAddress))
+        bridge.report(.ended(flow.loopback.address))
     }
 
     private func receive(at extra: ExtraSocket, _ now: BootInstant) {
-        extra.socket.receiveDatagrams(limit: 64) { datagram, remote in
+        extra.socket.receiveRuns { run, remote in
             guard let flow = extra.flows[remote] ?? openFlow(from: remote, at: extra, now) else {
                 return
             }
             flow.lastUse = now
-            flow.loopback.send(datagram, to: nil)
+            flow.loopback.socket.send(run, to: nil)
         }
     }
 
@@ -258,15 +254,16 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
         -> ExtraSocket.Flow?
     {
         guard extra.admits(remote), bridge.hasRoom,
-            let loopback = try? DatagramSocket(connectingTo: packetThreads, from: .extraSocketHost)
+            let loopback = try? LoopbackSocket(on: .extraSocketHost, toPort: settings.port)
         else { return nil }
         let flow = ExtraSocket.Flow(remote, loopback, at: now)
-        guard let token = try? loop.watch(loopback.descriptor, .flowBridge(extra, flow)) else {
+        guard let token = try? loop.watch(loopback.socket.descriptor, .flowBridge(extra, flow))
+        else {
             return nil
         }
         flow.token = token
         if let replaced = extra.add(flow) { close(replaced) }
-        bridge.report(.flowOpened(loopback.localAddress, socket: extra.id, remote: remote))
+        bridge.report(.flowOpened(loopback.address, socket: extra.id, remote: remote))
         return flow
     }
 }

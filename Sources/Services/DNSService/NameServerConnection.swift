@@ -54,7 +54,7 @@ final class DNSConnection {
 
     func enqueue(_ message: [UInt8]) {
         if stream.unsentCount < DNSConnection.backlogLimit {
-            stream.enqueue(withLength: message)
+            message.withUnsafeBufferPointer(stream.enqueue(withLength:))
         } else {
             stream.hasFailed = true
         }

@@ -114,7 +114,7 @@ private struct DaemonHistory {
 
     /// Floods the stream listener. Each accepted envelope becomes a datagram to the packet threads.
     private func floodStream() {
-        let frame = StreamFraming.frame(EnvelopeFormat.magic + [0, 0])
+        let frame = [0, UInt8(EnvelopeFormat.magic.count + 2)] + EnvelopeFormat.magic + [0, 0]
         let before = daemon.sentDatagrams
         let client = Client(.streams)
         client.send(Array(repeatElement(frame, count: 2_000).joined()))

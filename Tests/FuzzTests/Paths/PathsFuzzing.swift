@@ -60,9 +60,13 @@ private func fuzzStream(_ bytes: [UInt8]) {
         let parts = frames(of: pieces, limit: limit)
         precondition(whole.frames == parts.frames && whole.isBroken == parts.isBroken)
         precondition(whole.frames.allSatisfy { !$0.isEmpty && $0.count <= limit })
-        let spoken = whole.frames.flatMap(StreamFraming.frame)
+        let spoken = whole.frames.flatMap(streamFrame)
         precondition(bytes.starts(with: spoken))
     }
+}
+
+private func streamFrame(_ datagram: [UInt8]) -> [UInt8] {
+    [UInt8(datagram.count >> 8), UInt8(datagram.count & 0xFF)] + datagram
 }
 
 private func frames(of pieces: [[UInt8]], limit: Int) -> (frames: [[UInt8]], isBroken: Bool) {
@@ -72,7 +76,7 @@ private func frames(of pieces: [[UInt8]], limit: Int) -> (frames: [[UInt8]], isB
         framing.append(piece)
         reading: while true {
             switch framing.next() {
-            case .datagram(let datagram): result.append(datagram)
+            case .datagram(let datagram): result.append(Array(datagram))
             case .incomplete: break reading
             case .broken: return (result, true)
             }

@@ -87,7 +87,9 @@ extension MeshTests {
             }
         }
 
-        @Test("A relay enforces its bandwidth limit")
+        @Test(
+            "A relay enforces its bandwidth limit, and all three machines report it until it is raised"
+        )
         func relayEnforcesBandwidthLimit() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.startNATTrio(
@@ -104,6 +106,15 @@ extension MeshTests {
                 #expect(Double(passed) < 125_000 * seconds + 600_000, "\(seconds) s")
                 #expect(passed > 125_000)
                 #expect(try await trio.anna.peer("bert").path == "relay")
+                for node in [trio.anna, trio.bert, trio.rosa] {
+                    try await eventually("doctor reports the limit") {
+                        try await node.ask(["doctor"]).output.contains("set --relay unlimited")
+                    }
+                }
+                #expect(try await trio.rosa.ask(["set", "--relay", "unlimited"]).status == 0)
+                try await eventually("doctor no longer reports the limit") {
+                    try await !trio.anna.ask(["doctor"]).output.contains("bandwidth limit")
+                }
             }
         }
 

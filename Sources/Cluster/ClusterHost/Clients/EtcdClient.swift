@@ -40,6 +40,10 @@ package final class EtcdClient {
     /// Rewriting a database of 2 GiB on an SD card.
     private static let rewriteLimit: Duration = .seconds(600)
 
+    private static let reads: Set<String> = [
+        "Cluster/MemberList", "KV/Range", "Maintenance/Status",
+    ]
+
     private let files: TLSFiles
     private let interrupt: Int32
     /// The endpoints whose last call failed, oldest failure first. They are tried last.
@@ -233,7 +237,10 @@ package final class EtcdClient {
                 server: HTTPSServer(address: address, credentials: credentials),
                 interrupt: interrupt)
             do throws(HostFailure) {
-                switch try client.call("/etcdserverpb." + method, request.encoded, limit: limit) {
+                switch try client.call(
+                    "/etcdserverpb." + method, request.encoded, isRead: Self.reads.contains(method),
+                    limit: limit)
+                {
                 case .response(let bytes):
                     if let response = ProtobufMessage(decoding: bytes) { return .success(response) }
                     throw HostFailure("\(address): malformed response")

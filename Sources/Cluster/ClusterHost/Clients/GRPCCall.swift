@@ -1,11 +1,19 @@
-/// One gRPC call on a new HTTP/2 connection (RFC 9113), without I/O.
+/// One gRPC call on an HTTP/2 connection (RFC 9113), without I/O.
 ///
-/// A single small request needs no multiplexing and no header table.
+/// Small requests, one at a time, need no multiplexing and no header table.
 package struct GRPCCall {
     package enum Outcome: Hashable, Sendable {
         case response([UInt8])
         /// The server's error message.
         case failure(String)
+    }
+
+    /// What a completed call leaves to the next call on its connection.
+    package struct Connection {
+        fileprivate let stream: Int
+        fileprivate let input: [UInt8]
+        fileprivate let output: [UInt8]
+        fileprivate let dataBytes: Int
     }
 
     private enum FrameType: UInt8 {
@@ -26,8 +34,10 @@ package struct GRPCCall {
     private static let frameLimit: Int = 1 << 14
     private static var malformed: HostFailure { HostFailure("malformed gRPC response") }
 
-    private var output: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-    private var input: [UInt8] = []
+    private let stream: Int
+    private var output: [UInt8]
+    private var input: [UInt8]
+    private var isClosing: Bool = false
     private var receivedBytes: Int = 0
     private var body: [UInt8] = []
     private var headerBlock: [UInt8] = []
@@ -36,18 +46,35 @@ package struct GRPCCall {
     /// Whether the server sends any number of messages; see ``takeMessages()``.
     package var isStream: Bool = false
 
-    /// - Parameter message: must fit in one frame, or the server rejects the call.
-    package init(path: String, authority: String, message: [UInt8]) {
-        let window = Self.bigEndian(HTTPSClient.responseLimit)
-        // SETTINGS_ENABLE_PUSH and SETTINGS_INITIAL_WINDOW_SIZE.
-        queue(.settings, [0, 2, 0, 0, 0, 0, 0, 4] + window)
-        queue(.windowUpdate, window)
+    /// - Parameters:
+    ///   - message: must fit in one frame, or the server rejects the call.
+    ///   - connection: `nil` for a new connection.
+    package init(
+        path: String, authority: String, message: [UInt8], on connection: Connection? = nil
+    ) {
+        stream = connection.map { $0.stream + 2 } ?? 1
+        input = connection?.input ?? []
+        output = connection?.output ?? Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
+        let window = connection?.dataBytes ?? HTTPSClient.responseLimit
+        if connection == nil {
+            // SETTINGS_HEADER_TABLE_SIZE, SETTINGS_ENABLE_PUSH and SETTINGS_INITIAL_WINDOW_SIZE.
+            queue(.settings, [0, 1, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 4] + Self.bigEndian(window))
+        }
+        if window > 0 { queue(.windowUpdate, Self.bigEndian(window)) }
         let headers = HPACK.encode([
             (":method", "POST"), (":scheme", "https"), (":path", path), (":authority", authority),
             ("content-type", "application/grpc"), ("te", "trailers"),
         ])
-        queue(.headers, headers, flags: Flag.endHeaders, stream: 1)
-        queue(.data, Self.messageHeader(message.count) + message, flags: Flag.endStream, stream: 1)
+        queue(.headers, headers, flags: Flag.endHeaders, stream: stream)
+        queue(
+            .data, Self.messageHeader(message.count) + message, flags: Flag.endStream,
+            stream: stream)
+    }
+
+    /// The state after the response; `nil` if the server accepts no further call.
+    package var connection: Connection? {
+        isClosing
+            ? nil : Connection(stream: stream, input: input, output: output, dataBytes: dataBytes)
     }
 
     /// Removes and returns the bytes to send.
@@ -60,14 +87,16 @@ package struct GRPCCall {
     package mutating func takeMessages() -> [[UInt8]] {
         var (messages, rest) = ([[UInt8]](), body[...])
         while rest.count >= 5, rest.first == 0 {
-            let size = rest.prefix(5).reduce(0) { $0 << 8 | Int($1) }
+            let size = Self.number(rest.prefix(5))
             let message = rest.dropFirst(5).prefix(size)
             guard message.count == size else { break }
             messages.append(Array(message))
             rest = rest[message.endIndex...]
         }
         guard !messages.isEmpty else { return [] }
-        for stream in 0...1 { queue(.windowUpdate, Self.bigEndian(dataBytes), stream: stream) }
+        for stream in [0, stream] {
+            queue(.windowUpdate, Self.bigEndian(dataBytes), stream: stream)
+        }
         (body, dataBytes, receivedBytes) = (Array(rest), 0, rest.count)
         return messages
     }
@@ -79,17 +108,20 @@ package struct GRPCCall {
             throw HostFailure("the response is too large")
         }
         var rest = (input + bytes)[...]
+        defer { input = Array(rest) }
         while rest.count >= Self.frameHeaderSize {
             let header = Array(rest.prefix(Self.frameHeaderSize))
-            let size = header.prefix(3).reduce(0) { $0 << 8 | Int($1) }
+            let size = Self.number(header.prefix(3))
             guard size <= Self.frameLimit else { throw Self.malformed }
             let payload = rest.dropFirst(Self.frameHeaderSize).prefix(size)
             guard payload.count == size else { break }
             rest = rest[payload.endIndex...]
-            guard let type = FrameType(rawValue: header[3]) else { continue }
+            // A server may reset the previous call's stream after its response.
+            let target = Self.number(header.suffix(4))
+            guard let type = FrameType(rawValue: header[3]), target == 0 || target == stream
+            else { continue }
             if let outcome = try handle(type, flags: header[4], payload) { return outcome }
         }
-        input = Array(rest)
         return nil
     }
 
@@ -116,7 +148,8 @@ package struct GRPCCall {
         case .reset: throw HostFailure("the server canceled the request")
         case .goAway:
             // A server that shuts down gracefully still completes the streams that it has accepted.
-            guard payload.prefix(4).contains(where: { $0 != 0 }) else {
+            isClosing = true
+            guard Self.number(payload.prefix(4)) >= stream else {
                 throw HostFailure("the server closed the connection")
             }
         case .windowUpdate: break
@@ -154,6 +187,10 @@ package struct GRPCCall {
 
     /// Precedes an uncompressed message.
     private static func messageHeader(_ size: Int) -> [UInt8] { [0] + bigEndian(size) }
+
+    private static func number(_ bigEndian: ArraySlice<UInt8>) -> Int {
+        bigEndian.reduce(0) { $0 << 8 | Int($1) }
+    }
 
     private static func bigEndian(_ value: Int) -> [UInt8] {
         [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: value >> $0) }

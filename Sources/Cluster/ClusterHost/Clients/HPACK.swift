@@ -1,6 +1,6 @@
 /// HTTP/2 header compression (RFC 7541), without its tables.
 ///
-/// gRPC's trailers are not in the static table, so their first use on a connection is a literal.
+/// gRPC's trailers are not in the static table, so they are literals if the dynamic table's size is 0.
 package enum HPACK {
     /// The symbols of each code length, in order. The code is canonical, so this determines it
     /// (appendix B). gRPC escapes the bytes that have longer codes.

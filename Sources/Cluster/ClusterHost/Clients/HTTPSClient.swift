@@ -1,3 +1,5 @@
+import LinuxIO
+import MeshBase
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1
@@ -12,7 +14,7 @@ struct HTTPSServer {
     var authorization: String?
 }
 
-/// The client for etcd and the Kubernetes API. Calls block, and each uses its own connection. It
+/// The client for etcd and the Kubernetes API. Calls block, and reads reuse connections. It
 /// follows no redirects and uses no proxy.
 struct HTTPSClient {
     struct Request {
@@ -37,22 +39,61 @@ struct HTTPSClient {
 
     /// Sends an HTTP/1.1 request and returns the whole response.
     func send(_ request: Request, limit: Duration) throws(HostFailure) -> Response {
-        var body: [UInt8] = []
-        let status = try stream(request, limit: limit) { chunk throws(HostFailure) in
-            body += chunk
-            guard body.count <= Self.responseLimit else {
-                throw HostFailure("\(server.address): the response is too large")
+        try withConnection("http/1.1", isRead: request.method == "GET", limit: limit) {
+            connection throws(HostFailure) in
+            var body: [UInt8] = []
+            let status = try exchange(request, on: connection) { chunk throws(HostFailure) in
+                body += chunk
+                guard body.count <= Self.responseLimit else {
+                    throw HostFailure("\(server.address): the response is too large")
+                }
             }
+            return Response(status: status, body: body)
         }
-        return Response(status: status, body: body)
     }
 
     /// Passes the body to `receive` as it arrives, and returns the status.
     func stream(
         _ request: Request, limit: Duration, receive: ([UInt8]) throws(HostFailure) -> Void
     ) throws(HostFailure) -> UInt {
-        let connection = try TLSConnection(
-            server, applicationProtocol: "http/1.1", limit: limit, interrupt: interrupt)
+        try withConnection("http/1.1", isRead: false, limit: limit) {
+            connection throws(HostFailure) in
+            try exchange(request, on: connection, receive: receive)
+        }
+    }
+
+    /// - Parameter isRead: whether `body` may run twice. Only then can it use an idle connection, which
+    ///   the server may have closed.
+    private func withConnection<Value>(
+        _ applicationProtocol: String, isRead: Bool, limit: Duration,
+        _ body: (TLSConnection) throws(HostFailure) -> Value
+    ) throws(HostFailure) -> Value {
+        let deadline = SystemClock.boot() + limit
+        let key =
+            isRead ? IdleConnections.Key(server, applicationProtocol: applicationProtocol) : nil
+        func use(_ connection: TLSConnection) throws(HostFailure) -> Value {
+            let value = try body(connection)
+            if let key, connection.isReusable { IdleConnections.keep(connection, for: key) }
+            return value
+        }
+        if let idle = key.flatMap(IdleConnections.take) {
+            idle.resume(deadline: deadline, interrupt: interrupt)
+            do throws(HostFailure) {
+                return try use(idle)
+            } catch {
+                if idle.hasStalled { throw error }
+            }
+        }
+        return try use(
+            try TLSConnection(
+                server, applicationProtocol: applicationProtocol, deadline: deadline,
+                interrupt: interrupt))
+    }
+
+    private func exchange(
+        _ request: Request, on connection: TLSConnection,
+        receive: ([UInt8]) throws(HostFailure) -> Void
+    ) throws(HostFailure) -> UInt {
         let codec = EmbeddedChannel()
         defer { _ = try? codec.finish() }
         do {
@@ -65,7 +106,9 @@ struct HTTPSClient {
             while true {
                 switch try codec.readInbound(as: HTTPClientResponsePart.self) {
                 case nil: try codec.writeInbound(ByteBuffer(bytes: try connection.receive()))
-                case .head(let head): status = head.status.code
+                case .head(let head):
+                    status = head.status.code
+                    connection.isReusable = head.isKeepAlive
                 case .body(let bytes): try receive(Array(buffer: bytes))
                 case .end: return status
                 }
@@ -93,28 +136,35 @@ struct HTTPSClient {
 
     /// Makes a gRPC call over HTTP/2.
     ///
-    /// - Parameter receive: gets each message, if the response is a stream.
+    /// - Parameters:
+    ///   - isRead: whether the call changes nothing and has a single response.
+    ///   - receive: gets each message, if the response is a stream.
     func call(
-        _ path: String, _ message: [UInt8], limit: Duration,
+        _ path: String, _ message: [UInt8], isRead: Bool = false, limit: Duration,
         receive: (([UInt8]) throws(HostFailure) -> Void)? = nil
     ) throws(HostFailure) -> GRPCCall.Outcome {
-        let connection = try TLSConnection(
-            server, applicationProtocol: "h2", limit: limit, interrupt: interrupt)
-        var call = GRPCCall(path: path, authority: "\(server.address)", message: message)
-        call.isStream = receive != nil
-        while true {
-            connection.send(call.takeOutput())
-            let bytes = try connection.receive()
-            let outcome: GRPCCall.Outcome?
-            do {
-                outcome = try call.receive(bytes)
-            } catch {
-                throw connection.failure(error.description)
+        try withConnection("h2", isRead: isRead, limit: limit) { connection throws(HostFailure) in
+            var call = GRPCCall(
+                path: path, authority: "\(server.address)", message: message, on: connection.framing
+            )
+            call.isStream = receive != nil
+            while true {
+                connection.send(call.takeOutput())
+                let bytes = try connection.receive()
+                let outcome: GRPCCall.Outcome?
+                do throws(HostFailure) {
+                    outcome = try call.receive(bytes)
+                } catch {
+                    throw connection.failure(error.description)
+                }
+                if let receive {
+                    for message in call.takeMessages() { try receive(message) }
+                }
+                guard let outcome else { continue }
+                connection.framing = call.connection
+                connection.isReusable = connection.framing != nil
+                return outcome
             }
-            if let receive {
-                for message in call.takeMessages() { try receive(message) }
-            }
-            if let outcome { return outcome }
         }
     }
 }

@@ -57,15 +57,24 @@ final class TLSConnection {
     private let address: SocketAddress
     private let socket: StreamSocket
     private let session: TLSSession
-    private let deadline: BootInstant
-    private let interrupt: Int32
+    private var deadline: BootInstant
+    private var interrupt: Int32
     private var output: [UInt8] = []
+    let openedAt: BootInstant = SystemClock.boot()
+    /// Whether the last request has completed, and the server accepts another.
+    var isReusable: Bool = false
+    /// The state of HTTP/2 after the last request.
+    var framing: GRPCCall.Connection?
+    /// Whether a wait has ended without data, as opposed to the server closing the connection.
+    private(set) var hasStalled: Bool = false
 
     /// Allows for one lost SYN, and leaves the caller time to try another server.
     private static let connectLimit: Duration = .seconds(3)
 
     /// - Parameter interrupt: a descriptor that ends any wait when it becomes readable, or -1.
-    init(_ server: HTTPSServer, applicationProtocol: String, limit: Duration, interrupt: Int32)
+    init(
+        _ server: HTTPSServer, applicationProtocol: String, deadline: BootInstant, interrupt: Int32
+    )
         throws(HostFailure)
     {
         let name = server.name ?? "\(server.address.ip)"
@@ -80,10 +89,16 @@ final class TLSConnection {
         self.session = session
         self.interrupt = interrupt
         address = server.address
-        deadline = SystemClock.boot() + limit
+        self.deadline = deadline
         try wait(for: POLLOUT, until: min(deadline, SystemClock.boot() + Self.connectLimit))
         let code = socket.pendingError
         guard code == 0 else { throw failure(errnoText(code)) }
+    }
+
+    /// Prepares for another request. An unreachable server fails it as soon as it would fail to connect.
+    func resume(deadline: BootInstant, interrupt: Int32) {
+        (self.deadline, self.interrupt, isReusable) = (deadline, interrupt, false)
+        socket.setAcknowledgmentLimit(Self.connectLimit)
     }
 
     /// Queues bytes, which ``receive()`` sends once the server is verified.
@@ -107,7 +122,9 @@ final class TLSConnection {
             case .moved: session.receive(records, into: &plain)
             case .wouldBlock: break
             case .ended: throw failure("the server closed the connection")
-            case .failed(let code): throw failure(errnoText(code))
+            case .failed(let code):
+                hasStalled = code == ETIMEDOUT
+                throw failure(errnoText(code))
             }
         }
         return plain
@@ -123,9 +140,11 @@ final class TLSConnection {
         while case let now = SystemClock.boot(), now < end {
             let milliseconds = Int32(clamping: Int(((end - now) / .milliseconds(1)).rounded(.up)))
             guard poll(&descriptors, 2, milliseconds) > 0 else { continue }
-            guard descriptors[1].revents == 0 else { throw HostFailure("interrupted") }
+            hasStalled = descriptors[1].revents != 0
+            guard !hasStalled else { throw HostFailure("interrupted") }
             return
         }
+        hasStalled = true
         throw failure("timed out")
     }
 }

@@ -40,6 +40,7 @@ package final class SystemdService: InitSystem {
     private var unit: String?
     /// How often systemd had restarted the unit when this node started or adopted it.
     private var knownRestarts = 0
+    private var process: UnitProcess?
 
     package init(systemPaths: SystemPaths, gate: [String]) {
         self.systemPaths = systemPaths
@@ -98,7 +99,7 @@ package final class SystemdService: InitSystem {
     private func select(_ wanted: String) -> String {
         let selected =
             isInstalled(wanted) || !isInstalled(otherUnit(wanted)) ? wanted : otherUnit(wanted)
-        unit = selected
+        (unit, process) = (selected, nil)
         return selected
     }
 
@@ -186,13 +187,17 @@ package final class SystemdService: InitSystem {
     }
 
     package var isRunning: Bool {
+        if process?.isRunning == true { return true }
         // With Restart=always, a unit that crashes again and again never leaves "activating".
         guard unit != nil, !isWaitingToRestart else { return false }
+        // Read before the counter, so that the process of a later restart is never remembered.
+        let main = UnitProcess(mainPID: property("MainPID"), unit: serviceName)
         let current = restarts
         guard current <= knownRestarts else { return false }
         // A manual start resets the counter.
         knownRestarts = current
         let state = property("ActiveState") ?? ""
+        process = state == "active" ? main : nil
         if ["active", "activating", "reloading"].contains(state) { return true }
         let job = property("Job") ?? ""
         return !job.isEmpty && job != "0"

@@ -14,6 +14,7 @@ final class KubeletService: InitSystem {
     private let directory: String
     /// The mesh interface.
     private let interface: String
+    private var process: UnitProcess?
 
     private static let unit: String = "kubelet.service"
     private static let permit: String = "/run/edgevpn-kubelet-permit"
@@ -73,10 +74,14 @@ final class KubeletService: InitSystem {
     var isRunning: Bool {
         if let child { return child.isRunning }
         guard fileExists(Self.permit) else { return false }
+        if process?.isRunning == true { return true }
         let shown = runProgram(
-            "systemctl", ["show", "--property=ActiveState,Job", Self.unit], limit: 90_000
+            "systemctl", ["show", "--property=ActiveState,Job,MainPID", Self.unit], limit: 90_000
         ).output
         let lines = Set(shown.split(separator: "\n"))
+        process = UnitProcess(
+            mainPID: lines.first { $0.hasPrefix("MainPID=") }?.drop { !$0.isNumber },
+            unit: Self.unit)
         return lines.isDisjoint(with: ["ActiveState=inactive", "ActiveState=failed"])
             || !lines.contains("Job=")
     }

@@ -14,8 +14,8 @@ package struct Diagnosis: Sendable {
         var bootstrap: Diagnostic?
         /// See ``NodeStatus/clusterEntry``.
         package var clusterEntry: Remedy = Remedy()
-        /// See ``NodeStatus/accessFindings``.
-        var accessFindings: [Diagnostic] = []
+        /// See ``NodeStatus/meshFindings``.
+        var meshFindings: [Diagnostic] = []
         var backupFindings: [Diagnostic] = []
         var nameConflicts: [Diagnostic] = []
         /// Empty unless disk space is low.
@@ -65,7 +65,7 @@ package struct Diagnosis: Sendable {
             dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
             previousDataFindings, serviceFindings, serviceAccessFindings,
             details?.backupFindings ?? [],
-            trustFindings, details?.accessFindings ?? [], policyFindings, sandboxFindings,
+            trustFindings, details?.meshFindings ?? [], policyFindings, sandboxFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.
         let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))

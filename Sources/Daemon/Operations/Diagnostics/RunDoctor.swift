@@ -41,7 +41,7 @@ extension RunningNode {
         details.warnings = status.problems
         details.bootstrap = status.bootstrap
         details.clusterEntry = status.clusterEntry
-        details.accessFindings = status.accessFindings
+        details.meshFindings = status.meshFindings
         let isRestorable = options.clusterKind.isRestorable && status.cluster.role == .server
         if status.founding.phase == .ready, isRestorable || options.keptBackups > 0 {
             details.backupFindings = await backupCoverage(status).findings

@@ -84,7 +84,9 @@ package struct AdminImportModel: Codable, Hashable, Sendable {
         added = result.added.map { "\($0)" }
         let retired = result.rejected.filter { $1 == .retired }.keys.sorted()
         known = (result.known + retired).map { "\($0)" }
-        for (hash, reason) in result.rejected where reason != .retired { rejected["\(hash)"] = "\(reason)" }
+        for (hash, reason) in result.rejected where reason != .retired {
+            rejected["\(hash)"] = "\(reason)"
+        }
     }
 }
 

@@ -31,6 +31,8 @@ struct Reachability {
     var isFullMesh = true
     /// The most recently discovered on-link machine that belongs to another mesh.
     var stranger: IPAddress?
+    /// When this node last dropped relayed packets at its current bandwidth limit.
+    var relayDroppedAt: BootInstant?
     private(set) var isMetered = false
     var localContacts: LocalContacts = LocalContacts()
 

@@ -45,6 +45,7 @@ extension Node {
             return
         }
         if member.certificate != change.before?.certificate { memberAdmitted(member.certificate) }
+        relayLimitChanged(change)
         if change.hasReturned { records.ledger.markSeenAlive(id) }
         guard member.isConnected else { return }
         if !wasConnected || change.mayHaveAnotherLog { trust.connect(id, &context) }
@@ -194,6 +195,7 @@ extension Node {
         facts.logConfirmation = trust.confirmation(at: context.now.boot)
         facts.homeRelay = membership.homeRelay
         routes.describe(in: &facts, settings)
+        describeRelayLimit(in: &facts)
         records.publish(facts, &context)
     }
 }

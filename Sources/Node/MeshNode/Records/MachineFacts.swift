@@ -37,6 +37,8 @@ package struct MachineFacts: Hashable, Sendable {
         case voterCandidate = 12
         /// Present, with an empty value, on a subnet router that does not masquerade.
         case routesWithoutNAT = 13
+        /// Present, with an empty value, on a relay that has recently reached its bandwidth limit.
+        case relayLimitReached = 14
     }
 
     private var values: [UInt8: [UInt8]] = [:]

@@ -76,6 +76,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case staticPeersUnreachable = "static-peers-unreachable"
     case peersLocal = "peers-local"
     case relayDisabled = "relay-disabled"
+    case relayLimitReached = "relay-limit-reached"
     case udpBlocked = "udp-blocked"
     case httpProxyFailed = "http-proxy-failed"
     case peerDirect = "peer-direct"
@@ -193,7 +194,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
             .noPeers, .peersUnreachable, .udpBlocked, .peerDirect, .peerOverTCP, .peerRelayed,
             .peerUnresponsive, .segmentationOff, .httpProxyFailed, .staticPeersUnreachable,
-            .peersLocal, .relayDisabled:
+            .peersLocal, .relayDisabled, .relayLimitReached:
             "paths"
         case .routeActive, .routeNotAccepted, .routeUnused, .routeRejected, .routeUnreachable,
             .routeDetached, .subnetRouteMissing:

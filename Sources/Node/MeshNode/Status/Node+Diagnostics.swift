@@ -58,8 +58,9 @@ extension Node {
         if status.cluster.phase == .none, ownStatus == .member {
             status.clusterEntry = BootstrapAdvice(self).entryRemedy
         }
-        status.accessFindings =
+        status.meshFindings =
             pendingFindings + sponsorFindings + historyFindings + capacityFindings + accessProblems
+            + relayLimitFindings
         status.contact = MeshContact(self, status)
     }
 
@@ -166,7 +167,7 @@ extension NodeStatus {
     /// All findings of the node, after ``Node/addFindings(to:)``.
     package var diagnostics: [Diagnostic] {
         var all = contact.findings(addPeer: .run(.set(.additionalPeer(to: [])), on: .thisMachine))
-        all += problems + accessFindings + clusterDiagnostics
+        all += problems + meshFindings + clusterDiagnostics
         if let bootstrap { all.append(bootstrap) }
         if let exit, exit.state.families.isEmpty {
             all.append(

@@ -61,8 +61,8 @@ package struct NodeStatus: Sendable {
     package var bootstrap: Diagnostic?
     /// Empty if this machine runs a datastore. Set together with the cluster's findings.
     package var clusterEntry: Remedy = Remedy()
-    /// The findings about the access policy and pending nodes. Set together with the cluster's.
-    package var accessFindings: [Diagnostic] = []
+    /// The findings about admission, access and limits. Set together with the cluster's.
+    package var meshFindings: [Diagnostic] = []
     /// Set together with the cluster's findings.
     package var contact: MeshContact = MeshContact()
 }

@@ -56,6 +56,11 @@ extension PathFinder {
             loss: selected.flatMap { $0.probed > 0 ? Double($0.lost) / Double($0.probed) : nil })
     }
 
+    /// The relays on the selected paths.
+    package var selectedRelays: Set<NodeID> {
+        Set(peers.values.compactMap { $0.selected.flatMap { relayClient.channels[$0]?.relay } })
+    }
+
     /// Returns the selected path to a member, or `nil` if there is none yet.
     package func selectedSnapshot(of node: NodeID, at now: BootInstant) -> PathSnapshot? {
         guard let peer = peers[node], let selected = peer.selected else { return nil }

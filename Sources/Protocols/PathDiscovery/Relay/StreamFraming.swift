@@ -1,4 +1,4 @@
-/// Frames datagrams in a stream with a two-byte length prefix
+/// Splits a stream into datagrams, each of which has a two-byte length prefix
 /// (docs/development/protocols/paths.md).
 package struct StreamFraming {
     private var input: [UInt8] = []
@@ -26,7 +26,7 @@ package struct StreamFraming {
     }
 
     package enum Outcome: Equatable {
-        case datagram([UInt8])
+        case datagram(ArraySlice<UInt8>)
         case incomplete
         /// The frame length is invalid.
         case broken
@@ -39,11 +39,6 @@ package struct StreamFraming {
         let end = position + 2 + length
         guard input.count >= end else { return .incomplete }
         defer { position = end }
-        return .datagram(Array(input[position + 2..<end]))
-    }
-
-    package static func frame(_ datagram: [UInt8]) -> [UInt8] {
-        [UInt8(truncatingIfNeeded: datagram.count >> 8), UInt8(truncatingIfNeeded: datagram.count)]
-            + datagram
+        return .datagram(input[position + 2..<end])
     }
 }
