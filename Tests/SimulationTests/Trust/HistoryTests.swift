@@ -74,8 +74,8 @@ struct HistoryTests {
 
     @Test("doctor advises new lease voters when most lease names are in use")
     func leaseNames() throws {
-        let mesh = try InvitedMesh(members: 1, invited: 0, policy: GenesisPolicy(voterLimit: 1))
-        mesh.run(60)
+        let mesh = try InvitedMesh(members: 3, invited: 0, policy: GenesisPolicy(voterLimit: 3))
+        mesh.run(180)
         for number in 0..<192 {
             #expect(try finding(.capacityLow, in: mesh) == nil)
             func request(isOver: Bool) -> LeaseStatus? {
