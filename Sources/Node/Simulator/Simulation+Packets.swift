@@ -95,6 +95,7 @@ extension Simulation {
         if packet.isReply {
             echoReplies[packet.flow] = now
         } else if serves(packet.destination, machine) {
+            echoResponders[packet.flow, default: []].insert(machine.index)
             let reply = EchoPacket(
                 flow: packet.flow, source: packet.destination, destination: packet.source,
                 isReply: true)

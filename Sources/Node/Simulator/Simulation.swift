@@ -32,6 +32,8 @@ package final class Simulation {
     var uplinks: [Int: SimulatedUplink] = [:]
     /// When each echo flow last received a reply.
     var echoReplies: [UInt32: BootInstant] = [:]
+    /// The machines that have replied to each echo flow.
+    var echoResponders: [UInt32: Set<Int>] = [:]
     /// The machines whose networks block UDP.
     var withoutUDP: Set<Int> = []
     /// The machines whose kernels corrupt GSO sends.

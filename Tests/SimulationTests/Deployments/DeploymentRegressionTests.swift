@@ -227,6 +227,20 @@ struct DeploymentRegressionTests {
                 access: AccessMatrix(bits: 24_976), events: events))
     }
 
+    @Test("A member can take over the address of a revoked machine")
+    func revokedAddress() {
+        let machines = [
+            Machine(0, role: .none), Machine(2, site: 1), Machine(3, site: 1),
+            Machine(4, site: 1, pings: 2),
+        ]
+        expectPasses(
+            Deployment(
+                seed: 126, token: .counted,
+                sites: [Site(nat: nil, latency: 16), Site(nat: .symmetric)],
+                machines: machines, options: [.smallAddressRange],
+                events: [.init(.withdraw, 2), .init(.reinstallInTurn, 0)]))
+    }
+
     @Test("A revocation of which every copy is lost is repeated after the rebuild")
     func lostRevocation() {
         let machines = [Machine(0, role: .server), Machine(1, role: .server)]

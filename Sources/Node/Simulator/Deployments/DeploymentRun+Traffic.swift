@@ -190,7 +190,13 @@ extension DeploymentRun {
             try run(seconds: 2)
             flows.removeAll { simulation.echoReplies[$0.id] != nil }
         } while flows.contains { $0.sparedSince != nil }
-        if let flow = denied.first(where: { simulation.echoReplies[$0.id] != nil }) {
+        for flow in denied where simulation.echoReplies[flow.id] != nil {
+            // A member may have taken over the address of a revoked machine.
+            if case .machine(let target) = flow.target, model.absent.contains(target),
+                simulation.echoResponders[flow.id]?.contains(target) == false
+            {
+                continue
+            }
             throw DeploymentFailure(.reachability, "\(flow) gets a reply, but is not allowed")
         }
     }
