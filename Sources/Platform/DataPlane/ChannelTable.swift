@@ -90,8 +90,9 @@ struct ChannelTable: BitwiseCopyable {
     }
 }
 
-/// A token bucket for relayed bytes. It holds 100 ms of traffic, and a reserve for small datagrams, so
-/// that a bulk transfer at the limit does not starve heartbeats and acknowledgments.
+/// A token bucket for relayed bytes. It holds 250 ms of traffic, so that no credit is lost during TCP's
+/// retransmission timeout. A reserve for small datagrams keeps a bulk transfer at the limit from
+/// starving heartbeats and acknowledgments.
 package struct RelayTokenBucket: BitwiseCopyable {
     private var bytes: UInt64 = 0
     private var updated: UInt64 = 0
@@ -106,8 +107,8 @@ package struct RelayTokenBucket: BitwiseCopyable {
         -> Bool
     {
         if rate == .max { return true }
-        let elapsed = min(now &- updated, 100_000_000)
-        let burst = max(rate / 10, 65_536) &+ Self.reserve
+        let elapsed = min(now &- updated, 250_000_000)
+        let burst = max(rate / 4, 65_536) &+ Self.reserve
         bytes = min(burst, bytes &+ rate / 1_000 &* (elapsed / 1_000) / 1_000)
         // Let very short intervals accumulate, so that they are not lost to rounding.
         if elapsed >= 1_000 { updated = now }
