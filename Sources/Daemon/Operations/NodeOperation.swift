@@ -67,7 +67,14 @@ extension RunningNode {
         } catch {
             throw failure(error)
         }
-        try await requireStateSaved()
+        if let problem = await runtime.savePending() {
+            throw APIError(
+                .unavailable,
+                "the change has taken effect, but this node cannot save it: \(problem)",
+                fix:
+                    "\(problem.fix); a restart loses the change unless another member has received it"
+            )
+        }
         return answer
     }
 
@@ -78,10 +85,11 @@ extension RunningNode {
         try await write(change) { $0 }
     }
 
-    private func requireStateSaved() async throws(APIError) {
+    func requireStateSaved() async throws(APIError) {
         if let problem = await runtime.savePending() {
             throw APIError(
-                .unavailable, "this node cannot save the change: \(problem)",
+                .unavailable,
+                "nothing was changed, because this node cannot save its state: \(problem)",
                 fix: "\(problem.fix), then try again")
         }
     }

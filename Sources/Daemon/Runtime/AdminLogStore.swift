@@ -81,7 +81,7 @@ package final class AdminLogStore {
                 case .foreign: "it is not an admin log of this mesh"
                 case .corrupt(let offset): "the record at byte \(offset) is invalid"
                 }
-            throw .corrupt(path: path, detail: detail + "; a copy from any member can replace it")
+            throw .corrupt(path: path, detail: detail + "; any member's file can serve as a backup")
         }
     }
 
@@ -90,8 +90,8 @@ package final class AdminLogStore {
         .corrupt(
             path: path,
             detail:
-                "it is missing, although this node has had an admin log; a copy from any member can "
-                + "replace it")
+                "it is missing, although this node has had an admin log; any member's file can serve as a backup"
+        )
     }
 
     func write(_ bytes: [UInt8], isAppended: Bool) {

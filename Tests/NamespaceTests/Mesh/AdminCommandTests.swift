@@ -149,6 +149,30 @@ extension MeshTests {
             }
         }
 
+        @Test("On a full disk, each error states whether the change took effect")
+        func fullDisk() async throws {
+            try await withMesh { mesh in
+                let anna = try await machines(["anna"], in: mesh)[0]
+                let script =
+                    #"mkdir -p "$0" && mount -t tmpfs -o size=8m,mode=700 none "$0" && exec "$@""#
+                let node = try anna.host.start(
+                    ["unshare", "-m", "sh", "-c", script, anna.state] + (try anna.upCommand)
+                        + options)
+                try await anna.answers(node)
+                try anna.fillStateDisk(of: node)
+                let value = String(repeating: "x", count: 4_096)
+                let first = try await anna.ask(["ledger", "put", "notes", "first", value])
+                let second = try await anna.ask(["ledger", "put", "notes", "second", value])
+                let stored = try await anna.ask(["ledger", "get", "notes", "first"]).output
+                    .contains(value)
+                #expect(first.output.contains(stored ? "has taken effect" : "nothing was changed"))
+                #expect(first.status == 1 && second.output.contains("nothing was changed"))
+                #expect(
+                    try await anna.ask(["cluster", "rejoin"]).output.contains(
+                        "cannot save its state"))
+            }
+        }
+
         @Test("Admin commands discard replaced policies, also on a machine that was off")
         func checkpoints() async throws {
             try await withMesh { mesh in

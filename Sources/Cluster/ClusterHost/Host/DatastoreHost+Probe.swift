@@ -52,7 +52,9 @@ extension DatastoreHost {
             report(.observed(observation))
         } catch {
             if etcd == .hanging {
-                return end(because: "etcd stopped responding, so it is being restarted")
+                let reason = "etcd stopped responding, so it is being restarted"
+                log(reason)
+                return end(because: reason)
             }
             if let record = try? loadRecord(), record.role == .agent {
                 if let loss = driver.agentLossReason(record) { return end(because: loss) }

@@ -9,6 +9,8 @@ package struct RejoinCluster: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
+        // The other servers would remove this one, which could then not store their data.
+        try await node.requireStateSaved()
         do throws(ClusterRejoinError) {
             try await node.runtime.perform { state throws(ClusterRejoinError) in
                 try state.cluster.rejoin(&state.context)

@@ -62,7 +62,7 @@ extension APIClient {
 extension AdminImportModel {
     package var text: String {
         let counts =
-            "added \(counted(added.count, "entry", "entries")); the node already had \(known.count)"
+            "added \(counted(added.count, "entry", "entries")); the node already had or has discarded \(known.count)"
         let reasons = rejected.sorted { $0.key < $1.key }
             .map { "rejected entry \(shortID($0.key)): \($0.value)" }
         return ([counts] + reasons).joined(separator: "\n")
