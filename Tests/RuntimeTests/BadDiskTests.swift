@@ -112,7 +112,7 @@ final class BadDiskTests {
     @Test("Changes return while the disk hangs, and are saved in order once it works")
     func slowDisk() async throws {
         do {
-            let writer = StateWriter(try open(), node: NodeID(.zero), patience: .zero)
+            let writer = StateWriter(try open(), node: NodeID(.zero), waitLimit: .zero)
             disk.room = .stalled
             for value: UInt8 in 1...50 {
                 writer.write(.peerCache([value]))

@@ -42,16 +42,16 @@ package final class StateWriter: @unchecked Sendable {
 
     /// Longer than a write to an SD card usually takes, and far below the 7 s after which peers
     /// declare a node dead.
-    package static let usualPatience: Duration = .milliseconds(500)
+    package static let defaultWaitLimit: Duration = .milliseconds(500)
 
     private let store: NodeStore
     private let node: NodeID
-    private let patience: Duration
+    private let waitLimit: Duration
     private let queue: DispatchQueue = DispatchQueue(label: "evpn-state")
     private let state: Mutex<State>
 
-    package init(_ store: NodeStore, node: NodeID, patience: Duration = usualPatience) {
-        (self.store, self.node, self.patience) = (store, node, patience)
+    package init(_ store: NodeStore, node: NodeID, waitLimit: Duration = defaultWaitLimit) {
+        (self.store, self.node, self.waitLimit) = (store, node, waitLimit)
         state = Mutex(State(status: Status(store)))
     }
 
@@ -111,7 +111,7 @@ package final class StateWriter: @unchecked Sendable {
             while runNextBatch() {}
             end.signal()
         }
-        end.wait(atMost: limit ?? patience)
+        end.wait(atMost: limit ?? waitLimit)
     }
 
     /// Returns whether another batch is waiting.
