@@ -139,6 +139,7 @@ extension Node {
         case .message(let member, let body): membership.receiveMessage(body, from: member, &context)
         case .keyProven(let member):
             membership.keyProven(by: member, at: reachability.paths.address(of: member), &context)
+        case .restarted(let member): membership.forgetHandshakeTimestamp(of: member)
         case .helloRejected(let hello):
             greetIfIsolated(hello)
             guard let (notice, request) = joins.receive(hello, trust, members, &context) else {

@@ -52,6 +52,7 @@ extension Simulation {
 
     /// I1, I5: all nodes that know a founder agree on it.
     private func checkFounderAgreement() {
+        guard !mayBootstrapAgain else { return }
         var founders: [UInt32: Set<NodeID>] = [:]
         for machine in machines {
             guard let view = machine.withNode({ $0.cluster.founding.view }) else { continue }

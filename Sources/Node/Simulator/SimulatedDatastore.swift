@@ -76,6 +76,12 @@ package struct SimulatedDatastores {
         (forgotten, appointedGenerations) = (lost, [])
     }
 
+    /// The operator resolves a split brain.
+    mutating func keepCluster(of founder: NodeID) {
+        forgotten = Set(clusters.filter { $1.founder != founder }.keys)
+        lost.formUnion(forgotten)
+    }
+
     /// The appointed generation from which `generation` descends, or 0.
     func era(of generation: UInt32) -> UInt32 {
         appointedGenerations.filter { $0 <= generation }.max() ?? 0

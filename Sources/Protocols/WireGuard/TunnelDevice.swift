@@ -144,6 +144,11 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
+    /// Accepts the peer's next initiation with any timestamp, as after a restart of this device.
+    package mutating func forgetTimestamp(of key: StaticPublicKey) {
+        peers[key]?.greatestTimestamp = nil
+    }
+
     /// Switches a running attempt to fast retransmission, because its path was verified.
     private mutating func enableFastRetransmit(_ peer: inout TunnelPeer) {
         guard var attempt = peer.attempt, !attempt.usesFastRetransmit else { return }

@@ -241,6 +241,46 @@ struct DeploymentRegressionTests {
                 events: [.init(.withdraw, 2), .init(.reinstallInTurn, 0)]))
     }
 
+    @Test("A reinstalled machine does not take the address of a running one on a new member")
+    func guessedAddress() {
+        let machines = [
+            Machine(0, [.hub, .usesExit], pings: 4),
+            Machine(1, site: 1, [.acceptsRoutes], pings: 6),
+            Machine(2, site: 2, [.exitNode, .subnetRouter], pings: 3),
+            Machine(3, [.exitNode], pings: 2),
+            Machine(4, site: 2, [.acceptsRoutes, .invited], pings: 3),
+            Machine(5, site: 1, [.invited, .subnetRouter], pings: 4), Machine(6, site: 1, pings: 4),
+            Machine(7, site: 2, [.exitNode], pings: 4),
+        ]
+        let sites = [
+            Site(nat: nil, latency: 10, loss: 2),
+            Site(nat: .portRestricted, latency: 36, loss: 14, blocksUDP: true),
+            Site(nat: nil, latency: 11, loss: 10, blocksUDP: true),
+        ]
+        let events: [DeploymentEvent] = [
+            .init(.oneWayCut, 4, 0, seconds: 8), .init(.cut, 5, 0, seconds: 1),
+            .init(.restart, 2, seconds: 2), .init(.reinstallInTurn, 2),
+        ]
+        expectPasses(
+            Deployment(
+                seed: 998, token: .counted, sites: sites, machines: machines,
+                options: [.noMulticast, .smallAddressRange, .wrongClocks],
+                access: AccessMatrix(bits: 11_994), events: events), through: .events)
+    }
+
+    @Test(
+        "A machine reconnects after it lost its handshake timestamp and its clock went back",
+        arguments: UInt64(1)...4)
+    func lostTimestamp(seed: UInt64) {
+        // From ten machines on, a member that is no neighbor starts no handshake of its own.
+        let machines = (0..<12).map { Machine($0, pings: $0 == 0 ? 7 : nil) }
+        let events = Array(repeating: DeploymentEvent(.damagedFiles, 0, 127), count: 3)
+        expectPasses(
+            Deployment(
+                seed: seed, token: .meshOnly, machines: machines, options: [.wrongClocks],
+                events: events))
+    }
+
     @Test("A revocation of which every copy is lost is repeated after the rebuild")
     func lostRevocation() {
         let machines = [Machine(0, role: .server), Machine(1, role: .server)]

@@ -47,6 +47,10 @@ struct RemedyTests {
             sites: [.init(nat: nil), .init(nat: .symmetric, blocksUDP: true)],
             machines: [Machine(0, [.hub], pings: 1), Machine(1, site: 1)],
             events: [.init(.setMetered, 0)]),
+        "set --no-metered` on 45.32.0.10": Deployment(
+            seed: 583, token: .meshOnly,
+            sites: [.init(nat: nil), .init(nat: .symmetricSequential, blocksUDP: true)],
+            machines: [Machine(0, [.invited, .metered]), Machine(1, site: 1)]),
         "set --address": site(three, .counted, [.init(.setAddress, 1)]),
         "set --relay 10M` on 45.32.0.10": Deployment(
             seed: 1, token: .meshOnly,

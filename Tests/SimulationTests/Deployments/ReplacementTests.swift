@@ -30,6 +30,40 @@ struct ReplacementTests {
         #expect(advice.contains("cluster restore BACKUP"))
     }
 
+    @Test(
+        "The advice ends the split brain of reinstalled servers that bootstrap before they meet a survivor",
+        arguments: [
+            (Deployment.Token.edgevpn, "cluster restore BACKUP"), (.counted, "cluster keep"),
+        ])
+    func bootstrapsAgain(token: Deployment.Token, advice: String) {
+        let sites: [Deployment.Site] = [
+            .init(nat: nil, latency: 27), .init(nat: nil, latency: 29),
+            .init(nat: .portRestricted, latency: 12), .init(nat: .symmetric, latency: 47),
+            .init(nat: .doubleNAT, latency: 43),
+        ]
+        let machines: [Deployment.Machine] = [
+            .init(0, [.exitNode, .hub], pings: 5), .init(1, site: 1, pings: 0),
+            .init(2, site: 2, role: .none, pings: 5), .init(3, site: 3, role: .none, pings: 0),
+            .init(4, site: 4, role: .none, [.usesExit], pings: 3),
+            .init(5, site: 2, [.exitNode], pings: 2),
+        ]
+        let run = DeploymentRun(
+            Deployment(
+                seed: 278, token: token, sites: sites, machines: machines,
+                options: [.noMulticast, .openRouters], events: [.init(.reinstallServers, 1)]),
+            through: .events)
+        #expect(run.failure == nil, "\(run.report)")
+        #expect(run.remedies.contains { Remedy($0).text.contains(advice) }, "\(run.remedies)")
+    }
+
+    @Test("A server that is reinstalled without its cluster option returns to the cluster")
+    func reinstalledWithoutOption() {
+        let advice = run(
+            [.auto, .auto, .auto, .none], .threeNodes, options: [.noBackup],
+            .init(.dropClusterOption, 1, overlaps: true), .init(.reinstallServers, 0))
+        #expect(advice.contains("cluster: etcd"))
+    }
+
     @Test("Every machine can be replaced in turn", arguments: tokens)
     func inTurn(token: Deployment.Token) {
         let advice = run([.server, .server, .server, .agent], token, .init(.reinstallInTurn, 0))

@@ -57,6 +57,13 @@ extension Members {
         apply(results, &context)
     }
 
+    /// A member that has lost its last timestamp and whose clock went back would otherwise have all
+    /// its handshakes rejected as replays.
+    mutating func forgetHandshakeTimestamp(of member: NodeID) {
+        guard let key = known[member]?.certificate.staticKey else { return }
+        tunnels.forgetTimestamp(of: key)
+    }
+
     mutating func receiveHandshake(
         _ datagram: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) {

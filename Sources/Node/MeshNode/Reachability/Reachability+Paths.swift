@@ -34,7 +34,7 @@ extension Reachability {
                 let address = paths.remote(of: source)
                 context.emit(.nodeRejected(certificate, at: address.isVirtual ? nil : address))
             case .selected, .pathLost, .pathBroke, .helloRejected, .welcomeRejected, .joinNotice,
-                .keyProven, .message:
+                .keyProven, .restarted, .message:
                 context.emit(.path(result))
             case .dropped(let reason):
                 context.drop("envelope \(reason.rawValue)")

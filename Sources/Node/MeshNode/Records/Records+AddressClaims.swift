@@ -16,6 +16,8 @@ struct OwnAddress: Sendable {
     var provenAt: BootInstant?
     /// Whether the probation period of `ipv4` is over.
     var isSettled = false
+    /// Until this time, an address that was chosen without knowing any member yields to every claim.
+    var guessedUntil: BootInstant = .zero
 }
 
 /// The IPv4 address of a member, after all claims on it are resolved.
@@ -117,7 +119,11 @@ extension Records {
             changes.append((member, assigned.map { AssignedAddress(ipv4: $0, provenAt: provenAt) }))
         }
         if let ipv4 = address.ipv4 {
-            if owners[ipv4] != node { yieldAddress(mesh, &context) }
+            // Members that have only just joined cannot tell which claim is older.
+            let isWrongGuess =
+                now < address.guessedUntil && address.priority < .used
+                && conflictingClaimant(in: mesh.members) != nil
+            if owners[ipv4] != node || isWrongGuess { yieldAddress(mesh, &context) }
         } else if lacksFreeAddress, freeCandidate(of: node, from: 0, mesh, at: now) != nil {
             renewAddress(mesh, &context)
         }
@@ -136,6 +142,9 @@ extension Records {
         guard let kept = former?.ipv4, fixedIPv4 == nil || fixedIPv4 == kept || isPinned,
             isUsable(kept, isKnownToPeers: !mesh.members.isEmpty)
         else {
+            if mesh.members.isEmpty {
+                address.guessedUntil = context.now.boot + Records.addressProbation
+            }
             return claimAddress(mesh, &context)
         }
         address.ipv4 = kept
@@ -211,7 +220,7 @@ extension Records {
         let former = address.ipv4
         address.ipv4 = nil
         address.provenAt = nil
-        address.isSettled = false
+        (address.isSettled, address.guessedUntil) = (false, .zero)
         claimAddress(mesh, &context)
         guard address.ipv4 != former else { return }
         if let ipv4 = address.ipv4 {

@@ -81,16 +81,13 @@ struct BootstrapAdvice {
 
     private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
         // `cluster keep` selects a cluster by its founder, and copies of one disk have the same ID.
-        if node.cluster.founding.appointment != nil || node.cluster.founding.hasRivalOrder {
-            return replacement("once you have a backup of the data that you need")
-        }
-        guard node.hasAdminKey, let owner = founding.owner,
-            node.cluster.founding.policy?.mode != .designated(owner)
-        else {
-            return Remedy(
-                node.hasAdminKey ? .run(.clusterReset(evenIfReady: true), on: .admin) : startOver,
-                "once you have a backup of the data that you need")
-        }
+        // It also needs an admin key, while an appointment can derive one from an edgevpn token.
+        let condition = "once you have a backup of the data that you need"
+        guard node.hasAdminKey, node.cluster.founding.appointment == nil,
+            !node.cluster.founding.hasRivalOrder
+        else { return replacement(condition) }
+        guard let owner = founding.owner, node.cluster.founding.policy?.mode != .designated(owner)
+        else { return Remedy(.run(.clusterReset(evenIfReady: true), on: .admin), condition) }
         return Remedy(
             .run(.clusterKeep(founder: named(owner)), on: .admin),
             "if you want this machine's cluster"
@@ -116,7 +113,9 @@ struct BootstrapAdvice {
         guard node.cluster.founding.appointment == nil else { return wait(for: founder) }
         let changes = changesToVote([founder], policy)
         guard changes.steps.isEmpty else { return changes }
-        guard founding.owner == nil || electors.count >= founding.quorum else {
+        guard founding.owner == nil || electors.count >= founding.quorum,
+            !needsOfflineVoters(policy)
+        else {
             return quorumRemedy(policy)
         }
         return wait(for: founder)
@@ -198,6 +197,9 @@ struct BootstrapAdvice {
             + node.members.filter { $1.facts.isVoterCandidate }.keys
         let offline = Set(expected).filter { !isOnline($0) }.sorted()
         var remedy = offline.isEmpty ? Remedy() : Remedy(.start(offline.map(named)))
+        if needsOfflineVoters(policy) {
+            return remedy.or(replacement("if they are permanently lost or were reinstalled"))
+        }
         let electors = electors
         let agents = online.filter { role(of: $0) == .agent && !electors.contains($0) }
         if mayUseWitnesses, !agents.isEmpty {
@@ -285,6 +287,14 @@ struct BootstrapAdvice {
     }
 
     private var offlineVoters: [NodeID] { founding.votersSeen.filter { !isOnline($0) } }
+
+    /// Whether so many voters are offline that no other machine may take their place.
+    private func needsOfflineVoters(_ policy: GenesisPolicy) -> Bool {
+        let known = node.cluster.founding.knownVoters
+        let present = known.count(where: isOnline)
+        return known.count - present > policy.diskLosses
+            && present < policy.quorum(knowing: known.count)
+    }
 
     private func isVoter(_ id: NodeID) -> Bool { founding.votersSeen.contains(id) }
     private func isOnline(_ id: NodeID) -> Bool {

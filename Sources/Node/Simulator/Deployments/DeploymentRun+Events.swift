@@ -62,7 +62,7 @@ extension DeploymentRun {
         try converge()
         try replaceEmptyCluster()
         restartMonitoring()
-        (watchedLogs, isDisturbed) = ([:], false)
+        (watchedLogs, isDisturbed, simulation.mayBootstrapAgain) = ([:], false, false)
     }
 
     private func begin(_ event: DeploymentEvent) throws(DeploymentFailure) {
@@ -181,6 +181,12 @@ extension DeploymentRun {
         for cluster in simulation.datastores.released
         where !simulation.included.contains(where: { $0.disk.datastore == .server(cluster) }) {
             simulation.datastores.lost.insert(cluster)
+            let newVoters = model.present.count {
+                $0.mayVote && simulation.machines[$0.index].disk.state.founding == nil
+            }
+            if deployment.needsHub, newVoters >= token.policy?.quorum ?? .max {
+                simulation.mayBootstrapAgain = true
+            }
         }
         if simulation.machines.allSatisfy({
             $0.isExcluded && !$0.isUp || $0.disk.state.founding == nil

@@ -65,20 +65,25 @@ extension DeploymentRun {
     }
 
     func diagnostics(on index: Int) -> [Diagnostic] {
-        guard var status = simulation.status(of: index) else { return [] }
+        statusWithFindings(on: index)?.diagnostics ?? []
+    }
+
+    private func statusWithFindings(on index: Int) -> NodeStatus? {
+        guard var status = simulation.status(of: index) else { return nil }
         simulation.machines[index].withNode { $0.addFindings(to: &status) }
-        return status.diagnostics
+        return status
     }
 
     /// The first possible step of each finding. Steps that connect the mesh come first, and
     /// steps that lose data last.
     private var currentAdvice: [Advice] {
-        let all = model.present.flatMap { machine in
-            diagnostics(on: machine.index).filter { !isIntended($0, on: machine.index) }
-                .compactMap {
-                    firstPossibleStep(of: editRemedy($0.remedy), reportedBy: machine.index)
-                }
-        }
+        let all =
+            model.present.flatMap { machine in
+                diagnostics(on: machine.index).filter { !isIntended($0, on: machine.index) }
+                    .compactMap {
+                        firstPossibleStep(of: editRemedy($0.remedy), reportedBy: machine.index)
+                    }
+            } + entryAdvice
         func rank(_ advice: Advice) -> Int {
             let admitsHub =
                 advice.action == .useToken(.newInvitation, on: .thisMachine)
@@ -86,6 +91,17 @@ extension DeploymentRun {
             return admitsHub ? 0 : advice.rank
         }
         return all.sorted { rank($0) < rank($1) }
+    }
+
+    /// Only the operator knows that a machine without any data belongs in the cluster, and runs
+    /// `cluster explain` there.
+    private var entryAdvice: [Advice] {
+        model.clusterMachines.map { simulation.machines[$0.index] }.compactMap { machine in
+            guard machine.settings.clusterKind == .none, machine.disk.datastore == .none,
+                let status = statusWithFindings(on: machine.index)
+            else { return nil }
+            return firstPossibleStep(of: editRemedy(status.clusterEntry), reportedBy: machine.index)
+        }
     }
 
     private func firstPossibleStep(of remedy: Remedy, reportedBy reporter: Int) -> Advice? {
@@ -100,6 +116,7 @@ extension DeploymentRun {
                 guard canStartMore else { continue }
             case .run(.clusterRebuild, _) where backupFacts == nil: continue
             case .addMachines: guard canStartMore else { continue }
+            case .useToken(.newInvitation, _) where hasUsableInvitation(reporter): continue
             case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
             // This command derives the key of an edgevpn token.
             case .run(.forget, _): break

@@ -79,6 +79,7 @@ extension DeploymentRun {
                     ).encoded))
         case .clusterKeep(let machine):
             let founder = try member(named: machine.name, on: index)
+            simulation.datastores.keepCluster(of: founder)
             try order(
                 .reset(
                     SplitBrainChoice(

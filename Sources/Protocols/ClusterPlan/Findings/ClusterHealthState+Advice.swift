@@ -150,9 +150,19 @@ extension ClusterHealthState {
                 siteFacts[id]?.preference == .agent
                     && machines[id].map { $0.presence == .here && $0.mayServe } == true
             }
-            let addition = Remedy(.addMachines(missing))
-            return fixed.isEmpty
-                ? addition : addition.or(.configure(.automaticRole, on: .oneOf(fixed.map(named))))
+            var remedy = Remedy(.addMachines(missing))
+            if !fixed.isEmpty {
+                remedy = remedy.or(.configure(.automaticRole, on: .oneOf(fixed.map(named))))
+            }
+            let idle = machines.filter {
+                $1.presence == .here && $1.role == nil
+                    && siteFacts[$0].map { $0.preference == RolePreference.none } != false
+            }.keys.sorted().map(named)
+            guard !idle.isEmpty else { return remedy }
+            let target = Remedy.Target.oneOf(idle)
+            return remedy.or(
+                .configure(.cluster(datastore), on: target),
+                "if \(target.text) belongs in the cluster")
         }
     }
 

@@ -140,11 +140,20 @@ extension PathFinder {
         peers[node]?.isIntroduced = true
         requestClaimsIfReplaced(
             welcome.bootNonce, of: node, at: source, random: &random, into: &actions)
-        if !messages.isPresent(welcome.bootNonce, of: node) { peers[node]?.restartedAt = now }
+        if !messages.isPresent(welcome.bootNonce, of: node) {
+            recordRestart(of: node, at: now, into: &actions)
+        }
         messages.acceptBoot(welcome.bootNonce, of: node)
         recordObserved(welcome.observed, by: node, at: source, now: now, into: &actions)
         introduce(credential, welcome, at: source, isProven: true, into: &actions)
         validatePath(to: node, at: source, roundTrip: roundTrip, now: now, into: &actions)
+    }
+
+    private mutating func recordRestart(
+        of node: NodeID, at now: BootInstant, into actions: inout [PathAction]
+    ) {
+        peers[node]?.restartedAt = now
+        actions.append(.restarted(node))
     }
 
     private func introduce(
@@ -189,7 +198,7 @@ extension PathFinder {
             opened.bootNonce, of: node, at: source, random: &random, into: &actions)
         let hasRestarted = !messages.isFromCurrentBoot(opened)
         let (isNewest, isFirstProof) = try messages.accept(opened)
-        if hasRestarted { peers[node]?.restartedAt = now }
+        if hasRestarted { recordRestart(of: node, at: now, into: &actions) }
         // A path message on a working path must not trigger probes, or two slow nodes with two
         // paths each would probe forever.
         let isRoutine = message != nil && peers[node]?.isUsable(source, at: now) == true

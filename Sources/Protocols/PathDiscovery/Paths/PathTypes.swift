@@ -116,6 +116,8 @@ package enum PathAction: Sendable {
     case joinNotice(JoinNotice)
     /// A peer proved possession of the tunnel key in its certificate for the first time.
     case keyProven(NodeID)
+    /// A member proved that it has restarted.
+    case restarted(NodeID)
     /// A member's sealed message, authenticated and not a replay.
     case message(from: NodeID, [UInt8])
     case dropped(PathDropReason)

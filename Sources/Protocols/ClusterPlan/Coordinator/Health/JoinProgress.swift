@@ -7,14 +7,17 @@ struct JoinProgress: Sendable {
     /// When the status next changes without any input.
     private(set) var due: BootInstant?
 
-    /// Returns the status to publish; `nil` while there is no cluster to join.
+    /// Returns the status to publish; `nil` while there is no cluster to join and nothing to correct.
     mutating func update(
         _ lifecycle: Lifecycle, mesh: MeshView, isBeingPromoted: Bool, at now: BootInstant
     ) -> ClusterJoinStatus? {
         guard mesh.isParticipating, mesh.founding.phase == .ready || mesh.founding.phase == .alarm
         else {
             self = JoinProgress()
-            return nil
+            // An alarm can end before the cluster is ready.
+            let own = mesh.configuration
+            return mesh.joinStatuses[own.node]?.obstacle == .alarm
+                ? ClusterJoinStatus(preference: own.role, obstacle: .none) : nil
         }
         switch lifecycle.stage {
         case .inspecting, .empty, .requesting, .starting: waitingSince = waitingSince ?? now
