@@ -163,7 +163,7 @@ struct LifetimeTests {
         actions = []
         let later = Now(
             boot: pair.world.now + .seconds(6),
-            wall: WallTime(seconds: pair.world.clock.wall.seconds + 6))
+            wall: WallTime(seconds: pair.world.clock.wall.seconds + 3_000))
         device.timeout(at: later, random: &random, into: &actions)
         #expect(actions.count == 1)
     }

@@ -45,7 +45,7 @@ package enum HandshakePolicy {
 
     /// Timestamps are reserved this many seconds ahead, so that one disk write covers many
     /// initiations.
-    static let timestampReservation: UInt64 = 60
+    static let timestampReservation: UInt64 = 3_600
 
     /// The rate of handshake messages with a valid mac1 above which cookies are required. At about
     /// 0.25 ms each, that is a quarter of one core.
