@@ -210,7 +210,8 @@ def idle_cost(cluster, laptop):
 
     def counters():
         traffic = laptop.run("cat /sys/class/net/eth0/statistics/?x_bytes")
-        ticks = beta.run("for pid in $(pidof edgevpn-swift); do cut -d' ' -f14,15 /proc/$pid/stat; done")
+        # The node and its root helper, with the programs that they have run.
+        ticks = beta.run("for pid in $(pgrep -x 'edgevpn-swift|evpn-helper'); do cut -d' ' -f14-17 /proc/$pid/stat; done")
         return [sum(map(int, text.split())) for text in (traffic, ticks)]
 
     def measure(count):

@@ -3,7 +3,7 @@ import Foundation
 /// Compares traffic among several machines with Nebula and with no tunnel.
 ///
 ///     sudo swift run -c release --package-path Benchmarks run cluster
-///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--rounds 5] [--seconds 2]
+///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--rounds 5] [--seconds 5]
 ///         [--without-vector-aes]
 struct ClusterRun {
     private let site: Site
@@ -18,7 +18,7 @@ struct ClusterRun {
 
     static func run(_ arguments: [String]) throws {
         let options = try Options(
-            arguments, defaults: ["--nebula": "nebula", "--rounds": "5", "--seconds": "2"],
+            arguments, defaults: ["--nebula": "nebula", "--rounds": "5", "--seconds": "5"],
             flags: ["--without-vector-aes"])
         let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
         try prepareRun(needing: [

@@ -95,7 +95,7 @@ extension Lab {
             pki: {ca: \(authority)/ca.crt, cert: \(own).crt, key: \(own).key}
             \(discovery)
             listen: {host: 0.0.0.0, port: 7106, read_buffer: 8388608, write_buffer: 8388608}
-            tun: {dev: nebula0, mtu: \(mtu)}
+            tun: {dev: nebula0, mtu: \(mtu), tx_queue: 5000}
             cipher: aes
             logging: {level: error}
             firewall:

@@ -5,7 +5,7 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run overload
 ///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--wireguard-go wireguard-go]
-///         [--rounds 5] [--seconds 2] [--without-vector-aes]
+///         [--rounds 5] [--seconds 5] [--without-vector-aes]
 ///
 /// iperf3 sends the UDP packets as fast as it can, so most are lost.
 enum OverloadRun {
@@ -14,11 +14,12 @@ enum OverloadRun {
             arguments,
             defaults: [
                 "--nebula": "nebula", "--wireguard-go": "wireguard-go", "--rounds": "5",
-                "--seconds": "2",
+                "--seconds": "5",
             ], flags: ["--without-vector-aes"])
         try prepareRun(
             needing: [
-                "ip", "iperf3", "nginx", "ping", "taskset", "wg", "wrk", options["--nebula"],
+                "ethtool", "ip", "iperf3", "nginx", "ping", "taskset", "wg", "wrk",
+                options["--nebula"],
                 options["--wireguard-go"],
             ])
         if options.has("--without-vector-aes") { Machine.hideVectorAES() }
@@ -52,6 +53,12 @@ enum OverloadRun {
             Workload(label: "TCP, \(cores), Gbit/s", decimals: 2) {
                 try lab.throughput($0, seconds: seconds)
             },
+            Workload(label: "TCP, UDP segmentation in software, \(cores), Gbit/s", decimals: 2) {
+                try lab.setUDPSegmentation("off")
+                let rate = try lab.throughput($0, seconds: seconds)
+                try lab.setUDPSegmentation("on")
+                return rate
+            },
             Workload(label: "UDP, 64 bytes, \(cores), 1,000 packets/s") {
                 try lab.throughput($0, ["-u", "-b", "0", "-l", "64"], seconds: seconds) * 1e6
                     / (64 * 8)
@@ -68,5 +75,15 @@ enum OverloadRun {
                 })
         }
         return try workloads.map { try $0.row(for: candidates, rounds: rounds) }
+    }
+}
+
+extension Lab {
+    /// Without this offload, the kernel splits each batch into packets, as for a cheap network card.
+    fileprivate func setUDPSegmentation(_ state: String) throws {
+        for side in Side.allCases {
+            let device = "to-\(side.other.rawValue)"
+            try execute(inside(side, ["ethtool", "-K", device, "tx-udp-segmentation", state]))
+        }
     }
 }

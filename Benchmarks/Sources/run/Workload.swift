@@ -7,8 +7,8 @@ struct Workload {
     /// Takes one sample, or returns `nil` if the row does not apply to the candidate.
     let sample: (Candidate) throws -> Double?
 
-    /// Returns the label, each candidate's median, and the first median divided by the second. The
-    /// candidates take turns within each round.
+    /// Returns the label, each candidate's median, and the first median divided by the second, with
+    /// the range of that ratio over the rounds. The candidates take turns within each round.
     func row(for candidates: [Candidate], rounds: Int) throws -> [String] {
         var samples: [[Double]] = candidates.map { _ in [] }
         for _ in 0..<rounds {
@@ -23,7 +23,10 @@ struct Workload {
         print("\(label): \(ranges.joined(separator: ", "))")
         let medians = samples.map(median)
         let ratio = (medians[0] ?? .nan) / (medians[1] ?? .nan)
-        return [label] + medians.map(text) + [String(format: "%.2f", ratio)]
+        let ratios = zip(samples[0], samples[1]).map(/)
+        let comparison = String(
+            format: "%.2f (%.2f to %.2f)", ratio, ratios.min() ?? .nan, ratios.max() ?? .nan)
+        return [label] + medians.map(text) + [comparison]
     }
 }
 
