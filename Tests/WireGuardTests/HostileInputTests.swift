@@ -90,7 +90,7 @@ struct HostileInputTests {
         #expect(!result.changed && result.sent == 0)
     }
 
-    @Test("An older initiation that arrives late is rejected as a replay")
+    @Test("An older initiation is rejected as a replay until its sender restarts")
     func reordered() throws {
         let pair = Pair()
         pair.world.loses = { _ in true }
@@ -101,6 +101,11 @@ struct HostileInputTests {
         #expect(feed(initiations[1].bytes, to: pair.bob, from: pair.alice.address).reasons == [])
         let late = feed(initiations[0].bytes, to: pair.bob, from: pair.alice.address)
         #expect(late.reasons == [.replayed] && !late.changed)
+
+        // The peer has restarted, and may have lost its last timestamp.
+        pair.bob.device.forgetTimestamp(of: pair.alice.key)
+        pair.world.run(for: .seconds(1))
+        #expect(feed(initiations[0].bytes, to: pair.bob, from: pair.alice.address).reasons == [])
     }
 
     @Test("The second of two back-to-back valid initiations is rejected")

@@ -8,7 +8,7 @@ struct HostPaths: Sendable {
     let directory: String
     var logName = "etcd.log"
 
-    var record: String { directory + "/record" }
+    var record: String { directory + "/" + ClusterRecordFile.name }
     var caCertificate: String { directory + "/ca.crt" }
     var caKey: String { directory + "/ca.key" }
     var certificate: String { directory + "/node.crt" }
@@ -102,12 +102,8 @@ struct HostRecord: Equatable {
 
     /// - Parameter directory: `state-dir/cluster`.
     init(in directory: String) throws(HostFailure) {
-        let text = try readText(HostPaths(directory: directory).record)
-        var fields: [Substring: Substring] = [:]
-        for line in text.split(separator: "\n") {
-            guard let equals = line.firstIndex(of: "=") else { continue }
-            fields[line[..<equals]] = line[line.index(after: equals)...]
-        }
+        let fields = ClusterRecordFile.fields(
+            in: try readText(HostPaths(directory: directory).record))
         func hash(_ key: Substring) -> Bytes32? { fields[key].flatMap { Bytes32(hex: $0) } }
         let endpoints = (fields["endpoints"] ?? "").split(separator: ",")
             .map { IPAddress(String($0)) }
@@ -117,7 +113,7 @@ struct HostRecord: Equatable {
             let generation = fields["generation"].flatMap({ UInt32($0) }),
             let authority = hash("authority"), let node = hash("node"),
             let name = fields["name"], !name.isEmpty,
-            let address = fields["address"].flatMap({ IPAddress(String($0)) }),
+            let address = ClusterRecordFile.address(in: fields),
             let memberID = fields["member"].flatMap({ UInt64($0, radix: 16) }),
             !endpoints.contains(nil)
         else { throw HostFailure("the cluster record on disk is damaged") }

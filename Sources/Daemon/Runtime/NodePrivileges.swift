@@ -1,3 +1,4 @@
+import ClusterPlan
 import HostNetwork
 import LinuxIO
 import Logging
@@ -17,6 +18,8 @@ package protocol NodePrivileges: Sendable {
     func hardwareFingerprint() -> Bytes32
     /// This machine's own pod networks.
     func podNetworks(stateDirectory: String) -> [IPPrefix]
+    /// The address with which this machine joined its datastore.
+    func clusterAddress(stateDirectory: String) -> IPAddress?
     /// Returns a descriptor for a ``BoundedTextFile``.
     func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32
     /// Returns a descriptor for the table of pinned flows.
@@ -45,6 +48,12 @@ package struct OwnPrivileges: NodePrivileges {
 
     package func podNetworks(stateDirectory: String) -> [IPPrefix] {
         LocalPods.ownNetworks(stateDirectory: stateDirectory)
+    }
+
+    package func clusterAddress(stateDirectory: String) -> IPAddress? {
+        SystemFile.text("\(stateDirectory)/cluster/\(ClusterRecordFile.name)").flatMap {
+            ClusterRecordFile.address(in: ClusterRecordFile.fields(in: $0))
+        }
     }
 
     package func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32 {

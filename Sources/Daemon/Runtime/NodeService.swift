@@ -177,6 +177,8 @@ package final class NodeService: Service {
         configuration.hasLostVotes = store.hasLostVotes
         configuration.hasClusterData =
             store.hasClusterData || datastorePaths.contains { store.exists($0) }
+        configuration.clusterAddress = privileges.clusterAddress(
+            stateDirectory: store.directory.path)
         if !store.directory.isDurable {
             logger.warning(
                 "\(store.directory.path) is not persistent storage: this node will not vote")

@@ -24,6 +24,7 @@ extension HelperClient: NodeSandbox, KernelBroker {
     func stateLocation(chosen: String?) -> StateLocation { setup.location }
     func hardwareFingerprint() -> Bytes32 { query(.hardwareFingerprint) ?? .zero }
     func podNetworks(stateDirectory: String) -> [IPPrefix] { query(.podNetworks) ?? [] }
+    func clusterAddress(stateDirectory: String) -> IPAddress? { query(.clusterAddress) }
     func firewallRemedies(interface: String) -> [String]? { query(.firewallRemedies) }
     func resolverReport() -> ResolverReport? { query(.resolverReport) }
     func removeAPISocket(at path: String) { _ = try? call(.removeAPISocket) }

@@ -34,6 +34,7 @@ package enum HelperRequest: Codable, Sendable {
 
     case hardwareFingerprint
     case podNetworks
+    case clusterAddress
     case firewallRemedies
     case resolverReport
     case isServiceRestarting

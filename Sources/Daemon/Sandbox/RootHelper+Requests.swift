@@ -80,6 +80,7 @@ extension RootHelper {
         case .releaseDeviceGuard: session.withLock { $0.releaseDevice.take() }?()
         case .hardwareFingerprint: return value(own.hardwareFingerprint())
         case .podNetworks: return value(own.podNetworks(stateDirectory: setup.statePath))
+        case .clusterAddress: return value(own.clusterAddress(stateDirectory: setup.statePath))
         case .firewallRemedies:
             return value(own.firewallRemedies(interface: try require(options.interfaceName)))
         case .resolverReport: return value(own.resolverReport())

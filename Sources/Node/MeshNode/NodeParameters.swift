@@ -112,6 +112,8 @@ package struct NodeParameters: Sendable {
     package var isDurable = true
     /// Whether this machine already has datastore data.
     package var hasClusterData = false
+    /// The address with which this machine joined its datastore, in case the ledger file is lost.
+    package var clusterAddress: IPAddress?
     /// The bootstrap record exists but is unreadable, so the node never votes again.
     package var hasLostVotes = false
     /// The server count to use if this machine bootstraps the cluster and the token cannot hold it.

@@ -4,6 +4,7 @@ import Cryptography
 import Membership
 import MeshBase
 import MeshNode
+import NetAddress
 
 /// The persistent state of one machine.
 struct SimulatedDisk {
@@ -22,6 +23,8 @@ struct SimulatedDisk {
     var adminLog: [UInt8] = []
     var discoverySecret: SecretBytes?
     var datastore = LocalDatastore.none
+    /// The address with which the datastore was last set up.
+    var clusterAddress: IPAddress?
 
     /// Whether writes fail. A node waits for a bootstrap vote, so that one is written.
     var isFailing: Bool = false

@@ -145,6 +145,9 @@ extension Simulation {
         case .probe where lacksQuorum:
             return datastores.probeWithoutQuorum(on: node, data: machine.disk.datastore)
         case .admit where lacksQuorum, .expel where lacksQuorum: return .failed(reason: "no quorum")
+        case .found(let identity, _, _, _): machine.disk.clusterAddress = identity.ipv4
+        case .startJoined(let delivery), .startAgent(let delivery):
+            machine.disk.clusterAddress = delivery.identity.ipv4
         default: break
         }
         let wasRunning = machine.host.isRunning

@@ -142,6 +142,9 @@ final class SimulatedMachine {
         configuration.canOpenSockets = canOpenSockets
         configuration.outsideNetworks = outsideNetworks
         configuration.hasClusterData = disk.datastore != .none
+        if ![.none, .retired].contains(disk.datastore) {
+            configuration.clusterAddress = disk.clusterAddress
+        }
         configuration.identityOrigin = identityOrigin
         configuration.isDurable = !disk.isFailing
         if token.soleFounder == identity.node {

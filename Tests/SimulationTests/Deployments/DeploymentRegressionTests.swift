@@ -281,6 +281,25 @@ struct DeploymentRegressionTests {
                 events: events))
     }
 
+    @Test("A server that loses its ledger keeps an address that was not its first choice")
+    func lostLedger() throws {
+        // Nine machines in a range of 13 addresses collide.
+        let machines = (0..<9).map { Machine($0, role: $0 < 5 ? .auto : .none) }
+        let deployment = Deployment(
+            seed: 1, token: .counted, machines: machines, options: [.smallAddressRange],
+            events: (0..<5).map { DeploymentEvent(.damagedFiles, $0, 127) })
+        let before = DeploymentRun(deployment, through: .boot).simulation
+        let moved = (0..<5).filter { index in
+            before.trace.contains { $0.contains("n\(index): this machine's address is") }
+        }
+        try #require(!moved.isEmpty)
+        let run = DeploymentRun(deployment, through: .events)
+        #expect(run.failure == nil, "\(run.report)")
+        for index in moved {
+            #expect(run.simulation.node(of: index)?.ipv4 == before.node(of: index)?.ipv4)
+        }
+    }
+
     @Test("A revocation of which every copy is lost is repeated after the rebuild")
     func lostRevocation() {
         let machines = [Machine(0, role: .server), Machine(1, role: .server)]

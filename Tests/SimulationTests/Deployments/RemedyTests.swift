@@ -1,6 +1,7 @@
 import ClusterPlan
 import MeshBase
 import MeshNode
+import NetAddress
 import Prerequisites
 import Simulator
 import Testing
@@ -164,22 +165,35 @@ struct RemedyTests {
     }
 
     @Test("Two agents that have joined with the same address get different ones")
-    func duplicateAddress() {
-        let run = DeploymentRun(
-            Deployment(
-                seed: 920_989, token: .founder, sites: [.init(nat: .portRestricted, latency: 30)],
-                machines: [
-                    Machine(0, [.acceptsRoutes, .exitNode, .hub]),
-                    Machine(1, [.subnetRouter, .usesExit]),
-                    Machine(2, [.exitNode, .metered, .subnetRouter]),
-                    Machine(3, role: .agent, [.acceptsRoutes, .exitNode, .growthToken]),
-                    Machine(4, role: .agent, [.growthToken, .metered]),
-                    Machine(5, role: .server, [.acceptsRoutes]),
-                ], options: [.crashes, .heavyLoss, .smallAddressRange, .staggeredStart]),
-            through: .boot)
-        #expect(
-            run.failure == nil && run.remedies.contains(.run(.clusterRejoin, on: .thisMachine)),
-            "\(run.report)")
+    func duplicateAddress() throws {
+        let world = DeploymentRun(
+            Self.site(Self.three + [.agent, .agent], .counted), through: .boot
+        ).simulation
+        func restart(_ machine: Int, address: IPAddress?) {
+            world.changeSettings(of: machine) { $0.fixedIPv4 = address }
+            world.crash(machine, downTime: .seconds(1))
+            world.run(until: world.now + .seconds(30))
+        }
+        func rejoin(_ machine: Int) throws {
+            try world.perform(on: machine) { try $0.cluster.rejoin(&$0.context) }
+            world.run(until: world.now + .seconds(60))
+        }
+        // One agent takes the address of another that is off.
+        let shared = world.node(of: 3)?.ipv4
+        world.crash(3, downTime: .seconds(150))
+        restart(4, address: shared)
+        try rejoin(4)
+        restart(4, address: nil)
+        world.run(until: world.now + .seconds(60))
+        try #require(world.node(of: 3)?.ipv4 == shared && world.node(of: 4)?.ipv4 == shared)
+
+        let advised = try #require(
+            [3, 4].first {
+                world.node(of: $0)?.warnings.contains { $0.contains("cluster rejoin") } == true
+            })
+        try rejoin(advised)
+        #expect(world.node(of: 3)?.ipv4 != world.node(of: 4)?.ipv4)
+        #expect([3, 4].allSatisfy { world.status(of: $0)?.cluster.phase == .joined })
     }
 
     @Test("`cluster init` is advised only on a machine that can vote")

@@ -16,7 +16,7 @@ struct OwnAddress: Sendable {
     var provenAt: BootInstant?
     /// Whether the probation period of `ipv4` is over.
     var isSettled = false
-    /// Until this time, an address that was chosen without knowing any member yields to every claim.
+    /// Until this time, an address that was chosen without knowing any member yields to other claims.
     var guessedUntil: BootInstant = .zero
 }
 
@@ -119,15 +119,19 @@ extension Records {
             changes.append((member, assigned.map { AssignedAddress(ipv4: $0, provenAt: provenAt) }))
         }
         if let ipv4 = address.ipv4 {
-            // Members that have only just joined cannot tell which claim is older.
-            let isWrongGuess =
-                now < address.guessedUntil && address.priority < .used
-                && conflictingClaimant(in: mesh.members) != nil
-            if owners[ipv4] != node || isWrongGuess { yieldAddress(mesh, &context) }
+            if owners[ipv4] != node || isWrongGuess(mesh, at: now) { yieldAddress(mesh, &context) }
         } else if lacksFreeAddress, freeCandidate(of: node, from: 0, mesh, at: now) != nil {
             renewAddress(mesh, &context)
         }
         return changes
+    }
+
+    /// Members that have just joined cannot tell which claim is older, so a guess yields by itself.
+    private func isWrongGuess(_ mesh: RecordInputs, at now: BootInstant) -> Bool {
+        guard now < address.guessedUntil, let rival = conflictingClaimant(in: mesh.members),
+            let priority = mesh.members[rival]?.record?.priority
+        else { return false }
+        return address.priority == .requested || address.priority < priority
     }
 
     // MARK: - This machine's address
@@ -135,7 +139,8 @@ extension Records {
     /// Keeps the address from the previous run, or claims a new one.
     mutating func chooseAddress(isNew: Bool, _ mesh: RecordInputs, _ context: inout StepContext) {
         address.isChosen = true
-        let former = storedRecord
+        let former: (ipv4: IPAddress?, priority: ClaimPriority)? =
+            storedRecord.map { ($0.ipv4, $0.priority) } ?? clusterAddress.map { ($0, .used) }
         address.priority = hasClusterData ? .used : min(former?.priority ?? .requested, .promised)
         // The datastore's certificates and member list contain the address.
         let isPinned = hasClusterData && former?.priority == .used && former?.ipv4 != fixedIPv4

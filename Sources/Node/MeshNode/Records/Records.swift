@@ -29,6 +29,7 @@ package struct Records: Sendable {
     /// The static IPv4 address, if one is configured.
     let fixedIPv4: IPAddress?
     let hasClusterData: Bool
+    let clusterAddress: IPAddress?
     let ipv6: IPAddress
     package internal(set) var ledger: LedgerState
     /// The forgotten machines whose entries are still in the ledger.
@@ -65,6 +66,7 @@ package struct Records: Sendable {
         listenPort = configuration.listenPort
         fixedIPv4 = configuration.fixedIPv4
         hasClusterData = configuration.hasClusterData
+        clusterAddress = configuration.clusterAddress
         ipv6 = configuration.certificate.ipv6
         var ledgerConfiguration = LedgerConfiguration(
             meshID: token.meshID, signer: configuration.identity.signingKey,

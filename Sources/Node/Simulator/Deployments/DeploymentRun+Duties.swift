@@ -105,15 +105,6 @@ extension DeploymentRun {
         }
     }
 
-    /// What `invite list` shows about the invitation that a machine holds.
-    func hasUsableInvitation(_ machine: Int) -> Bool {
-        guard let log = simulation.node(of: adminMachine)?.adminLog.state else { return false }
-        return log.usableInvitations(at: simulation.clock(of: adminMachine).wall).contains {
-            $0.terms.issuer == simulation.machines[machine].token.invitationIssuer
-                && log.availableSponsors(of: $0).contains { index(of: $0) != nil }
-        }
-    }
-
     private var sponsorProblem: DeploymentFailure? {
         guard let log = simulation.node(of: adminMachine)?.adminLog.state else { return nil }
         return log.usableInvitations(at: simulation.clock(of: adminMachine).wall)

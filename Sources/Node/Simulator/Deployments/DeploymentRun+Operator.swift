@@ -116,7 +116,10 @@ extension DeploymentRun {
                 guard canStartMore else { continue }
             case .run(.clusterRebuild, _) where backupFacts == nil: continue
             case .addMachines: guard canStartMore else { continue }
-            case .useToken(.newInvitation, _) where hasUsableInvitation(reporter): continue
+            // These are the alternatives for a machine that can reach the members.
+            case .useToken(.newInvitation, _) where !model.isConnected,
+                .run(.admit, _) where !model.isConnected:
+                continue
             case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
             // This command derives the key of an edgevpn token.
             case .run(.forget, _): break
