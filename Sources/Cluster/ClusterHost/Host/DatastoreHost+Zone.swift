@@ -21,10 +21,11 @@ extension DatastoreHost {
             // The API rejects the patch if another program has set the zone since the read.
             metadata["resourceVersion"] = found.metadata.resourceVersion.map(JSONValue.string)
             try api.patch(.nodes, node.objectName, ["metadata": .object(metadata)])
-            hasZoneLabelFailed = false
+            zoneLabelFailures = 0
         } catch {
-            if !hasZoneLabelFailed { log("cannot label the Node with its site: \(error)") }
-            hasZoneLabelFailed = true
+            // A kubelet that has just registered changes its Node often, which causes conflicts.
+            zoneLabelFailures += 1
+            if zoneLabelFailures == 3 { log("cannot label the Node with its site: \(error)") }
         }
     }
 }

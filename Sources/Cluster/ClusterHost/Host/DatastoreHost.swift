@@ -25,7 +25,7 @@ final class DatastoreHost {
     /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false
     /// Keeps a repeated failure out of the log.
-    var hasZoneLabelFailed: Bool = false
+    var zoneLabelFailures: Int = 0
     var hasCoreDNSFailed: Bool = false
     /// The last cause that ``postpone(_:_:because:)`` logged.
     private var lastPostponement: String = ""
