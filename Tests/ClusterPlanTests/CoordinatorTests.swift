@@ -277,6 +277,19 @@ struct CoordinatorTests {
         #expect(mesh.hosts[0].setAside == [])
     }
 
+    @Test("Peers stop reporting an alarm that ends before the cluster is ready")
+    func endedAlarmIsNotReported() {
+        var mesh = SimulatedMesh(roles: [.auto, .auto])
+        func isReported(_ mesh: SimulatedMesh) -> Bool {
+            mesh.nodes[0].coordinator.evidence(at: mesh.now).machines[mesh.node(1)]?.standing?
+                .obstacle == .alarm
+        }
+        mesh.certify(FoundingSummary(phase: .alarm, generation: 1), owner: 0)
+        #expect(mesh.run(for: .seconds(30)) { isReported($0) })
+        mesh.certify(FoundingSummary(phase: .waiting, generation: 1), owner: 0)
+        #expect(mesh.run(for: .seconds(30)) { !isReported($0) })
+    }
+
     @Test("A member that never starts is evicted")
     func evictsMemberThatNeverStarts() {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])

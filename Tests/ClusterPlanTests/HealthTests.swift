@@ -183,6 +183,16 @@ struct HealthTests {
         }
     }
 
+    @Test("The advice for a missing server names a machine that runs without a datastore")
+    func missingServerNamesIdleMachine() {
+        var evidence = HealthTests.healthy()
+        evidence.members.removeLast()
+        evidence.machines[HealthTests.node(3)]?.role = nil
+        evidence.datastore = "etcd"
+        let advice = evidence.findings.map(\.remedy.text).joined()
+        #expect(advice.contains(#"set "cluster: etcd" in the configuration of n3 "#))
+    }
+
     @Test("Without a quorum the remedy is a restore, never a member removal")
     func lostQuorumAdvisesRestore() {
         var evidence = HealthTests.healthy()

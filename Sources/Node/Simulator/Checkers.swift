@@ -82,6 +82,8 @@ extension Simulation {
                 .server(let cluster) where datastores.isSuperseded(cluster),
                 .agent(let cluster) where datastores.isSuperseded(cluster):
                 continue
+            case .agent(let cluster) where mayBootstrapAgain && datastores.lost.contains(cluster):
+                continue
             case .none, .retired, .foreign:
                 report("\(machine.name) runs a datastore without data")
             case .founding(let cluster):

@@ -56,6 +56,16 @@ struct ReplacementTests {
         #expect(run.remedies.contains { Remedy($0).text.contains(advice) }, "\(run.remedies)")
     }
 
+    @Test(
+        "The advice ends the split brain of servers that are reinstalled with a closed token",
+        arguments: [[], [Deployment.Option.noBackup]] as [Set<Deployment.Option>])
+    func closedToken(options: Set<Deployment.Option>) {
+        let advice = run(
+            [.agent, .server, .server, .server, .agent, .agent], .counted, options: options,
+            .init(.revoke, 5, 1), .init(.reinstallServers, 0))
+        #expect(advice.contains("cluster keep"))
+    }
+
     @Test("A server that is reinstalled without its cluster option returns to the cluster")
     func reinstalledWithoutOption() {
         let advice = run(

@@ -184,7 +184,10 @@ extension DeploymentRun {
             let newVoters = model.present.count {
                 $0.mayVote && simulation.machines[$0.index].disk.state.founding == nil
             }
-            if deployment.needsHub, newVoters >= token.policy?.quorum ?? .max {
+            let isTokenClosed = simulation.included.contains {
+                $0.withNode { $0.adminLog.state.isTokenOpen } == false
+            }
+            if deployment.needsHub || isTokenClosed, newVoters >= token.policy?.quorum ?? .max {
                 simulation.mayBootstrapAgain = true
             }
         }
