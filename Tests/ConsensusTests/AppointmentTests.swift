@@ -130,5 +130,13 @@ struct AppointmentTests {
         #expect(poll(2, seconds: 19).phase != .held)
         let second = poll(2, seconds: 10)
         #expect(second.phase == .held && second.number > first.number)
+
+        // Only an operator's choice replaces the founder of a generation.
+        for isKept in [false, true] {
+            leases.founded(
+                generation: 2, founder: nodeID(1), isKept: isKept, at: now, random: &random,
+                into: &actions)
+            #expect(leases.voters == [nodeID(isKept ? 1 : 0)])
+        }
     }
 }

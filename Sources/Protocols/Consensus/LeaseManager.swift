@@ -100,23 +100,28 @@ package struct LeaseManager: Sendable {
     ///
     /// - Parameter isAppointed: whether the owner key began the generation without a wait, so that
     ///   a holder of the previous one may still be running.
+    /// - Parameter isKept: whether an operator chose this founder's cluster after a split brain. The
+    ///   voters and votes of another founder in the same generation are then discarded.
     package mutating func founded(
-        generation: UInt32, founder: NodeID, isAppointed: Bool = false, at now: BootInstant,
-        random: inout SeededGenerator,
-        into actions: inout [LeaseAction]
+        generation: UInt32, founder: NodeID, isAppointed: Bool = false, isKept: Bool = false,
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
     ) {
+        let hasRival = isKept && self.generation == generation && chain?.founder != founder
         // On a full disk, the record can be ahead of the stored chain.
-        guard self.generation < generation, record?.generation ?? 0 <= generation else { return }
+        guard self.generation < generation || hasRival, record?.generation ?? 0 <= generation
+        else { return }
         chain = VoterChain(generation: generation, founder: founder)
         // If only the voter list was lost, this generation's votes remain valid.
-        if record?.generation != generation { record = LeaseRecord(generation: generation) }
+        if record?.generation != generation || hasRival {
+            record = LeaseRecord(generation: generation)
+        }
         holds = [:]
         rounds = [:]
         unsettled = []
         sessions = sessions.mapValues { $0.map { $0.withoutNumber(at: now) } }
         // These voters are new, so no hold has been granted under them.
         votersSince = now
-        if isAppointed { startBarrier = now + timing.hold * 2 }
+        if isAppointed || hasRival { startBarrier = now + timing.hold * 2 }
         // The order matters: see `init`.
         persist(into: &actions)
         persistVoters(into: &actions)

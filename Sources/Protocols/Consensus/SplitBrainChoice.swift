@@ -51,6 +51,9 @@ package struct SplitBrainChoice: AdminOrder, Hashable, Sendable {
 }
 
 extension Founding {
+    /// The founder whose cluster an operator chose after a split brain.
+    package var keptFounder: NodeID? { choice?.founder }
+
     /// Whether the operator chose between two clusters of this generation.
     package var isChosen: Bool { choice?.generation == record.generation }
 

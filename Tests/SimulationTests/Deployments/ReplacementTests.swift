@@ -63,7 +63,7 @@ struct ReplacementTests {
         let advice = run(
             [.agent, .server, .server, .server, .agent, .agent], .counted, options: options,
             .init(.revoke, 5, 1), .init(.reinstallServers, 0))
-        #expect(advice.contains("cluster keep"))
+        #expect(advice.contains("cluster keep") && !advice.contains("cluster reset"))
     }
 
     @Test("A server that is reinstalled without its cluster option returns to the cluster")

@@ -55,7 +55,9 @@ extension Cluster {
         var results: [LeaseAction] = []
         leases.founded(
             generation: later?.generation ?? founding.generation, founder: later?.node ?? founder,
-            isAppointed: areLeasesAppointed, at: context.now.boot, random: &context.random,
+            isAppointed: areLeasesAppointed,
+            isKept: later == nil && founding.keptFounder == founder, at: context.now.boot,
+            random: &context.random,
             into: &results)
         apply(results, &context)
     }

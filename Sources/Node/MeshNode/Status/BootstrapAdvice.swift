@@ -88,11 +88,14 @@ struct BootstrapAdvice {
         else { return replacement(condition) }
         guard let owner = founding.owner, node.cluster.founding.policy?.mode != .designated(owner)
         else { return Remedy(.run(.clusterReset(evenIfReady: true), on: .admin), condition) }
-        return Remedy(
-            .run(.clusterKeep(founder: named(owner)), on: .admin),
-            "if you want this machine's cluster"
-        )
-        .or(.manual("run `edgevpn-swift doctor` on a machine of the other cluster"))
+        let keep = Remedy.Action.run(.clusterKeep(founder: argument(owner)), on: .admin)
+        let other = Remedy.Action.manual(
+            "run `edgevpn-swift doctor` on a machine of the other cluster")
+        guard isOnline(owner) else {
+            return Remedy(other, "if this cluster's servers are lost or were reinstalled")
+                .or(keep, "if they still exist and you want this cluster")
+        }
+        return Remedy(keep, "if you want this machine's cluster").or(other)
     }
 
     private func remedy(forFounder founder: NodeID, _ policy: GenesisPolicy) -> Remedy {
@@ -135,7 +138,7 @@ struct BootstrapAdvice {
         let candidates = online.filter { mayServe($0) && node.mayBeServer($0) }
         guard let first = candidates.first else { return Remedy(startOver, condition) }
         let reset = Remedy.Command.clusterReset(
-            evenIfReady: founding.phase == .ready, founder: named(first))
+            evenIfReady: founding.phase == .ready, founder: argument(first))
         return Remedy(.run(.clusterRebuild, on: target(candidates)), condition)
             .or(.run(reset, on: target([first])), "if you have no backup")
     }
@@ -311,6 +314,12 @@ struct BootstrapAdvice {
 
     private func named(_ id: NodeID) -> Remedy.Machine {
         Remedy.Machine(id, name: names[id] ?? id.short)
+    }
+
+    /// Commands reject a hostname that several members request, as after a reinstall.
+    private func argument(_ id: NodeID) -> Remedy.Machine {
+        let machine = named(id)
+        return node.isHostnameShared(machine.name) ? Remedy.Machine(id, name: id.short) : machine
     }
 
     private func target(_ ids: [NodeID]) -> Remedy.Target {

@@ -75,6 +75,12 @@ extension Node {
         return health
     }
 
+    /// Whether more than one machine requests this hostname.
+    package func isHostnameShared(_ name: String) -> Bool {
+        let requested = members.values.compactMap(\.record?.hostname) + [settings.hostname]
+        return requested.count { $0.lowercased() == name.lowercased() } > 1
+    }
+
     var hasAdminKey: Bool { !configuration.token.isDerived && !configuration.token.hasLocalPolicy }
 
     private var pendingFindings: [Diagnostic] {

@@ -114,6 +114,7 @@ extension DeploymentRun {
                 // The remaining steps are for machines that are gone.
                 if machines.contains(where: { index(of: $0.id) != nil }) { return nil }
                 guard canStartMore else { continue }
+            case .run(.clusterKeep(let founder), _) where index(of: founder.id) == nil: continue
             case .run(.clusterRebuild, _) where backupFacts == nil: continue
             case .addMachines: guard canStartMore else { continue }
             // These are the alternatives for a machine that can reach the members.

@@ -70,7 +70,9 @@ extension DeploymentRun {
         case .clusterTakeover: try order(.takeOver)
         case .clusterAppoint: try appointVoters(on: index)
         case .clusterRebuild: try appointFounder(index, .rebuild)
-        case .clusterReset(_, _?): try appointFounder(index, .bootstrap)
+        case .clusterReset(_, let founder?):
+            try requireUnique(founder, on: index)
+            try appointFounder(index, .bootstrap)
         case .clusterReset:
             try order(
                 .reset(
@@ -78,6 +80,7 @@ extension DeploymentRun {
                         generation: generation + 1, meshID: meshID, policyHash: policy, sign: sign
                     ).encoded))
         case .clusterKeep(let machine):
+            try requireUnique(machine, on: index)
             let founder = try member(named: machine.name, on: index)
             simulation.datastores.keepCluster(of: founder)
             try order(
@@ -101,6 +104,11 @@ extension DeploymentRun {
     func ownPendingNodes(on member: Int) -> Set<NodeID> {
         let pending = simulation.node(of: member)?.trustReport.pending ?? []
         return Set(pending.map(\.id).filter { index(of: $0) != nil })
+    }
+
+    private func requireUnique(_ machine: Remedy.Machine, on index: Int) throws(DeploymentFailure) {
+        guard simulation.node(of: index)?.isHostnameShared(machine.name) == true else { return }
+        throw DeploymentFailure(.command, "several members match \(machine.name)")
     }
 
     private func member(named name: String, on index: Int) throws(DeploymentFailure) -> NodeID {

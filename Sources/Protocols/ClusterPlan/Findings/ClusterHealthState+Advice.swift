@@ -224,8 +224,11 @@ extension ClusterHealthState {
                     : .useToken(.voter(first.id ?? node), on: .machine(first))
             return Remedy(.addMachines(1), condition).or(step)
         }
+        // The command rejects a shared hostname, which the other machine has with ID digits appended.
+        let isShared = machines.values.contains { $0.name.hasPrefix(founder.name + "-") }
+        let argument = founder.id.map { isShared ? Remedy.Machine($0, name: $0.short) : founder }
         let empty = Remedy.Action.run(
-            .clusterReset(evenIfReady: true, founder: founder), on: .machine(founder))
+            .clusterReset(evenIfReady: true, founder: argument), on: .machine(founder))
         guard isRestorable else { return Remedy(empty, condition) }
         return Remedy(.run(.clusterRebuild, on: .oneOf(able)), condition)
             .or(empty, "if you have no backup")
