@@ -438,6 +438,33 @@ struct SwimRulesTests {
         #expect(told.contains { $0.subject == node(2) && gone.contains($0.state) })
     }
 
+    @Test("A metered node repeats its request for an unknown member's row at growing intervals")
+    func meteredNodeRepeatsRequest() throws {
+        var swim = instance(count: 1)
+        var random = SeededGenerator(seed: 1)
+        var now = start
+        swim.setReadsSummaries(true, for: node(1))
+        swim.setProbePlan(ProbePlan(targets: [node(1)], metered: [node(1)]), at: now)
+        func requests(within seconds: Int) throws -> Int {
+            var actions: [SwimAction] = []
+            for _ in 0..<seconds {
+                now = now + .seconds(1)
+                swim.heard(from: node(1), at: now, into: &actions)
+                swim.timeout(at: now, random: &random, into: &actions)
+            }
+            return try actions.count { action in
+                guard case .send(_, let bytes) = action else { return false }
+                return try SwimMessage(decoding: bytes, sender: node(0)).summary != nil
+            }
+        }
+        _ = try requests(within: 100)
+        swim.admit(node(2))
+        #expect(try requests(within: 60) == 4)
+        #expect(try requests(within: 3_600) == 6)
+        swim.expel(node(2))
+        #expect(try requests(within: 3_600) == 0)
+    }
+
     @Test("An expelled member is removed from the table immediately")
     func expel() {
         var swim = instance(count: 3)

@@ -57,9 +57,14 @@ extension SwimInstance {
         // A metered node probes too rarely to notice a lost rumor, so it verifies every change.
         if plan.isAllMetered {
             let due = lastTableRequest + timing.reviveInterval
-            return summary != summaryAtTableRequest
+            let hasChanged =
+                summary != summaryAtTableRequest
                 || unknownCount > 0 && members.count != countAtTableRequest
-                || presentCount < members.count && !isSettled(at: due) ? due : nil
+                || presentCount < members.count && !isSettled(at: due)
+            if hasChanged { return due }
+            // The home relay may learn of a new member after this node. Each retry waits twice as long.
+            let retry = lastTableRequest + (lastTableRequest - firstRequestAtCount)
+            return unknownCount > 0 ? max(due, retry) : nil
         }
         let due = lastTableRequest + timing.probeInterval / 2
         let isNeeded = unknownCount > 0 && presentCount > 0
@@ -71,6 +76,7 @@ extension SwimInstance {
     ) {
         guard let due = nextTableRequest, due <= now else { return }
         (lastTableRequest, summaryAtTableRequest) = (now, summary)
+        if members.count != countAtTableRequest { firstRequestAtCount = now }
         // Rows of members that are not admitted yet would be discarded.
         defer { countAtTableRequest = members.count }
         guard plan.isAllMetered || members.count <= countAtTableRequest else { return }

@@ -60,6 +60,8 @@ package struct SwimInstance: Sendable {
     var tableRequests = RateLimit()
     var lastTableRequest: BootInstant
     var countAtTableRequest = 0
+    /// The time of the first request with the current number of members.
+    var firstRequestAtCount: BootInstant
     var summaryAtTableRequest: TableSummary?
     /// When a member's state last changed.
     var lastChange: BootInstant
@@ -77,7 +79,7 @@ package struct SwimInstance: Sendable {
         nextProbe = now + timing.probeInterval
         nextRevive = now + timing.reviveInterval
         lastChange = now
-        lastTableRequest = now
+        (lastTableRequest, firstRequestAtCount) = (now, now)
         summary.toggle(local, .alive)
     }
 }
