@@ -51,7 +51,7 @@ package struct OwnPrivileges: NodePrivileges {
     }
 
     package func clusterAddress(stateDirectory: String) -> IPAddress? {
-        SystemFile.text("\(stateDirectory)/cluster/\(ClusterRecordFile.name)").flatMap {
+        SystemFile.text(ClusterRecordFile.path(inStateDirectory: stateDirectory)).flatMap {
             ClusterRecordFile.address(in: ClusterRecordFile.fields(in: $0))
         }
     }

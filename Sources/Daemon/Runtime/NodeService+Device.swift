@@ -73,6 +73,7 @@ extension DaemonOptions {
     /// A file that exists while this machine is in a Kubernetes cluster. The interface must then keep
     /// its index, which flannel looks up only once and uses for the routes to later machines.
     package func devicePinFile(stateDirectory: String) -> String? {
-        self.clusterKind.isKubernetes ? stateDirectory + "/cluster/record" : nil
+        self.clusterKind.isKubernetes
+            ? ClusterRecordFile.path(inStateDirectory: stateDirectory) : nil
     }
 }

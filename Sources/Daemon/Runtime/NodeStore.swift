@@ -1,3 +1,4 @@
+import ClusterPlan
 import Cryptography
 import Ledger
 import LinuxIO
@@ -265,7 +266,7 @@ package final class NodeStore {
 
     /// Whether a datastore was ever set up with this state directory.
     package var hasClusterData: Bool {
-        exists(directory.path(of: "cluster/record"))
+        exists(ClusterRecordFile.path(inStateDirectory: directory.path))
     }
 
     /// Whether a file or directory exists at an absolute path.

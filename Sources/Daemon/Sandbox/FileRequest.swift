@@ -42,7 +42,7 @@ package struct StateFilePolicy: Sendable {
             + scalars.indices.dropFirst().filter { scalars[$0] == "/" }.map {
                 String(scalars[..<$0])
             }
-        visible = dataPaths + [directory, "\(directory)/cluster/record"]
+        visible = dataPaths + [directory, ClusterRecordFile.path(inStateDirectory: directory)]
     }
 
     package func allows(_ request: FileRequest) -> Bool {

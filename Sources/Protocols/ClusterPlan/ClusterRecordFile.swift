@@ -4,6 +4,10 @@ import NetAddress
 package enum ClusterRecordFile {
     package static let name: String = "record"
 
+    package static func path(inStateDirectory directory: String) -> String {
+        "\(directory)/cluster/\(name)"
+    }
+
     package static func fields(in text: String) -> [Substring: Substring] {
         var fields: [Substring: Substring] = [:]
         for line in text.split(separator: "\n") {

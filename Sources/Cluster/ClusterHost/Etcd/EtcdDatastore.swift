@@ -33,7 +33,9 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) 
                 + "none")
     }
     // Check versions only before the first start, because the check would slow down restarts.
-    guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }
+    guard let state = setup.stateDirectory,
+        !fileExists(ClusterRecordFile.path(inStateDirectory: state))
+    else { return }
     for program in programs {
         let result = runProgram(program, ["--version"], limit: 10_000)
         guard result.succeeded, let version = EtcdVersion(output: result.output),

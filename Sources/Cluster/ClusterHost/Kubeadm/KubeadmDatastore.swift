@@ -42,7 +42,9 @@ private func checkKubeadm(_ setup: DatastoreSetup) throws(DatastorePreflightErro
             fix: "install kubeadm and kubelet, or pass --role none")
     }
     // The rest matters only for setup, and must not keep a member of the cluster off the mesh.
-    guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }
+    guard let state = setup.stateDirectory,
+        !fileExists(ClusterRecordFile.path(inStateDirectory: state))
+    else { return }
     do throws(ConfigError) {
         _ = try KubeadmConfiguration.load()
     } catch {

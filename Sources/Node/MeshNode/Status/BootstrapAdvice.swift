@@ -154,8 +154,7 @@ struct BootstrapAdvice {
             return present.contains(where: servers.contains)
         }
         // Other holders of the token become voters only while few voters are missing.
-        return node.configuration.token.grantsVoters
-            && known.count - present.count <= policy.diskLosses
+        return node.configuration.token.grantsVoters && !needsOfflineVoters(policy)
             && Set(present + servers).count >= policy.quorum && !servers.isEmpty
     }
 
