@@ -1,7 +1,7 @@
 import Foundation
 
 // Other VPNs, if installed. Each uses MTU 1420 and newly generated keys. Nebula gets large socket
-// buffers, as our nodes do.
+// buffers, as our nodes do, and between two machines a routine for each core.
 extension Lab {
     /// The name, binary and start function of each VPN.
     static func others(nebula: String) -> [(
@@ -62,7 +62,8 @@ extension Lab {
                 binary: binary, authority: authority, name: side.rawValue,
                 address: "10.211.6.\(side.number)/24",
                 discovery: "static_host_map: {10.211.6.\(side.other.number): "
-                    + "[\"\(side.other.outer):7106\"]}")
+                    + "[\"\(side.other.outer):7106\"]}",
+                routines: processor == nil ? ProcessInfo.processInfo.activeProcessorCount : 1)
             return try start(inside(side, words), log: "nebula-\(side.rawValue)")
         }
         return other("nebula", version ?? "", "aes-256-gcm", 6, processes)
@@ -82,7 +83,7 @@ extension Lab {
     /// Writes a host's certificate and configuration, and returns its command line.
     func nebulaCommand(
         binary: String, authority: String, name: String, address: String, discovery: String,
-        mtu: Int = 1_420
+        mtu: Int = 1_420, routines: Int = 1
     ) throws -> [String] {
         let own = "\(authority)/\(name)"
         try execute([
@@ -97,6 +98,7 @@ extension Lab {
             listen: {host: 0.0.0.0, port: 7106, read_buffer: 8388608, write_buffer: 8388608}
             tun: {dev: nebula0, mtu: \(mtu), tx_queue: 5000}
             cipher: aes
+            routines: \(routines)
             logging: {level: error}
             firewall:
               outbound: [{port: any, proto: any, host: any}]
