@@ -102,16 +102,26 @@ package struct RelayTokenBucket: BitwiseCopyable {
 
     package init() {}
 
-    /// Consumes `count` bytes at `now` (nanoseconds). Returns `false` if the bucket has too few.
+    /// Charges a batch of `count` bytes at `now` (nanoseconds). Its last datagram may be shorter than
+    /// `datagramSize`, because a sender appends a small packet to a batch of large ones.
+    ///
+    /// - Returns: how many bytes at the end of the batch may pass: all, that datagram, or none.
     package mutating func spend(_ count: Int, datagramSize: Int, rate: UInt64, at now: UInt64)
-        -> Bool
+        -> Int
     {
-        if rate == .max { return true }
+        if rate == .max { return count }
         let elapsed = min(now &- updated, 250_000_000)
         let burst = max(rate / 4, 65_536) &+ Self.reserve
         bytes = min(burst, bytes &+ rate / 1_000 &* (elapsed / 1_000) / 1_000)
         // Let very short intervals accumulate, so that they are not lost to rounding.
         if elapsed >= 1_000 { updated = now }
+        if take(count, datagramSize: datagramSize) { return count }
+        let last = count % max(datagramSize, 1)
+        return take(last, datagramSize: last) ? last : 0
+    }
+
+    @inline(__always)
+    private mutating func take(_ count: Int, datagramSize: Int) -> Bool {
         let floor = datagramSize > Self.smallDatagramSize ? Self.reserve : 0
         guard bytes >= UInt64(count) &+ floor else { return false }
         bytes &-= UInt64(count)

@@ -35,16 +35,13 @@ extension PacketWorker {
             // An endpoint has moved, or the source is unknown. The control thread decides.
             return false
         }
-        guard
-            allowance.spend(
-                total, datagramSize: segment, rate: view.channels.bytesPerSecond, at: now)
-        else {
-            drop(.relayBudgetSpent)
-            return true
-        }
-        outgoing.bytes = base
-        outgoing.count = UInt32(truncatingIfNeeded: total)
-        outgoing.segment = total > segment ? UInt32(truncatingIfNeeded: segment) : 0
+        let count = allowance.spend(
+            total, datagramSize: segment, rate: view.channels.bytesPerSecond, at: now)
+        if count < total { drop(.relayBudgetSpent) }
+        guard count > 0 else { return true }
+        outgoing.bytes = base + (total &- count)
+        outgoing.count = UInt32(truncatingIfNeeded: count)
+        outgoing.segment = count > segment ? UInt32(truncatingIfNeeded: segment) : 0
         if mustSendWithoutGSO(&outgoing, to: slot) {
             sendWithoutGSO(&outgoing, waits: 0)
         } else {
