@@ -63,7 +63,10 @@ package struct MeshContact: Sendable {
             addresses.isEmpty
             ? Remedy(addPeer, "if another member is running")
             : Remedy(.start(addresses)).or(addPeer, "if that address is wrong or has changed")
-                .or(Self.enableRelay(on: addresses, "if this network blocks UDP"))
+                .or(Self.enableRelay(on: addresses, "if UDP is blocked and its relay is off"))
+                .or(
+                    .manual("run `edgevpn-swift set --relay-tls on` on that node and restart it"),
+                    "if this network allows only port 443")
         let source = port.map { "UDP port \($0)" } ?? "the node's UDP port"
         var remedy = contact.or(
             .manual("allow outbound traffic from \(source)"), "if this network has a firewall")
