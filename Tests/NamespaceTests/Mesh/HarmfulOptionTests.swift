@@ -27,6 +27,7 @@ extension MeshTests {
             .offerExit: "--offer-exit", .exitNode: "--exit-node nowhere",
             .exitFallback: "--exit-node nowhere --exit-fallback direct",
             .site: "--site nowhere", .logLevel: "--log-level critical",
+            .keepBackups: "--keep-backups 1000",
         ]
 
         @Test(
