@@ -2,7 +2,6 @@ import CRefusingDevice
 import DataPlane
 import Testing
 
-/// The cases in which the kernel does not accept a coalesced packet.
 @Suite("Packet coalescing", .serialized)
 struct CoalescingTests {
     /// Sends packets to `b` in one batch, and returns what `b` wrote to its interface.
@@ -70,6 +69,29 @@ struct CoalescingTests {
                 #expect(written.map(\.packet) == sent)
             }
         }
+    }
+
+    @Test("Packets that arrive as single datagrams are coalesced", arguments: [100, 1_380])
+    func singleDatagrams(size: Int) throws {
+        let tunnel = try Tunnel()
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        var template = PacketTemplate(isTCP: true)
+        let payloads = (0..<80).map { pattern(size - template.headerCount, seed: $0) }
+        for payload in payloads {
+            tunnel.a.submit(template.packet(payload))
+            template.sequence += UInt32(payload.count)
+            _ = a.round()
+        }
+        var written: [[UInt8]] = []
+        run(&a, &b) {
+            while let next = tunnel.b.take() {
+                written.append(Array(next.packet[template.headerCount...]))
+            }
+            return written.joined().count >= payloads.joined().count
+        }
+        #expect(Array(written.joined()) == Array(payloads.joined()))
+        #expect(written.count <= 3)
     }
 
     @Test("A coalesced packet has at most 64 datagrams")

@@ -25,7 +25,7 @@ struct CoalescedFlow: BitwiseCopyable {
     var vectorCount: Int
 }
 
-/// The flows of one receive batch. A batch of 4 messages rarely mixes more than 16 flows.
+/// The flows of one receive batch. A batch with more flows than the capacity is written in parts.
 struct FlowTable: ~Copyable {
     static let capacity = 16
     /// A virtio header, the first packet and up to 63 more payloads. The kernel rejects more

@@ -8,13 +8,15 @@ extension PacketWorker {
     /// Receives one batch. Returns whether anything arrived.
     @inline(never)
     mutating func receive() -> Bool {
-        let count = socket.receive(incoming, count: PacketWorker.receivedPerRound)
-        if count <= 0 { return false }
+        incoming.removeAll()
+        var count = incoming.read(from: socket)
+        if count == 0 { return false }
         pieces.batch &+= 1
-        var index = 0
-        while index < count {
-            receiveMessage(index)
-            index &+= 1
+        while count > 0 {
+            for index in 0..<count { receiveMessage(incoming.messages + index) }
+            // A longer batch helps only a flow that waits to be coalesced.
+            guard count == ReceiveBuffer.messagesPerRead, flows.count > 0 else { break }
+            count = incoming.read(from: socket)
         }
         writeFlows()
         if outgoing.messageCount > 0 { flushOutgoing() }
@@ -23,23 +25,20 @@ extension PacketWorker {
 
     /// Splits one GRO message into its datagrams, which have equal sizes except for the last.
     @inline(__always)
-    private mutating func receiveMessage(_ index: Int) {
-        let message = incoming + index
+    private mutating func receiveMessage(_ message: UnsafeMutablePointer<clinux_incoming>) {
+        guard let base = message.pointee.bytes else { return }
         let total = Int(message.pointee.count)
         let segment = max(Int(message.pointee.segment), 1)
-        let base = index &* PacketWorker.messageCapacity
         moderation.count(received: 1, bytes: total)
         if message.pointee.is_truncated != 0 {
             drop(.unrecognized)
             return
         }
-        if RelayHeader.matches(UnsafePointer(received + base), count: total), forward(message) {
-            return
-        }
+        if RelayHeader.matches(base, count: total), forward(message) { return }
         var offset = 0
         while offset < total {
             let count = min(segment, total &- offset)
-            let datagram = received + (base &+ offset)
+            let datagram = base + offset
             if SessionHandle.isTransport(datagram, count: count) {
                 receivePacket(datagram, count: count, from: message)
             } else if !RelayHeader.matches(datagram, count: count)

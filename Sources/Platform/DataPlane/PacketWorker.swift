@@ -9,7 +9,7 @@ import WireGuard
 /// 1. Adopt the latest table from the control thread.
 /// 2. Read the interface until it is empty, at most 64 times: route, filter, segment, encrypt,
 ///    batch, send.
-/// 3. Receive once from the socket: decrypt, reject replays, validate the inner source, filter,
+/// 3. Receive one batch from the socket: decrypt, reject replays, validate the inner source, filter,
 ///    coalesce flows, write to the interface.
 /// 4. Wait if both were idle, as ``WakeModeration`` decides.
 ///
@@ -50,9 +50,7 @@ package struct PacketWorker: ~Copyable {
     var outgoing = TransmitBatch()
     var waiting: StagedPacketPool
 
-    let incoming: UnsafeMutablePointer<clinux_incoming>
-    /// The receive buffer. Packets are decrypted in place.
-    let received: UnsafeMutablePointer<UInt8>
+    var incoming = ReceiveBuffer()
     var current = ReceiveRun()
     var flows = FlowTable()
     /// This TUN queue rejects coalesced packets. See ``writeSegmentsAfterRejection(_:)``.
@@ -77,9 +75,6 @@ package struct PacketWorker: ~Copyable {
     static let readsPerRound = 64
     /// Reading also stops after this many bytes, or four super-packets.
     static let bytesPerRound = 262_144
-    /// Messages received per round, 64 KiB each.
-    static let receivedPerRound = 4
-    static let messageCapacity = 65_536
     /// A super-packet, its virtio header, and room to pad the last packet.
     static let readCapacity = 65_536 + 64
 
@@ -113,13 +108,6 @@ package struct PacketWorker: ~Copyable {
         waiting = StagedPacketPool(mtu: shared.mtu)
         pieces = ReassemblyTable(mtu: shared.mtu)
         scratch = PacketWorker.bytes(max(shared.mtu, ICMPError.capacity) + 64)
-        let messages = PacketWorker.receivedPerRound
-        received = PacketWorker.bytes(messages * PacketWorker.messageCapacity)
-        incoming = PacketMemory.prefaulted(messages, of: clinux_incoming())
-        for index in 0..<messages {
-            incoming[index].bytes = received + index * PacketWorker.messageCapacity
-            incoming[index].capacity = UInt32(PacketWorker.messageCapacity)
-        }
         now = SystemClock.bootNanoseconds()
         CipherThread.start()
     }
@@ -132,8 +120,6 @@ package struct PacketWorker: ~Copyable {
         readBuffer.deallocate()
         template.deallocate()
         scratch.deallocate()
-        received.deallocate()
-        incoming.deallocate()
     }
 
     /// Runs steps 1 to 3. Returns whether there were any packets.
