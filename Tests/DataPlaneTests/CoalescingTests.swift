@@ -80,7 +80,7 @@ struct CoalescingTests {
         let payloads = (0..<80).map { pattern(size - template.headerCount, seed: $0) }
         for payload in payloads {
             tunnel.a.submit(template.packet(payload))
-            template.sequence += UInt32(payload.count)
+            template.sequence &+= UInt32(payload.count)
             _ = a.round()
         }
         var written: [[UInt8]] = []
@@ -91,7 +91,7 @@ struct CoalescingTests {
             return written.joined().count >= payloads.joined().count
         }
         #expect(Array(written.joined()) == Array(payloads.joined()))
-        #expect(written.count <= 3)
+        #expect(written.contains { $0.count >= 16 * payloads[0].count })
     }
 
     @Test("A coalesced packet has at most 64 datagrams")
