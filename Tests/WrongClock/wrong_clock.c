@@ -105,9 +105,12 @@ int gettimeofday(struct timeval *restrict time, void *restrict zone) {
     return status;
 }
 
+// TLS libraries check certificates with this. Without WRONG_CLOCK_UNTIL it keeps the right time, like
+// the K3s that issues them: a real daemon and its K3s cannot disagree.
 time_t time(time_t *result) {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
+    if (!getenv("WRONG_CLOCK_UNTIL")) now.tv_sec -= offset();
     if (result) *result = now.tv_sec;
     return now.tv_sec;
 }
