@@ -77,6 +77,9 @@ protocol DatastoreStorage: AnyObject {
     func memberLossReason(_ record: HostRecord) throws(HostFailure) -> String?
     /// Returns why this agent must rejoin, or `nil` if it need not or that is not known yet.
     func agentLossReason(_ record: HostRecord) -> String?
+    /// Whether this agent's process knows none of the `servers` that respond, so that only a restart
+    /// can connect it.
+    func hasMissedServerChange(to servers: [IPAddress]) -> Bool
     /// Returns a message if this member was removed from the cluster and must rejoin.
     func removal(_ record: HostRecord) -> String?
     /// Whether the other members no longer list this one. Called only after a failed start, so it
@@ -213,6 +216,7 @@ extension DatastoreDriver {
 
     var takeover: K3sTakeover? { nil }
     func agentLossReason(_ record: HostRecord) -> String? { nil }
+    func hasMissedServerChange(to servers: [IPAddress]) -> Bool { false }
     func refusal(of joiner: HostIdentity) -> JoinRejectionReason? { nil }
     func removal(_ record: HostRecord) -> String? { nil }
     func wasRemoved(_ record: HostRecord) -> Bool { false }

@@ -58,6 +58,10 @@ extension DatastoreHost {
             }
             if let record = try? loadRecord(), record.role == .agent {
                 if let loss = driver.agentLossReason(record) { return end(because: loss) }
+                if driver.hasMissedServerChange(to: servers) {
+                    return end(
+                        because: "this agent is restarting to find the cluster's new servers")
+                }
                 driver.followCARotation(record, servers: record.endpoints)
             }
             guard let members = recordNewVoters() else {

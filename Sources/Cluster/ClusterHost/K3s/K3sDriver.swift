@@ -115,6 +115,16 @@ final class K3sDriver: TokenDriver {
         return isRefused ? "this machine was removed from the cluster" : nil
     }
 
+    /// K3s learns of new servers only from a server that it already knows.
+    func hasMissedServerChange(to servers: [IPAddress]) -> Bool {
+        guard let text = try? readText(k3s.agentServersFile) else { return false }
+        let entries = Set(text.split { $0 == "\"" || $0 == "/" })
+        let known = servers.filter { entries.contains("\($0):\(K3sPlan.apiPort)") }
+        func responds(_ server: IPAddress) -> Bool { answers(server, port: K3sPlan.apiPort) }
+        return servers.contains { !known.contains($0) && responds($0) }
+            && !known.contains(where: responds)
+    }
+
     func hasJoined(_ record: HostRecord) -> Bool {
         record.role == .server || fileExists(k3s.agentKubeconfig)
     }

@@ -67,6 +67,8 @@ package struct K3sSettings: Sendable {
     var agentKubeconfig: String { dataDirectory + "/agent/kubelet.kubeconfig" }
     /// An agent's copy of the server CA.
     var agentCAFile: String { dataDirectory + "/agent/server-ca.crt" }
+    /// Where an agent lists the servers that it knows (pkg/agent/loadbalancer/config.go).
+    var agentServersFile: String { dataDirectory + "/agent/etc/k3s-agent-load-balancer.json" }
     var serverDirectory: String { dataDirectory + "/server" }
     /// If this exists, `k3s server` starts as its previous member, regardless of its configuration.
     var writeAheadLog: String { serverDirectory + "/db/etcd/member/wal" }

@@ -28,8 +28,7 @@ class Agent:
             self.token = Token(self.options.secret("token"), "node")
         if not self.token.is_bootstrap:
             self.token.user = "node"
-        servers = [self.url.split("//")[1].rsplit(":", 1)[0]]
-        balancer = LoadBalancer(servers, self.root + "/etc/k3s-agent-load-balancer.json")
+        balancer = LoadBalancer(self.url, self.root + "/etc/k3s-agent-load-balancer.json")
         if not self.server:
             self.url = "https://127.0.0.1:6444"
         while True:

@@ -1,9 +1,9 @@
 """Requests to servers, and the load balancer of every node."""
-import contextlib, http.client, json, os, socket, ssl, threading
+import contextlib, http.client, json, socket, ssl, threading
 from urllib.parse import urlparse
 
 from .config import Failure
-from .secrets import ca_hash
+from .secrets import ca_hash, write
 
 # Seconds until a node tries the next server.
 CONNECT_TIMEOUT = 2
@@ -74,11 +74,12 @@ def validated(url, token):
 class LoadBalancer:
     """127.0.0.1:6444: forwards to the first server that takes the connection.
 
-    It remembers the servers in a file. K3s v1.34 pkg/agent/loadbalancer/loadbalancer.go"""
+    It remembers the servers in a file, for as long as its configured URL stays the same.
+    K3s v1.34 pkg/agent/loadbalancer/config.go"""
 
-    def __init__(self, servers, path):
-        self.path = path
-        self.servers = list(dict.fromkeys(self.saved() + servers))
+    def __init__(self, url, path):
+        self.url, self.path, self.servers = url, path, []
+        self.learn(self.saved())
         self.socket = socket.socket()
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.socket.bind(("127.0.0.1", 6444))
@@ -88,16 +89,17 @@ class LoadBalancer:
     def saved(self):
         try:
             with open(self.path) as file:
-                return json.load(file)
+                config = json.load(file)
         except (OSError, ValueError):
             return []
+        addresses = config["ServerAddresses"] if config["ServerURL"] == self.url else []
+        return [address.rsplit(":", 1)[0] for address in addresses]
 
     def learn(self, servers):
-        if servers and servers != self.servers:
-            self.servers = servers
-            os.makedirs(os.path.dirname(self.path), exist_ok=True)
-            with open(self.path, "w") as file:
-                json.dump(servers, file)
+        default = self.url.split("//")[1].rsplit(":", 1)[0]
+        self.servers = list(dict.fromkeys(servers + [default]))
+        write(self.path, json.dumps({
+            "ServerURL": self.url, "ServerAddresses": [server + ":6443" for server in servers]}))
 
     def accept(self):
         while True:
