@@ -72,7 +72,11 @@ import Testing
     func restoreAfterPowerLoss() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             let nodes = cluster.nodes
-            try await cluster.start(nodes)
+            // The server that never returns joins last, so it still holds the join lock.
+            let firstTwo = Array(nodes[..<2])
+            try await cluster.start(firstTwo)
+            try await cluster.settle(firstTwo, servers: 2, agents: 0, within: .seconds(240))
+            try nodes[2].start()
             try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(240))
             try await nodes[0].keep("last")
             // etcd saves its database after 100 ms, but its commit index only with the next write.
@@ -84,7 +88,7 @@ import Testing
                 try await nodes[0].restore(["--without", "n2", "--without", "n3"]).status == 0
             }
             try nodes[1].start()
-            for node in nodes[..<2] { try await node.holds(["last"]) }
+            for node in firstTwo { try await node.holds(["last"]) }
         }
     }
 

@@ -58,9 +58,10 @@ final class KubernetesJoinLock: ServerJoinLock {
             return nil
         }
         if seen?.id != held.id { seen = (held.id, SystemClock.boot()) }
-        let isVoting = nodes.contains { $0.name == held.name && $0.isVoter }
+        // A restore brings back the lock of the last joiner, but not its etcd member.
+        let hasJoined = nodes.contains { $0.name == held.name && ($0.isVoter || $0.hasLostMember) }
         let isOld = seen.map { SystemClock.boot() - $0.since > joinLockTimeout } ?? false
-        guard isVoting || isOld else { return held.name }
+        guard hasJoined || isOld else { return held.name }
         try control.releaseReservation()
         seen = nil
         return nil
