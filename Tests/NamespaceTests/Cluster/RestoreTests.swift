@@ -70,7 +70,8 @@ import Testing
 
     @Test("After a power loss and a restore, a joining server has the last write too")
     func restoreAfterPowerLoss() async throws {
-        try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
+        let policy = ["--nodes", "3", "--disk-losses", "0"]
+        try await withClusterLab(count: 3, policy: policy, kind: .k3s) { cluster in
             let nodes = cluster.nodes
             // The server that never returns joins last, so it still holds the join lock.
             let firstTwo = Array(nodes[..<2])
