@@ -13,6 +13,19 @@ import Testing
     unsafeBitCast(address, to: (@convention(c) () -> Int).self)() + 1
 }
 
+/// Calls `body` with `depth` more frames on the stack.
+@inline(never) private func descend(_ depth: Int, then body: () -> Int) -> Int {
+    depth == 0 ? body() : descend(depth - 1, then: body) / depth
+}
+
+private final class TrapOnRelease {
+    deinit { exit(Int32(readPastTheEnd(of: [1]))) }
+
+    @inline(never) static func makeArray() -> [TrapOnRelease] { [TrapOnRelease()] }
+}
+
+@inline(never) private func outermostCaller(_ body: () -> Int) -> Int { body() + 1 }
+
 private func crashOnWorkerThread(_ body: @escaping @Sendable () -> Int) throws {
     CrashLog.install()
     try WorkerThread(name: "evpn-\"test\"") { exit(Int32(truncatingIfNeeded: body())) }.join()
@@ -63,6 +76,30 @@ struct CrashLogTests {
         }
         let log = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
         #expect(try symbolize(log).output.contains("callFunction"), "\(log)")
+    }
+
+    @Test("A trap as deep as one in a JSON decoder resolves to its outermost caller")
+    func deepTrapResolvesToItsCaller() async throws {
+        let result = await #expect(
+            processExitsWith: .failure, observing: [\.standardErrorContent]
+        ) {
+            try crashOnWorkerThread { outermostCaller { descend(50) { readPastTheEnd(of: [1]) } } }
+        }
+        let log = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
+        #expect(try symbolize(log).output.contains("outermostCaller"), "\(log)")
+    }
+
+    @Test("A backtrace continues past a function without an unwind table")
+    func backtraceContinuesWithoutUnwindTable() async throws {
+        let result = await #expect(
+            processExitsWith: .failure, observing: [\.standardErrorContent]
+        ) {
+            // The deinitializer of an array's storage is such a function.
+            try crashOnWorkerThread { outermostCaller { TrapOnRelease.makeArray().count } }
+        }
+        let log = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
+        let names = try symbolize(log).output
+        #expect(names.contains("outermostCaller"), "\(names)")
     }
 
     private func symbolize(_ log: String) throws -> (status: Int32, output: String) {

@@ -27,7 +27,14 @@
 enum {
     // A build with shared libraries loads about 25 files.
     FILE_LIMIT = 64,
-    FRAME_LIMIT = 32,
+    // A stack in the JSON decoder can be more than 50 frames deep.
+    FRAME_LIMIT = 80,
+    // The DWARF number of the frame pointer.
+#if defined(__x86_64__)
+    FRAME_POINTER_REGISTER = 6,
+#else
+    FRAME_POINTER_REGISTER = 29,
+#endif
     // The kernel's signal frame takes up to 12 kB, and the unwinder a few more.
     SIGNAL_STACK_SIZE = 65536,
     // How long a crash waits for a full pipe, in milliseconds.
@@ -160,16 +167,44 @@ static int add_file(struct dl_phdr_info *info, size_t size, void *unused) {
     return file_count == FILE_LIMIT;
 }
 
-static _Unwind_Reason_Code add_frame(struct _Unwind_Context *context, void *state) {
-    bool *is_past_handler = state;
+struct unwinding {
+    bool is_past_handler;
+    // That of the last frame, or 0 at the end of the stack.
+    uintptr_t frame_pointer;
+};
+
+static _Unwind_Reason_Code add_frame(struct _Unwind_Context *context, void *argument) {
+    struct unwinding *state = argument;
     int was_interrupted = 0;
     uintptr_t address = _Unwind_GetIPInfo(context, &was_interrupted);
-    if (was_interrupted) *is_past_handler = true;
-    if (!*is_past_handler) return _URC_NO_REASON;
-    if (address == 0 && !was_interrupted) return _URC_END_OF_STACK;
+    if (was_interrupted) state->is_past_handler = true;
+    if (!state->is_past_handler) return _URC_NO_REASON;
+    if (address == 0 && !was_interrupted) {
+        state->frame_pointer = 0;
+        return _URC_END_OF_STACK;
+    }
     // After a call that never returns, the return address is already in the next function.
     frames[frame_count++] = was_interrupted ? address : address - 1;
+    state->frame_pointer = _Unwind_GetGR(context, FRAME_POINTER_REGISTER);
     return frame_count == FRAME_LIMIT ? _URC_END_OF_STACK : _URC_NO_REASON;
+}
+
+// C libraries have unwind tables but no frame pointers. Functions that the Swift compiler generates
+// have only frame pointers, so the backtrace follows those from where the tables end.
+static void record_backtrace(void) {
+    struct unwinding state = {0};
+    _Unwind_Backtrace(add_frame, &state);
+    // A frame pointer addresses the caller's frame pointer, followed by the return address.
+    for (uintptr_t pointer = state.frame_pointer, previous = 0;
+         pointer > previous && frame_count < FRAME_LIMIT;) {
+        const volatile uintptr_t *saved = (const uintptr_t *)pointer;
+        uintptr_t address = saved[1];
+        frames[frame_count++] = address - 1;
+        // The next read can fault, and the nested handler must see this frame.
+        atomic_signal_fence(memory_order_seq_cst);
+        previous = pointer;
+        pointer = saved[0];
+    }
 }
 
 static void append_frame(struct text *text, uintptr_t address) {
@@ -256,7 +291,7 @@ static void handle_fatal_signal(int number, siginfo_t *info, void *context) {
         crash_signal = number;
         // On a damaged stack the unwinder faults, and the nested call reports the frames so far.
         return_from_bad_call(info, &((ucontext_t *)context)->uc_mcontext);
-        _Unwind_Backtrace(add_frame, &(bool){false});
+        record_backtrace();
     } else if (first != thread) {
         // The first thread ends the process when it has reported.
         poll(NULL, 0, 2 * LOG_TIMEOUT);
