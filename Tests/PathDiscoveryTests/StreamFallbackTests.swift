@@ -90,6 +90,28 @@ func timeoutsDoNotStarveThePeer() {
     #expect(counts[0] > 2 && counts[1] == counts[0])
 }
 
+/// For example, the public address is on the loopback interface of a host with several links.
+@Test(
+    "A configured peer that responds from another address counts as reached, and gets no stream",
+    arguments: [false, true])
+func responseFromAnotherAddress(onOneLink: Bool) {
+    var network = TestNetwork(2, onOneLink: onOneLink)
+    let configured = SocketAddress(ip: .v4(0x2D20_0001), port: 700)
+    network.aliases[configured] = 1
+    network.finders[0].setCanOpenSockets(true)
+    network.finders[0].addCandidate(configured, source: .configured, at: network.now)
+    network.keepAlive(1, for: .seconds(120))
+    network.run(.seconds(100))
+    #expect(network.finders[0].configuredMembers(at: network.now) == [network.node(1)])
+    #expect(network.connections == [])
+
+    // A metered node stops its hellos.
+    network.finders[0].pauseConfigured(configured)
+    #expect(network.finders[0].members(at: [configured], now: network.now) == [network.node(1)])
+    network.finders[0].removeConfigured(configured)
+    #expect(network.finders[0].members(at: [configured], now: network.now) == [])
+}
+
 @Test("At most two streams are opened")
 func twoStreams() {
     var bench = Bench()

@@ -20,6 +20,8 @@ struct TestNetwork {
     /// The addresses on a second network between the same machines.
     let secondAddresses: [SocketAddress]
 
+    /// Further addresses at which a member receives, but from which it does not send.
+    var aliases: [SocketAddress: Int] = [:]
     /// How many of a sender's next datagrams are lost.
     var losses: [Int: Int] = [:]
     /// Networks that drop everything, by the first byte of their addresses.
@@ -36,6 +38,8 @@ struct TestNetwork {
     private(set) var sentTo: [SocketAddress: Int] = [:]
     /// Each path selection and the member that made it.
     private(set) var selections: [(member: Int, address: SocketAddress)] = []
+    /// The destinations of all TCP connection attempts.
+    private(set) var connections: [SocketAddress] = []
 
     init(_ count: UInt32 = 3, onOneLink: Bool = true, hasSecondNetwork: Bool = false) {
         addresses = (1...count).map {
@@ -86,6 +90,7 @@ struct TestNetwork {
         sent = addresses.map { _ in 0 }
         sentTo = [:]
         selections = []
+        connections = []
     }
 
     /// Runs for `span` or until `isDone`.
@@ -117,9 +122,11 @@ struct TestNetwork {
     private mutating func execute(_ actions: [PathAction], of sender: Int) {
         for action in actions {
             if case .selected(_, let address) = action { selections.append((sender, address)) }
+            if case .socket(.connect(let address, _)) = action { connections.append(address) }
             guard case .send(let datagram, let target) = action,
                 let (bytes, hop) = finders[sender].route(datagram, to: target),
                 let receiver = addresses.firstIndex(of: hop) ?? secondAddresses.firstIndex(of: hop)
+                    ?? aliases[hop]
             else { continue }
             sent[sender] += 1
             sentTo[hop, default: 0] += 1

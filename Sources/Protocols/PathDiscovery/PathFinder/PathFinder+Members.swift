@@ -110,15 +110,16 @@ extension PathFinder {
 
     /// Stops the unlimited hellos to an address that the user no longer configures.
     package mutating func removeConfigured(_ address: SocketAddress) {
-        configured.remove(address)
+        pauseConfigured(address)
         paused.remove(address)
-        firstContact.demote(address)
+        responseSources[address] = nil
     }
 
     /// Stops contacting a configured address, except over TCP while UDP is blocked.
     package mutating func pauseConfigured(_ address: SocketAddress) {
-        removeConfigured(address)
+        configured.remove(address)
         paused.insert(address)
+        firstContact.demote(address)
     }
 
     /// The members at the configured addresses. They may be the only relays that all members share.
@@ -133,7 +134,7 @@ extension PathFinder {
         guard !endpoints.isEmpty else { return [] }
         let hosts = Set(endpoints.map(\.ip))
         let addresses =
-            endpoints
+            endpoints + endpoints.compactMap { responseSources[$0] }
             + streams.addresses.filter {
                 streams.kind(of: $0) != nil && hosts.contains(remote(of: $0).ip)
             }

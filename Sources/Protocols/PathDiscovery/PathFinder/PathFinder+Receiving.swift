@@ -124,6 +124,7 @@ extension PathFinder {
         }
         guard !defersContact(from: source, at: now) else { return }
         try addUnadmittedPeer(credential, into: &actions)
+        if configured.contains(target) { responseSources[target] = source }
         let roundTrip = firstContact.finish(target, at: now)
         apply(
             welcome, of: credential, from: source, roundTrip: roundTrip, at: now, random: &random,

@@ -66,10 +66,7 @@ extension PathFinder {
         guard configuration.canOpenSockets, let due = streams.deadline, due <= now else { return }
         var commands: [SocketCommand]
         let hasUDP = streams.beginCheck(among: peers, isOnLink: localEndpoints.isOnLink, at: now)
-        let reached = extraSockets.remoteHosts.union(
-            peers.values.flatMap { peer in
-                peer.provenAddresses.filter { peer.isUsable($0, at: now) }.map(\.ip)
-            })
+        let reached = hostsReachedByUDP(at: now)
         let hubs = configured.union(hasUDP ? [] : paused).sorted().filter {
             !localEndpoints.local.contains($0) && !isRoutedThroughMesh($0)
         }
@@ -94,6 +91,14 @@ extension PathFinder {
                 except: reached, at: now)
         }
         actions += commands.map { .socket($0) }
+    }
+
+    private func hostsReachedByUDP(at now: BootInstant) -> Set<IPAddress> {
+        let sources = extraSockets.remoteHosts.union(
+            peers.values.flatMap { peer in
+                peer.provenAddresses.filter { peer.isUsable($0, at: now) }.map(\.ip)
+            })
+        return sources.union(responseSources.filter { sources.contains($1.ip) }.map(\.key.ip))
     }
 
     /// Resolves a virtual address to the real remote address, for display.

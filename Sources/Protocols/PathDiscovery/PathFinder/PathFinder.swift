@@ -35,6 +35,9 @@ package struct PathFinder {
     var configured: Set<SocketAddress> = []
     /// Configured addresses that get no hellos, but are still the first choice for streams and relays.
     var paused: Set<SocketAddress> = []
+    /// The source of each configured peer's last welcome. A host with several addresses can respond
+    /// from another one than that in the configuration.
+    var responseSources: [SocketAddress: SocketAddress] = [:]
     var streams = StreamFallback()
     /// The destinations routed through the mesh.
     var overlay = OverlayDestinations()
