@@ -1,6 +1,7 @@
 import Consensus
 import MeshBase
 import MeshNode
+import NetAddress
 import Prerequisites
 import Simulator
 import Testing
@@ -94,6 +95,17 @@ struct StartupProgressTests {
         world.rejoin()
         let rest = listen(to: 0, &progress, in: world, for: .seconds(240))
         #expect(steps(rest) == [.member, .founder, .datastore, .ready])
+    }
+
+    @Test("A node whose configured peer does not respond is not told to configure one")
+    func unresponsivePeerIsReported() throws {
+        let world = Simulation(options: SimulationOptions(seed: 13, machines: 1))
+        world.run(until: world.now + .seconds(5))
+        world.inject(.candidates([SocketAddress(ip: .v4(0x2D20_0001), port: 7_777)]), into: 0)
+        var progress = StartupProgress(wantsCluster: false, at: world.clock(of: 0).boot)
+        let lines = listen(to: 0, &progress, in: world, for: .seconds(30)).flatMap(\.report.lines)
+        #expect(lines.contains("waiting for peers: no configured peer responds"), "\(lines)")
+        #expect(!lines.contains { $0.contains("--peer") })
     }
 
     @Test("A bootstrap that waits for the operator reports the command to run")

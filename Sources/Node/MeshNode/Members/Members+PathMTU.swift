@@ -74,7 +74,11 @@ extension Members {
                 else { continue }
                 context.emit(.sendUnfragmented(probe.datagram, to: probe.endpoint))
             case .limitChanged(let limit):
-                context.log(.info, "path MTU to member \(label(of: member)) is \(limit) bytes")
+                // A member that has failed loses the probes of every size.
+                let isAlive = known[member]?.state == .alive
+                context.log(
+                    isAlive ? .info : .debug,
+                    "path MTU to member \(label(of: member)) is \(limit) bytes")
             }
         }
         pathMTUDeadline = earlier(pathMTUDeadline, known[member]?.pathMTU?.deadline)

@@ -50,6 +50,9 @@ package struct MeshContact: Sendable {
         forgettable = node.members.keys.filter { !servers.contains($0) }.min().map(named)
     }
 
+    /// Whether peers are configured, and none of them responds.
+    var lacksConfiguredPeer: Bool { !unresponsive.isEmpty }
+
     /// - Parameter addPeer: the step that extends the `peer` option, whose text the node lacks.
     package func findings(addPeer: Remedy.Action) -> [Diagnostic] {
         [discoveryFinding(addPeer), relayFinding].compactMap(\.self)

@@ -168,6 +168,11 @@ package struct StartupProgress: Sendable {
 
     private func lines(for wait: Wait, _ status: NodeStatus) -> [String] {
         switch wait {
+        case .members(known: 0) where status.contact.lacksConfiguredPeer:
+            return [
+                "waiting for peers: no configured peer responds",
+                "  for the possible causes, run `edgevpn-swift doctor`",
+            ]
         case .members(known: 0):
             return [
                 "waiting for peers: none discovered yet",
