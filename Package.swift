@@ -160,7 +160,9 @@ let package = Package(
         module("Node/MeshNode", values + cores),
         module("Node/Simulator", values + cores + ["MeshNode"]),
         module("Node/YAML", ["CYaml", "MeshBase"]),
-        module("Node/Configuration", values + ["ClusterPlan", "MeshNode", "YAML", logging]),
+        module(
+            "Node/Configuration",
+            values + ["ClusterPlan", "MeshNode", "PathDiscovery", "YAML", logging]),
         module(
             "Node/PolicyFile",
             values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),

@@ -218,7 +218,7 @@ struct PlaneTests {
         run(&a, &b) { lonely.plane.drops(.deviceRefused) == 1 }
         let frames = lonely.events().filter { if case .controlFrame = $0 { true } else { false } }
         let padded = [1, 2, 3] + [UInt8](repeating: 0, count: 13)
-        #expect(frames == [.controlFrame(peer: Tunnel.keyA, padded)])
+        #expect(frames == [.controlFrame(peer: Tunnel.keyA, padded, from: tunnel.a.address)])
     }
 
     @Test("Packets wait for a session, request it once, and are then sent in order")

@@ -109,7 +109,7 @@ struct ShardTests {
                     fd: target.plane.doorbell.descriptor, events: Int16(POLLIN), revents: 0)
                 _ = poll(&entry, 1, 10)
                 target.plane.drainEvents { event in
-                    if case .controlFrame(_, let bytes) = event { frames.append(bytes) }
+                    if case .controlFrame(_, let bytes, _) = event { frames.append(bytes) }
                 }
             }
         }

@@ -12,6 +12,7 @@ private struct SimulatedPath {
     var bytesSent: UInt64 = 0
     private(set) var probes: [Int] = []
     private(set) var limits: [Int] = []
+    private(set) var isUnusable = false
     private var answers: [(BootInstant, UInt32)] = []
 
     init(carries: Int) {
@@ -48,6 +49,7 @@ private struct SimulatedPath {
                 bytesSent += UInt64(size)
                 if size <= carries { answers.append((now + .milliseconds(20), number)) }
             case .limitChanged(let limit): limits.append(limit)
+            case .unusable: isUnusable = true
             }
         }
     }
@@ -76,6 +78,33 @@ struct PathMTUTests {
         #expect(world.limits.first == 1232)
         #expect(world.limits.allSatisfy { $0 <= carries })
         #expect(world.probes.count <= 20)
+    }
+
+    @Test("The search finds an MTU below the base size", arguments: [746, 747, 972, 1_200, 1_231])
+    func narrowPath(carries: Int) {
+        var world = SimulatedPath(carries: carries)
+        world.begin()
+        world.run(for: .seconds(15))
+        #expect(world.search.limit <= carries && world.search.limit > carries - 16)
+        #expect(!world.isUnusable)
+    }
+
+    @Test("A path on which two fragments cannot hold a packet is unusable")
+    func unusablePath() {
+        var world = SimulatedPath(carries: 745)
+        world.begin()
+        world.run(for: .seconds(9))
+        #expect(world.isUnusable)
+    }
+
+    @Test("An outage during the search does not lower the limit")
+    func outage() {
+        var world = SimulatedPath(carries: 0)
+        world.begin()
+        world.run(for: .seconds(5))
+        world.carries = 1452
+        world.run(for: .seconds(1))
+        #expect(world.limits == [1232, 1452])
     }
 
     @Test("A black hole is detected within 20 s of traffic, and recovery within 10 minutes")

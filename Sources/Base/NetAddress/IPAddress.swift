@@ -91,6 +91,9 @@ extension IPAddress {
         }
     }
 
+    /// Whether the address is valid only inside a site, a carrier's network or a VPN.
+    package var isInternal: Bool { isPrivate || isShared }
+
     package var isMulticast: Bool {
         switch self {
         case .v4(let value): value >> 28 == 0xE

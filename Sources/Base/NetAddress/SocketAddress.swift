@@ -6,11 +6,24 @@ public struct SocketAddress: Hashable, Sendable {
     package var port: UInt16
     /// The interface index that a link-local IPv6 address belongs to; 0 otherwise.
     package var scope: UInt32
+    /// This machine's end of the path to the address; `nil` if it is the one that the routing table
+    /// selects. Two paths to one remote address differ in it. It is neither printed nor encoded.
+    package var local: LocalEnd?
 
     package init(ip: IPAddress, port: UInt16, scope: UInt32 = 0) {
         self.ip = ip
         self.port = port
         self.scope = scope
+    }
+
+    /// The same address without a ``local`` end, as another machine would specify it.
+    package var routed: SocketAddress { via(nil) }
+
+    /// Returns the path to the same address from `local`.
+    package func via(_ local: LocalEnd?) -> SocketAddress {
+        var path = self
+        path.local = local
+        return path
     }
 
     /// Each `combine` is a call into the standard library, so small fields share one.
@@ -25,11 +38,32 @@ public struct SocketAddress: Hashable, Sendable {
     }
 }
 
-/// By address, port, interface.
+/// This machine's end of a path.
+package struct LocalEnd: Hashable, Comparable, Sendable {
+    /// The source address.
+    package var ip: IPAddress
+    /// The index of the outgoing interface; 0 leaves it to the routing table.
+    package var interface: UInt32
+
+    package init(ip: IPAddress, interface: UInt32 = 0) {
+        self.ip = ip
+        self.interface = interface
+    }
+
+    package static func < (lhs: LocalEnd, rhs: LocalEnd) -> Bool {
+        (lhs.interface, lhs.ip) < (rhs.interface, rhs.ip)
+    }
+}
+
+/// By address, port, interface and local end.
 extension SocketAddress: Comparable {
     public static func < (lhs: SocketAddress, rhs: SocketAddress) -> Bool {
         if lhs.ip != rhs.ip { return lhs.ip < rhs.ip }
-        return (lhs.port, lhs.scope) < (rhs.port, rhs.scope)
+        if (lhs.port, lhs.scope) != (rhs.port, rhs.scope) {
+            return (lhs.port, lhs.scope) < (rhs.port, rhs.scope)
+        }
+        guard let first = lhs.local, let second = rhs.local else { return rhs.local != nil }
+        return first < second
     }
 }
 

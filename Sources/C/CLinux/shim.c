@@ -190,21 +190,48 @@ void clinux_udp_set_fragmentation(int fd, int family, int allowed) {
     if (family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_MTU_DISCOVER, &v6, sizeof v6);
 }
 
-int clinux_route_mtu(const struct clinux_address *to, uint32_t firewall_mark) {
-    int v4 = is_v4(to);
-    int family = v4 ? AF_INET : AF_INET6;
+void clinux_udp_report_local(int fd, int family) {
+    int on = 1;
+    // An IPv6 socket also reports IPv4 datagrams this way, with mapped addresses.
+    if (family == AF_INET6) {
+        setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof on);
+    } else {
+        setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &on, sizeof on);
+    }
+}
+
+// Returns a socket that holds the route to an address, or a negative errno.
+static int open_route(const struct clinux_address *to, uint32_t firewall_mark) {
+    int family = is_v4(to) ? AF_INET : AF_INET6;
     int fd = socket(family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return -errno;
     if (firewall_mark != 0) {
         setsockopt(fd, SOL_SOCKET, SO_MARK, &firewall_mark, sizeof firewall_mark);
     }
+    int status = clinux_udp_connect(fd, family, to);
+    if (status == 0) return fd;
+    close(fd);
+    return status;
+}
+
+int clinux_route_source(
+    const struct clinux_address *to, uint32_t firewall_mark, struct clinux_address *source) {
+    int fd = open_route(to, firewall_mark);
+    if (fd < 0) return fd;
     struct sockaddr_storage storage;
-    socklen_t length = to_kernel(to, family, &storage);
-    int mtu = -1;
+    socklen_t length = sizeof storage;
+    int status = getsockname(fd, (struct sockaddr *)&storage, &length) < 0 ? -errno : 0;
+    if (status == 0) from_kernel(&storage, source);
+    close(fd);
+    return status;
+}
+
+int clinux_route_mtu(const struct clinux_address *to, uint32_t firewall_mark) {
+    int fd = open_route(to, firewall_mark);
+    if (fd < 0) return fd;
+    int v4 = is_v4(to), mtu = -1;
     socklen_t size = sizeof mtu;
-    if (connect(fd, (struct sockaddr *)&storage, length) < 0 ||
-        getsockopt(
-            fd, v4 ? IPPROTO_IP : IPPROTO_IPV6, v4 ? IP_MTU : IPV6_MTU, &mtu, &size) < 0) {
+    if (getsockopt(fd, v4 ? IPPROTO_IP : IPPROTO_IPV6, v4 ? IP_MTU : IPV6_MTU, &mtu, &size) < 0) {
         mtu = -errno;
     }
     close(fd);
@@ -216,9 +243,11 @@ int clinux_udp_share_port(int fd) {
     return setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) < 0 ? -errno : 0;
 }
 
-// Room for UDP_SEGMENT, SO_TIMESTAMPING, and IP_TOS or IPV6_TCLASS.
+// Room for UDP_SEGMENT, SO_TIMESTAMPING, IP_TOS or IPV6_TCLASS, and the local end.
 union send_control {
-    char bytes[CMSG_SPACE(sizeof(uint16_t)) + 2 * CMSG_SPACE(sizeof(int))];
+    char bytes
+        [CMSG_SPACE(sizeof(uint16_t)) + 2 * CMSG_SPACE(sizeof(int)) +
+         CMSG_SPACE(sizeof(struct in6_pktinfo))];
     struct cmsghdr header;
 };
 
@@ -233,6 +262,20 @@ static void add_control(
     control->cmsg_type = type;
     control->cmsg_len = CMSG_LEN(size);
     memcpy(CMSG_DATA(control), value, size);
+}
+
+static void add_local_end(
+    struct msghdr *message, union send_control *room, const struct clinux_address *to) {
+    if (!to->is_pinned) return;
+    if (is_v4(to)) {
+        struct in_pktinfo info = {.ipi_ifindex = (int)to->interface};
+        memcpy(&info.ipi_spec_dst, to->local + 12, 4);
+        add_control(message, room, IPPROTO_IP, IP_PKTINFO, &info, sizeof info);
+    } else {
+        struct in6_pktinfo info = {.ipi6_ifindex = to->interface};
+        memcpy(&info.ipi6_addr, to->local, 16);
+        add_control(message, room, IPPROTO_IPV6, IPV6_PKTINFO, &info, sizeof info);
+    }
 }
 
 int clinux_udp_send(int fd, int family, const struct clinux_outgoing *messages, int count) {
@@ -252,6 +295,7 @@ int clinux_udp_send(int fd, int family, const struct clinux_outgoing *messages, 
             header->msg_name = &names[i];
             header->msg_namelen = to_kernel(&messages[i].to, family, &names[i]);
         }
+        add_local_end(header, &controls[i], &messages[i].to);
         if (messages[i].segment != 0 && messages[i].segment < messages[i].count) {
             uint16_t segment = (uint16_t)messages[i].segment;
             add_control(header, &controls[i], IPPROTO_UDP, UDP_SEGMENT, &segment, sizeof segment);
@@ -303,36 +347,47 @@ uint64_t clinux_udp_take_departure(int fd) {
 }
 
 int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *message, int hops) {
-    union {
-        char bytes[CMSG_SPACE(sizeof(int))];
-        struct cmsghdr header;
-    } space;
+    union send_control room = {0};
     struct sockaddr_storage name;
     struct iovec vector = {(void *)message->bytes, message->count};
     struct msghdr header = {0};
-    memset(&space, 0, sizeof space);
     header.msg_iov = &vector;
     header.msg_iovlen = 1;
     header.msg_name = &name;
     header.msg_namelen = to_kernel(&message->to, family, &name);
-    header.msg_control = &space;
-    header.msg_controllen = sizeof space.bytes;
-    struct cmsghdr *control = CMSG_FIRSTHDR(&header);
     // An IPv6 socket sends to a mapped address through the IPv4 stack, which reads IPv4 options.
     int v4 = is_v4(&message->to);
-    control->cmsg_level = v4 ? IPPROTO_IP : IPPROTO_IPV6;
-    control->cmsg_type = v4 ? IP_TTL : IPV6_HOPLIMIT;
-    control->cmsg_len = CMSG_LEN(sizeof(int));
-    memcpy(CMSG_DATA(control), &hops, sizeof hops);
+    add_control(
+        &header, &room, v4 ? IPPROTO_IP : IPPROTO_IPV6, v4 ? IP_TTL : IPV6_HOPLIMIT, &hops,
+        sizeof hops);
+    add_local_end(&header, &room, &message->to);
     return sendmsg(fd, &header, MSG_DONTWAIT) < 0 ? -errno : 1;
 }
 
-// Room for UDP_GRO, IP_TOS or IPV6_TCLASS, and the timestamps that the kernel adds while any
-// process on the machine requests them.
+// Room for UDP_GRO, IP_TOS or IPV6_TCLASS, the local end, and the timestamps that the kernel adds
+// while any process on the machine requests them.
 union receive_control {
-    char bytes[2 * CMSG_SPACE(sizeof(int)) + CMSG_SPACE(3 * sizeof(struct timespec))];
+    char bytes
+        [2 * CMSG_SPACE(sizeof(int)) + CMSG_SPACE(sizeof(struct in6_pktinfo)) +
+         CMSG_SPACE(3 * sizeof(struct timespec))];
     struct cmsghdr header;
 };
+
+static void read_local_end(const struct cmsghdr *control, struct clinux_address *from) {
+    struct in6_pktinfo info;
+    if (control->cmsg_level == IPPROTO_IP) {
+        struct in_pktinfo v4;
+        memcpy(&v4, CMSG_DATA(control), sizeof v4);
+        memcpy(info.ipi6_addr.s6_addr, mapped_prefix, 12);
+        memcpy(info.ipi6_addr.s6_addr + 12, &v4.ipi_addr, 4);
+        info.ipi6_ifindex = (unsigned)v4.ipi_ifindex;
+    } else {
+        memcpy(&info, CMSG_DATA(control), sizeof info);
+    }
+    if (is_v4(from) ? from->ip[12] == 127 : IN6_IS_ADDR_LOOPBACK(&info.ipi6_addr)) return;
+    memcpy(from->local, &info.ipi6_addr, 16);
+    from->interface = info.ipi6_ifindex;
+}
 
 int clinux_udp_receive(int fd, struct clinux_incoming *messages, int count) {
     struct mmsghdr headers[CLINUX_RECEIVE_LIMIT];
@@ -373,6 +428,10 @@ int clinux_udp_receive(int fd, struct clinux_incoming *messages, int count) {
                 int field;
                 memcpy(&field, CMSG_DATA(control), sizeof field);
                 messages[i].ecn = (uint8_t)field & 3;
+            } else if (
+                (control->cmsg_level == IPPROTO_IPV6 && control->cmsg_type == IPV6_PKTINFO) ||
+                (control->cmsg_level == IPPROTO_IP && control->cmsg_type == IP_PKTINFO)) {
+                read_local_end(control, &messages[i].from);
             }
         }
     }

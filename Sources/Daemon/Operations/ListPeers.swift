@@ -45,7 +45,7 @@ package struct PeerModel: Codable, Hashable, Sendable {
         case active
         /// No path is needed, so none is probed. `path` is the last one used, if any.
         case idle
-        /// The path does not respond, and the node is looking for another.
+        /// The path or the tunnel on it does not respond, and the node is looking for another.
         case probing
     }
 
@@ -62,6 +62,12 @@ package struct PeerModel: Codable, Hashable, Sendable {
     /// Absent, like every other field about the path, if the peer is dead or has left.
     package var path: Path?
     package var pathState: PathState?
+    /// True if packets that are sent through the tunnel get no response.
+    package var tunnelFailed: Bool?
+    /// True if direct paths are not used, because one responded to probes but dropped the tunnel.
+    package var udpFiltered: Bool?
+    /// `vpn` or `uplink` if the path leads through another VPN or a standby uplink.
+    package var detour: String?
     /// The underlay address in use, as `address:port`.
     package var endpoint: String?
     /// The newest round trip measured on the path in use, and the seconds since then.
@@ -95,6 +101,9 @@ package struct PeerModel: Codable, Hashable, Sendable {
     /// Whether the peer is alive or suspect.
     package var isOnline: Bool { state == .alive || state == .suspect }
 
+    /// Whether the peer is alive, and nothing shows that packets would not reach it.
+    package var isReachable: Bool { state == .alive && pathState != .probing }
+
     /// The hostname, or the short ID while the hostname is unknown.
     package var displayName: String { hostname ?? shortID(id) }
 
@@ -123,9 +132,11 @@ package struct PeerModel: Codable, Hashable, Sendable {
         guard state != .dead, state != .left else { return }
         path = peer.endpoint.map(Path.init)
         endpoint = peer.endpoint.flatMap { $0.isRelayed ? nil : "\($0)" }
+        if peer.tunnel == .failed { tunnelFailed = true }
         if peer.refusesJoined { refusesJoined = true }
         pathState =
             switch peer.path?.condition {
+            case _ where peer.tunnel != .working: .probing
             case .active: .active
             case .probing: .probing
             case .idle, nil: .idle
@@ -146,8 +157,13 @@ package struct PeerModel: Codable, Hashable, Sendable {
                 lost: $0.lost)
         }
         if !path.candidates.isEmpty { candidates = path.candidates.map { "\($0)" } }
-        if path.condition != .idle { lossRatio = path.loss }
-        guard path.condition != .probing else { return }
+        if path.isUDPFiltered { udpFiltered = true }
+        if let used = path.paths.first(where: { $0.address == path.address }), used.isDetour {
+            detour = used.address.usesStandbyUplink ? "uplink" : "vpn"
+        }
+        // Probes that pass while the tunnel's packets do not would report no loss.
+        if pathState != .idle, tunnelFailed == nil { lossRatio = path.loss }
+        guard pathState != .probing else { return }
         rttMs = path.sample?.value.inMilliseconds
         rttAgeSeconds = path.sample.map(age)
     }

@@ -63,7 +63,21 @@ struct NetworkSnapshot {
         defaultRoutes = all.defaultRoutes(except: Set(inside))
         changesWithoutNotification = interfaces.contains { $0.kind == "wireguard" }
         dependents = DeviceDependents(topology, interfaces, routes)
+        let tunnels = topology.otherTunnels(except: Set(defaultRoutes.map(\.interface)))
+        networks.otherTunnels = OverlayDestinations(
+            otherTunnels: tunnels, routes: routes, egress: egress)
+        networks.standbyUplinks = defaultRoutes.flatMap { route in
+            // Policy rules can override the main table. Those for an exit node skip the mesh's packets.
+            let actual = egress(route.isIPv4 ? Self.distantIPv4 : Self.distantIPv6)
+            let preferred = actual.flatMap { inside.contains($0) ? nil : $0 } ?? route.interface
+            return topology.standbyUplinks(
+                of: route.isIPv4 ? .ipv4 : .ipv6, besides: preferred, routes: routes)
+        }
     }
+
+    /// Addresses at the end of the global unicast ranges, which only a route to the Internet covers.
+    private static let distantIPv4: IPAddress = .v4(0xDFFF_FFFE)
+    private static let distantIPv6: IPAddress = .v6(0x3FFF_FFFF_FFFF_FFFF, 1)
 
     /// The gateway for port mapping: that of the IPv4 default route, if this machine has a private
     /// address on its link.

@@ -107,7 +107,8 @@ extension NodeAction {
         case .persist(.ledgerEntry), .send, .sendUnfragmented, .sendSegmented, .sendWithTTL,
             .forwardingChanged, .namesChanged, .log, .record, .pong, .call:
             false
-        case .persist, .socket, .gateway, .sendMulticast, .addressesChanged, .host, .maintenance:
+        case .persist, .socket, .gateway, .resolvePeers, .sendMulticast, .addressesChanged, .host,
+            .maintenance:
             true
         }
     }

@@ -134,11 +134,14 @@ extension NodeRuntime {
         updateHost()
         meshChanges.continuation.yield()
         if new.peers != former.peers { lookups.peers.refresh() }
+        if new.advertisedEndpoints != former.advertisedEndpoints { lookups.advertised.refresh() }
         if new.dhtBootstrap != former.dhtBootstrap { lookups.dht.refresh() }
     }
 
     private func configureSockets(_ options: DaemonOptions) async {
         for socket in sockets { replaceMark(options.firewallMark, of: socket.descriptor) }
+        underlay.firewallMark = options.firewallMark
+        updateUnderlay()
         await socketBridge.configure(options.bridgeSettings(port: node.configuration.listenPort))
     }
 

@@ -11,7 +11,7 @@ extension NodeRuntime {
     ///
     /// - Parameter unresolved: the peers without an address, as `HOST:PORT`.
     func resolved(_ addresses: [SocketAddress], unresolved: [String]) {
-        step(.candidates(addresses))
+        step(.candidates(paths(to: addresses)))
         publish()
         guard unresolved != unresolvedPeers else { return }
         unresolvedPeers = unresolved
@@ -20,7 +20,13 @@ extension NodeRuntime {
 
     /// Handles the result of resolving the DHT bootstrap nodes.
     func resolvedDHTBootstrap(_ addresses: [SocketAddress]) {
-        step(.dhtBootstrap(addresses))
+        step(.dhtBootstrap(paths(to: addresses)))
+        publish()
+    }
+
+    /// Handles the result of resolving this node's advertised endpoints.
+    func resolvedAdvertised(_ addresses: [SocketAddress]) {
+        step(.advertised(addresses))
         publish()
     }
 

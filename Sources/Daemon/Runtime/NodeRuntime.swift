@@ -34,7 +34,7 @@ package actor NodeRuntime {
     nonisolated let currentOptions: Mutex<DaemonOptions>
     /// The callers that wait to change the options; `nil` while no change is in progress.
     var waitingChanges: [CheckedContinuation<Void, Never>]?
-    nonisolated let lookups: (peers: PeriodicLookup, dht: PeriodicLookup) = (.init(), .init())
+    nonisolated let lookups: Lookups = Lookups()
     let sockets: [UDPSocket]
     let store: NodeStore
     let writer: StateWriter
@@ -58,7 +58,8 @@ package actor NodeRuntime {
     private(set) var network: NetworkSnapshot?
     let logger: Logger
     private var foundingLog: FoundingLogFile
-    private var forwardingIsDirty = true
+    var underlay: UnderlayState = UnderlayState()
+    var forwardingIsDirty = true
     /// The published filter; `nil` without an access policy.
     private var filter: PacketFilter?
     /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
@@ -214,8 +215,8 @@ package actor NodeRuntime {
             switch event {
             case .datagram(let bytes, let source):
                 step(.datagram(bytes, from: source))
-            case .controlFrame(let peer, let payload):
-                step(.controlFrame(payload, from: peer))
+            case .controlFrame(let peer, let payload, let source):
+                step(.controlFrame(payload, from: peer, on: source))
             case .sessionWanted(let peer):
                 step(.sessionWanted(peer))
             case .bulkSent(let peer):
@@ -257,6 +258,7 @@ package actor NodeRuntime {
         else { return }
         let former = network
         network = found
+        updateUnderlay()
         interface?.setNeeded(!found.dependents.isEmpty)
         if former?.localClients != found.localClients {
             nameServer?.setLocalClients(found.localClients)
@@ -273,7 +275,10 @@ package actor NodeRuntime {
             updateHost()
         }
         setGateway(found.gateway)
-        if let former, former.defaultRoutes != found.defaultRoutes { step(.defaultRouteChanged) }
+        if let former, former.defaultRoutes != found.defaultRoutes {
+            lookups.nat64.refresh()
+            step(.defaultRouteChanged)
+        }
     }
 
     func step(_ input: NodeInput) {
@@ -299,6 +304,8 @@ package actor NodeRuntime {
                 socketBridge.execute(command)
             case .gateway(let action):
                 executeGatewayAction(action)
+            case .resolvePeers:
+                lookups.peers.refreshHostnames()
             case .sendMulticast(let bytes, let target):
                 multicast?.send(bytes, to: target)
             case .persist(.ledgerEntry(let bytes)):

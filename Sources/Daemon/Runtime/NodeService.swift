@@ -197,6 +197,7 @@ package final class NodeService: Service {
         var planeConfiguration = DataPlaneConfiguration(
             devices: queues, sockets: sockets, mtu: Int(token.mtu), workerName: "evpn-packets",
             roamsEndpoints: false)
+        planeConfiguration.underlay = socketBridge.underlay
         // Without an interface, the connections end with this process.
         if let name = config.interfaceName {
             planeConfiguration.openFlowFile = { try? privileges.openFlowFile(interface: name) }
@@ -268,6 +269,8 @@ package final class NodeService: Service {
         let failure: String? = try await withTaskCancellationHandler {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { [self] in try await resolvePeers() }
+                group.addTask { [self] in await resolveAdvertisedEndpoints() }
+                group.addTask { [self] in await discoverNAT64() }
                 group.addTask { [self] in try await resolveDHTBootstrap() }
                 let failure: String? = try await withCheckedThrowingContinuation { done in
                     do throws(SystemCallError) {
@@ -308,19 +311,6 @@ package final class NodeService: Service {
     /// changes only if the logger's handler shares its level between copies.
     package func apply(_ options: DaemonOptions) async throws(NodeServiceError) {
         try await runtime.apply(options)
-    }
-
-    /// Keeps the addresses of the configured peers current.
-    private func resolvePeers() async throws {
-        let hints = token.peerHints.compactMap { splitHostPort($0) }
-            .map { HostAndPort(host: $0.host, port: $0.port) }
-        await runtime.lookups.peers.run(targets: { config.peers + hints }, lookUp: lookUpPeer) {
-            addresses, unresolved in
-            await runtime.resolved(
-                addresses, unresolved: unresolved.map { "\($0.host):\($0.port)" })
-            // Retry failures sooner, so that a corrected DNS record takes effect quickly.
-            return .seconds(unresolved.isEmpty ? 60 : 10)
-        }
     }
 }
 

@@ -1,13 +1,25 @@
 import Configuration
 import LinuxIO
+import MeshBase
 import NetAddress
+import Synchronization
 
 /// Resolves a list of hostnames periodically, because DNS records change, and whenever the list
 /// changes.
 final class PeriodicLookup: Sendable {
     private let requests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
+    /// When ``refreshHostnames()`` next has an effect; `nil` if the list has only IP addresses.
+    private let nextEarlyLookup: Mutex<BootInstant?> = Mutex(nil)
+
+    private static let shortestInterval: Duration = .seconds(3)
+
     func refresh() { requests.continuation.yield() }
+
+    /// Resolves the hostnames early, unless that has just happened.
+    func refreshHostnames() {
+        if nextEarlyLookup.withLock({ $0 ?? .distantFuture }) <= SystemClock.boot() { refresh() }
+    }
 
     /// Runs until the task is cancelled. A name that stops resolving keeps its last addresses.
     ///
@@ -25,6 +37,10 @@ final class PeriodicLookup: Sendable {
         for await _ in requests.stream {
             timer?.cancel()
             let names = targets()
+            let hasHostnames = names.contains { IPAddress($0.host) == nil }
+            nextEarlyLookup.withLock {
+                $0 = hasHostnames ? SystemClock.boot() + Self.shortestInterval : nil
+            }
             guard !names.isEmpty || !known.isEmpty else { continue }
             guard let found = await Self.resolve(names, with: lookUp) else { return }
             known = known.filter { names.contains($0.key) }
@@ -53,4 +69,14 @@ final class PeriodicLookup: Sendable {
         }
         return await results.first { _ in true }
     }
+}
+
+/// The hostnames that a node keeps resolving.
+final class Lookups: Sendable {
+    let peers: PeriodicLookup = PeriodicLookup()
+    let dht: PeriodicLookup = PeriodicLookup()
+    let advertised: PeriodicLookup = PeriodicLookup()
+    let nat64: PeriodicLookup = PeriodicLookup()
+    /// Whether the machine has a default route only for IPv6.
+    let needsNAT64: Atomic<Bool> = Atomic(false)
 }

@@ -24,6 +24,8 @@ package struct DaemonOptions: Hashable, Sendable {
     package var listenPort: UInt16?
     /// Static peer addresses, used in addition to automatic discovery.
     package var peers: [HostAndPort] = []
+    /// The external addresses that are forwarded to this node's port.
+    package var advertisedEndpoints: [HostAndPort] = []
     /// DHT bootstrap nodes. If empty, public mode uses the well-known nodes.
     package var dhtBootstrap: [HostAndPort] = []
     package var dns = DNSListen.overlay

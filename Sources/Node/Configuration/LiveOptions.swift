@@ -7,6 +7,8 @@ private let liveOptions: [NodeOption: @Sendable (inout DaemonOptions, DaemonOpti
     .hostname: { if !$0.settings.runsDatastore { $0.hostname = $1.hostname } },
     .route: { ($0.offeredNetworks, $0.mappedNetworks) = ($1.offeredNetworks, $1.mappedNetworks) },
     .peer: { $0.peers = $1.peers },
+    .advertiseEndpoint: { $0.advertisedEndpoints = $1.advertisedEndpoints },
+    .transport: { $0.transport = $1.transport },
     .dhtBootstrap: { $0.dhtBootstrap = $1.dhtBootstrap },
     .mdns: { $0.usesLocalDiscovery = $1.usesLocalDiscovery },
     .acceptRoutes: { $0.acceptedNetworks = $1.acceptedNetworks },

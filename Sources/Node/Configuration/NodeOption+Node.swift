@@ -2,6 +2,7 @@ import ClusterPlan
 import MeshBase
 import MeshNode
 import NetAddress
+import PathDiscovery
 
 /// Options for the node and its connectivity.
 extension NodeOption {
@@ -91,6 +92,21 @@ extension NodeOption {
         hostAndPort
     ) { $0.peers = $1 }.shared
         .settable(by: .policy)
+
+    package static let advertiseEndpoint = NodeOption.list(
+        "advertise-endpoint", "host:port",
+        "Advertise an address that is forwarded to this node's UDP port, such as a container's "
+            + "published port. Can be repeated. (default: none)", takes: "HOST:PORT", hostAndPort
+    ) { $0.advertisedEndpoints = $1 }
+    .settable(by: .remoteCommand)
+
+    package static let transport = NodeOption(
+        "transport", "auto|tcp|tls",
+        "Choose how to reach peers outside the LAN. auto prefers UDP. For a network that "
+            + "throttles UDP, tcp uses only TCP or TLS, and tls only TLS on port 443. (default: auto)",
+        takes: "auto, tcp or tls", { TransportMode(rawValue: $0) }
+    ) { $0.transport = $1 }
+    .settable(by: .localCommand)
 
     package static let dht = NodeOption(
         "dht", nil,

@@ -31,13 +31,14 @@ extension Node {
             guard let restart = reachability.paths.restartTime(of: member) else { return }
             membership.replaceSession(with: found, lostAt: restart, &context)
         case .tunnelPacketReceived(let member, let address):
-            guard !reachability.paths.isRoutedThroughMesh(address) else { return }
+            guard reachability.exclusion(of: address) == nil else { return }
             let former = reachability.paths.address(of: member)
             reachability.tunnelPacketReceived(
                 member, from: address, members[member]?.activity, &context)
             // Undo the tunnel's own roaming. A new selection has its own event.
             guard let former, former == reachability.paths.address(of: member) else { return }
             membership.setEndpoint(of: member, to: former, &context)
+        case .tunnelFailed(let member): reachability.paths.tunnelFailed(to: member, at: now)
         case .rendezvousFound(let records):
             reachability.contact(records, besides: membership.connected, &context)
         case .pathTimersDue:
@@ -67,7 +68,7 @@ extension Node {
         case .frame(let frame, let member):
             membership.send(frame, to: member, &context)
             restricted.send(frame, to: member, &context)
-        case .frameReceived(let frame, let member): receive(frame, from: member)
+        case .frameReceived(let frame, let member, let path): receive(frame, from: member, on: path)
         case .certificateFound(let certificate, let isHeard):
             guard trust.rules.accepts(certificate),
                 membership.admit(certificate, isHeard: isHeard, &context)
@@ -136,6 +137,15 @@ extension Node {
         case .pathBroke(let member):
             context.revisions.paths &+= 1
             membership.swim.probeSoon(member, at: context.now.boot)
+        case .pathFiltered(let member, let address):
+            context.revisions.paths &+= 1
+            let path = address.isRelayed ? "a relay" : "\(reachability.paths.remote(of: address))"
+            context.log(
+                .notice,
+                "the path to member \(membership.label(of: member)) through \(path) responds to "
+                    + "probes but drops the tunnel's packets; looking for another path")
+        case .probeTunnel(let member, let address, let id):
+            membership.probeTunnel(to: member, at: address, id: id, &context)
         case .message(let member, let body): membership.receiveMessage(body, from: member, &context)
         case .keyProven(let member):
             membership.keyProven(by: member, at: reachability.paths.address(of: member), &context)
@@ -151,11 +161,15 @@ extension Node {
             guard restricted.open(welcome, trust.rules, membership, &context) else { return }
             membership.connectRestrictedTunnel(welcome, &context)
         case .joinNotice(let notice): joins.receive(notice, &context)
-        case .send, .sendWithTTL, .socket, .channelsChanged, .introduced, .rejected, .dropped: break
+        case .send, .sendWithTTL, .socket, .channelsChanged, .introduced, .rejected, .dropped,
+            .resolveConfigured:
+            break
         }
     }
 
-    private mutating func receive(_ frame: ControlFrame, from sender: NodeID) {
+    private mutating func receive(
+        _ frame: ControlFrame, from sender: NodeID, on path: SocketAddress?
+    ) {
         let body = frame.body
         switch frame.kind {
         case .ledger:
@@ -172,8 +186,10 @@ extension Node {
         case .call:
             calls.receive(body, from: sender, access: machines.machineAccess(of: sender), &context)
         case .ping: membership.send(frame.response(.pong, body), to: sender, &context)
-        case .pathProbe: membership.send(frame.response(.pathAnswer), to: sender, &context)
-        case .pathAnswer: membership.receivePathAnswer(frame.requestID, from: sender, &context)
+        case .pathProbe: membership.respond(toProbe: frame, of: sender, on: path, &context)
+        case .pathAnswer:
+            membership.receivePathAnswer(frame.requestID, from: sender, &context)
+            reachability.tunnelResponded(sender, to: frame.requestID, &context)
         case .pong: membership.receivePong(frame.requestID, &context)
         }
     }

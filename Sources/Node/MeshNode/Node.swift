@@ -134,6 +134,9 @@ package struct Node {
             changeSettings(to: requested)
         case .candidates(let addresses):
             reachability.setConfigured(addresses, &context)
+        case .advertised(let addresses):
+            reachability.advertised = addresses
+            reachability.forwardedEndpointsChanged(&context)
         case .dhtBootstrap(let addresses):
             reachability.setDHTBootstrap(addresses, at: context.now.boot)
         case .socket(let event):
@@ -142,10 +145,10 @@ package struct Node {
             reachability.gatewayChanged(link, &context)
         case .gateway(let report):
             reachability.gatewayReported(report, &context)
-        case .controlFrame(let payload, let key) where restricted.tunnels[key] != nil:
+        case .controlFrame(let payload, let key, _) where restricted.tunnels[key] != nil:
             receiveRestricted(payload, from: key)
-        case .controlFrame(let payload, let key):
-            membership.receive(payload, from: key, &context)
+        case .controlFrame(let payload, let key, let path):
+            membership.receive(payload, from: key, on: path, &context)
         case .sessionWanted(let key):
             if let member = membership.nodesByKey[key] {
                 reachability.paths.recordTraffic(with: member, sent: context.now.boot)

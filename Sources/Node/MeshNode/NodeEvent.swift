@@ -28,6 +28,8 @@ enum NodeEvent: Sendable {
     case dataSent(to: NodeID)
     /// An authenticated packet of a member came from this address.
     case tunnelPacketReceived(NodeID, from: SocketAddress)
+    /// The packets inside a member's tunnel get no response on the selected path.
+    case tunnelFailed(NodeID)
     case rendezvousFound([RendezvousRecord])
     case pathTimersDue
 
@@ -42,7 +44,7 @@ enum NodeEvent: Sendable {
     /// A handshake or a timer changed a tunnel's sessions or endpoint.
     case tunnel(TunnelAction)
     case frame(ControlFrame, to: NodeID)
-    case frameReceived(ControlFrame, from: NodeID)
+    case frameReceived(ControlFrame, from: NodeID, on: SocketAddress?)
     /// `isHeard` means that some node has seen the certificate's holder running.
     case certificateFound(MembershipCertificate, isHeard: Bool)
     /// A certificate contests a member's unproven tunnel key.

@@ -11,8 +11,8 @@ import WireGuard
 package enum NodeInput: Sendable {
     /// A datagram at the UDP port that is not a packet of a known session.
     case datagram([UInt8], from: SocketAddress)
-    /// A decrypted tunnel payload whose first nibble is neither 4 nor 6.
-    case controlFrame([UInt8], from: StaticPublicKey)
+    /// A decrypted tunnel payload whose first nibble is neither 4 nor 6, and the path that it took.
+    case controlFrame([UInt8], from: StaticPublicKey, on: SocketAddress? = nil)
     /// Packets are queued until there is a session with this peer.
     case sessionWanted(StaticPublicKey)
     /// Bulk traffic is being sent to this peer. Reported once per second.
@@ -40,6 +40,8 @@ package enum NodeInput: Sendable {
     case settings(NodeSettings)
     /// All peer addresses that the user configured; replaces the previous list.
     case candidates([SocketAddress])
+    /// The external addresses that the user configured for this node; replaces the previous list.
+    case advertised([SocketAddress])
     /// All addresses of DHT bootstrap nodes; replaces the previous list.
     case dhtBootstrap([SocketAddress])
     /// A stream or an extra UDP socket opened or closed.
@@ -69,6 +71,10 @@ package struct LocalNetworks: Hashable, Sendable, ExpressibleByArrayLiteral {
     /// Excludes interfaces that run over the mesh.
     package var interfaces: [LocalInterface]
     package var overlay: OverlayDestinations
+    /// The destinations that are routed through other VPNs.
+    package var otherTunnels: OverlayDestinations = OverlayDestinations()
+    /// The uplinks that have a default route, but not the preferred one.
+    package var standbyUplinks: [LocalEnd] = []
 
     package init(interfaces: [LocalInterface], overlay: OverlayDestinations) {
         self.interfaces = interfaces
@@ -126,6 +132,8 @@ package enum NodeAction: Sendable {
     case socket(SocketCommand)
     /// A command for the port mapping client.
     case gateway(PortMappingAction)
+    /// Resolve the hostnames of the configured peers ahead of the regular interval.
+    case resolvePeers
     case sendMulticast([UInt8], to: DiscoveryDestination)
     /// A vote must be durable before any later action of the same list is carried out. Other records
     /// should be, but a failing disk may save them later or never.

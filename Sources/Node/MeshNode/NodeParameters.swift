@@ -5,6 +5,7 @@ import Cryptography
 import Membership
 import MeshBase
 import NetAddress
+import PathDiscovery
 import WireGuard
 
 /// A machine's permanent keys.
@@ -53,6 +54,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var mapsPorts = true
     /// Whether to use birthday punching when two NATs defeat ordinary hole punching.
     package var guessesPorts = false
+    /// How members beyond the local links are reached.
+    package var transport: TransportMode = .auto
     /// The subnet routes that this machine advertises.
     package var offeredNetworks: [IPPrefix] = []
     /// The real LAN of each ``offeredNetworks`` entry advertised under another prefix (1:1 NAT).

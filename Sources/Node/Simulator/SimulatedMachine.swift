@@ -21,6 +21,11 @@ final class SimulatedMachine {
     var gateway = SimulatedGateway()
     /// The NAT routers in front of the machine, innermost first.
     var routers: [NATBox] { gateway.routers }
+    /// Further addresses, on the main interface or on a standby uplink.
+    var extraLinks: [SimulatedLink] = []
+    var isMainUplinkDown: Bool = false
+    var standbyBytes: Int = 0
+    var routerFilter: RouterFilter?
     /// The configured peers. If `nil`, the simulation's options decide.
     var peers: [SocketAddress]?
     /// Whether other machines are configured with this one's address, so that it never moves.
@@ -113,10 +118,10 @@ final class SimulatedMachine {
         network = IPPrefix(address.ip, length: 24) ?? IPPrefix(host: address.ip)
     }
 
-    /// The machine's only network interface.
+    /// The machine's main network interface.
     var interface: LocalInterface {
         LocalInterface(
-            index: 1, name: "eth0", addresses: [address.ip], prefixes: [network],
+            index: Self.mainInterface, name: "eth0", addresses: [address.ip], prefixes: [network],
             isMulticast: true)
     }
 
@@ -201,15 +206,18 @@ final class SimulatedMachine {
         let localIndex = loadLittleEndian32(bytes, at: 4)
         guard let peer = route(ofSession: localIndex),
             let session = peer.receiving.first(where: { $0.localIndex == localIndex }),
-            let payload = session.open(bytes, at: clock.local(now))
+            let plaintext = session.open(bytes, at: clock.local(now))
         else { return [] }
         var inputs: [NodeInput] = []
         if peer.sending !== session {
             inputs.append(.sessionConfirmed(localIndex: session.localIndex))
         }
         if peer.address != source { inputs.append(.endpointMoved(peer.key, to: source)) }
+        let counter = UInt64(loadLittleEndian32(bytes, at: 8))
+        guard let payload = dataPlane.reassemble(plaintext, session: localIndex, counter: counter)
+        else { return inputs }
         if let first = payload.first, first >> 4 != 4, first >> 4 != 6 {
-            inputs.append(.controlFrame(payload, from: peer.key))
+            inputs.append(.controlFrame(payload, from: peer.key, on: source))
         } else if let packet = EchoPacket(decoding: payload) {
             dataPlane.received = (packet, peer)
         }

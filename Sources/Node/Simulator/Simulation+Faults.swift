@@ -108,7 +108,7 @@ extension Simulation {
         guard case .v4(let network) = machine.network.address else { return }
         machine.address.ip = .v4(network + 0x100 + addressesGiven)
         tell("\(machine.name) moves to \(machine.address)")
-        step(machine, .interfaces([machine.interface]))
+        step(machine, .interfaces(machine.networks))
     }
 
     /// Writes a user entry on one machine. `nil` deletes the entry.

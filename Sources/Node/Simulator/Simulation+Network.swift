@@ -57,25 +57,32 @@ extension Simulation {
             return
         }
         sender.traffic.count(bytes, kind: bytes.first ?? 0)
-        var source = SocketAddress(ip: sender.address.ip, port: extraPort ?? sender.address.port)
-        var destination = target
+        guard let near = sender.link(for: target) else { return }
+        var source = SocketAddress(ip: near.end.ip, port: extraPort ?? sender.address.port)
+        var destination = target.routed
         var site = sender.site
         if !sender.network.contains(target.ip) {
-            source = translate(source, leaving: sender.gateway, to: target)
+            source = translate(source, leaving: near.gateway, to: destination)
             // A lost datagram has passed the sender's NAT, but never reaches the receiver's.
-            guard arrives, let far = machine(at: target.ip), far.site != site,
-                !isLost(from: sender, to: far),
-                let inner = translate(target, entering: far.gateway, from: source)
+            guard passes(bytes, .outbound, near, of: sender), arrives,
+                let (far, link) = link(at: target.ip), far.site != site,
+                !isLost(from: sender, to: far), passes(bytes, .inbound, link, of: far),
+                let inner = translate(destination, entering: link.gateway, from: source)
             else { return }
             (destination, site) = (inner, far.site)
         }
         guard
-            let receiver = machines.first(where: {
-                $0.site == site && $0.address.ip == destination.ip
+            let receiver = machines.first(where: { machine in
+                machine.site == site
+                    && (machine.address.ip == destination.ip
+                        || machine.extraLinks.contains { $0.end.ip == destination.ip })
             }),
             site != sender.site || !isLost(from: sender, to: receiver),
             !isLostInitiation(bytes, from: sender.index, to: receiver.index)
         else { return }
+        if let link = receiver.extraLinks.first(where: { $0.end.ip == destination.ip }) {
+            source = receiver.path(from: source, on: link)
+        }
         let port = destination.port
         let copies = chance(faults.duplication) ? 2 : 1
         for _ in 0..<copies {
@@ -88,6 +95,28 @@ extension Simulation {
                 }
             }
         }
+    }
+
+    /// Whether a datagram gets through a machine's uplink and the filter on its router.
+    private func passes(
+        _ bytes: [UInt8], _ direction: RouterFilter.Direction, _ link: SimulatedLink,
+        of machine: SimulatedMachine
+    ) -> Bool {
+        if link.end.interface != SimulatedMachine.mainInterface {
+            machine.standbyBytes += bytes.count
+        }
+        return machine.carries(link) && machine.routerFilter?.drops(bytes, direction) != true
+    }
+
+    /// Returns the link that has this public address, and a machine behind it.
+    private func link(at ip: IPAddress) -> (SimulatedMachine, SimulatedLink)? {
+        if let machine = machine(at: ip) { return (machine, machine.mainLink) }
+        for machine in machines {
+            if let link = machine.extraLinks.first(where: { $0.outerAddress == ip }) {
+                return (machine, link)
+            }
+        }
+        return nil
     }
 
     private func isLostInitiation(_ bytes: [UInt8], from sender: Int, to target: Int) -> Bool {

@@ -45,6 +45,21 @@ struct SimulatedDataPlane {
     var filter: PacketFilter?
     /// A decrypted packet that has not been delivered yet.
     var received: (packet: EchoPacket, peer: ForwardingPeer)?
+    /// The fragments that wait for their other half, by session and the first half's counter.
+    private var fragments: [[UInt64]: [UInt8]] = [:]
+
+    /// Returns a whole payload, or `nil` for the first of two fragments to arrive.
+    mutating func reassemble(_ payload: [UInt8], session: UInt32, counter: UInt64) -> [UInt8]? {
+        guard let kind = payload.first, kind & ~1 == Fragment.marker else { return payload }
+        let isSecond = kind & 1 == 1
+        let half = Array(payload.dropFirst(Fragment.headerCount))
+        let key = [UInt64(session), isSecond ? counter &- 1 : counter]
+        guard let other = fragments.removeValue(forKey: key) else {
+            fragments[key] = half
+            return nil
+        }
+        return isSecond ? other + half : half + other
+    }
 
     /// Returns the peer with the longest prefix that contains the address.
     func peer(for address: IPAddress) -> ForwardingPeer? {
@@ -82,6 +97,15 @@ extension Simulation {
         let bytes =
             peer.channel == 0 ? datagram : RelayFrame.encapsulate(datagram, channel: peer.channel)
         transmit(bytes, from: machine, to: endpoint)
+    }
+
+    /// Sends a packet to a member that does not reply to it.
+    package func sendWithoutResponse(from index: Int, to member: NodeID) {
+        let machine = machines[index]
+        guard let source = machine.withNode({ $0.ipv4 }),
+            let target = machine.withNode({ $0.members[member]?.ipv4 })
+        else { return }
+        send(EchoPacket(flow: 0, source: source, destination: target, isReply: true), from: machine)
     }
 
     /// A machine also replies for the subnets, guests and Internet hosts behind it.

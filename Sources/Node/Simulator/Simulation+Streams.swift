@@ -105,6 +105,7 @@ extension Simulation {
 
     /// TCP needs both directions.
     private func exchangesSegments(_ first: Int, _ second: Int) -> Bool {
-        !isCut(first, second) && !isCut(second, first)
+        !isCut(first, second) && !isCut(second, first) && !machines[first].isMainUplinkDown
+            && !machines[second].isMainUplinkDown
     }
 }

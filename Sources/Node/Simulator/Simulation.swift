@@ -187,7 +187,7 @@ package final class Simulation {
         machine.start(seed: random.bytes32(), at: now, into: &actions)
         tell("\(machine.name) starts")
         carryOut(actions, of: machine)
-        step(machine, .interfaces([machine.interface]))
+        step(machine, .interfaces(machine.networks))
         if let peers = machine.peers {
             step(machine, .candidates(peers))
         } else if options.usesDHT {
@@ -260,7 +260,7 @@ package final class Simulation {
                 machine.actionsUntilCrash = left - 1
             }
             switch action {
-            // The virtual network has no MTU.
+            // The virtual network never fragments.
             case .send(let bytes, let target), .sendUnfragmented(let bytes, let target):
                 transmit(bytes, from: machine, to: target)
             case .sendSegmented(let datagrams, let target):
@@ -290,7 +290,7 @@ package final class Simulation {
                 execute(command, of: machine)
             case .record(let lines):
                 machine.foundingLogs[machine.foundingLogs.count - 1] += lines
-            case .addressesChanged, .namesChanged, .gateway:
+            case .addressesChanged, .namesChanged, .gateway, .resolvePeers:
                 break
             }
         }
@@ -340,7 +340,7 @@ package final class Simulation {
         }
         for input in machine.openPacket(bytes, from: source, at: now) {
             if machinesWithoutAdminLog.contains(machine.index),
-                case .controlFrame(let payload, _) = input,
+                case .controlFrame(let payload, _, _) = input,
                 (try? ControlFrame(decoding: payload))?.kind == .adminLog
             {
                 continue

@@ -44,7 +44,10 @@ struct ChannelTable: BitwiseCopyable {
     let mask: Int
     let bytesPerSecond: UInt64
 
-    init(_ channels: ForwardingChannels, peersAt slots: [SocketAddress: Int32]) {
+    init(
+        _ channels: ForwardingChannels, peersAt slots: [SocketAddress: Int32],
+        ends: (SocketAddress) -> clinux_address
+    ) {
         bytesPerSecond = channels.bytesPerSecond ?? .max
         var capacity = 4
         while capacity < (channels.carried.count + channels.ended.count) * 2 { capacity *= 2 }
@@ -55,14 +58,14 @@ struct ChannelTable: BitwiseCopyable {
             insert(
                 ChannelEntry(
                     channel: carried.channel, isRelayed: true,
-                    first: clinux_address(carried.first), second: clinux_address(carried.second),
+                    first: ends(carried.first), second: ends(carried.second),
                     firstSlot: slots[carried.first] ?? RouteTable.none,
                     secondSlot: slots[carried.second] ?? RouteTable.none))
         }
         for ended in channels.ended {
             insert(
                 ChannelEntry(
-                    channel: ended.channel, isRelayed: false, first: clinux_address(ended.relay),
+                    channel: ended.channel, isRelayed: false, first: ends(ended.relay),
                     second: clinux_address(ended.address)))
         }
     }

@@ -28,7 +28,7 @@ package enum DataPlaneEvent: Hashable, Sendable {
     /// unauthenticated.
     case datagram([UInt8], from: SocketAddress)
     /// The non-IP payload of an authenticated packet, including padding.
-    case controlFrame(peer: StaticPublicKey, [UInt8])
+    case controlFrame(peer: StaticPublicKey, [UInt8], from: SocketAddress)
     /// Packets are queued for a peer that has no sending session. Repeated at most once a second
     /// while packets keep arriving.
     case sessionWanted(peer: StaticPublicKey)

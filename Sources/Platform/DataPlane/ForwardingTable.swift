@@ -19,14 +19,16 @@ final class ForwardingTable: @unchecked Sendable {
     /// - Parameters:
     ///   - slots: The slot and generation of each peer in the snapshot.
     ///   - slotCount: Greater than the highest slot index.
+    ///   - underlay: `nil` if the sockets do not report local addresses.
     ///   - flows: Evaluated only if the snapshot has a filter.
     ///   - pins: Evaluated only if the snapshot has anycast routes.
     init(
         _ snapshot: ForwardingSnapshot, slots: [PeerSlot], slotCount: Int, epoch: UInt64,
-        mtu: Int, flows: @autoclosure () -> UDPFlowMemory,
+        mtu: Int, underlay: UnderlayRoutes? = nil, flows: @autoclosure () -> UDPFlowMemory,
         pins: @autoclosure () -> PinnedFlowMemory
     ) {
         self.epoch = epoch
+        let ends = { (path: SocketAddress) in underlay?.ends(of: path) ?? clinux_address(path) }
         filter = snapshot.filter.map { ($0, flows()) }
         let access = filter.map { compiled, flows in
             PacketMemory.prefaulted(
@@ -43,7 +45,8 @@ final class ForwardingTable: @unchecked Sendable {
         let isRelay = !snapshot.channels.carried.isEmpty
         var slotsByAddress: [SocketAddress: Int32] = [:]
         for (peer, slot) in zip(snapshot.peers, slots) {
-            peers[Int(slot.index)] = PeerEntry(peer, generation: slot.generation, mtu: mtu)
+            peers[Int(slot.index)] = PeerEntry(
+                peer, generation: slot.generation, mtu: mtu, ends: ends)
             if isRelay, let endpoint = peer.endpoint, peer.channel == 0 {
                 slotsByAddress[endpoint] = slot.index
             }
@@ -70,7 +73,7 @@ final class ForwardingTable: @unchecked Sendable {
             routesWithoutExit: hasGuests && !exits.isEmpty ? RouteTable(routes) : nil,
             standbys: StandbyTable(standbys, routed: routes.map(\.0), slotCount: slotCount),
             peers: peers, peerCount: slotCount, sessions: SessionTable(entries),
-            channels: ChannelTable(snapshot.channels, peersAt: slotsByAddress),
+            channels: ChannelTable(snapshot.channels, peersAt: slotsByAddress, ends: ends),
             hasGuests: hasGuests,
             guestDestinations: GuestDestinationTable(guests, slotCount: slotCount), access: access)
     }
@@ -137,12 +140,15 @@ struct PeerEntry: BitwiseCopyable {
 
     init() {}
 
-    init(_ peer: ForwardingPeer, generation: UInt64, mtu: Int) {
+    init(
+        _ peer: ForwardingPeer, generation: UInt64, mtu: Int,
+        ends: (SocketAddress) -> clinux_address
+    ) {
         self.generation = generation
         endpointSerial = peer.endpointSerial
         if let address = peer.endpoint {
-            endpoint = clinux_address(address)
-            self.address = clinux_address(peer.address ?? address)
+            endpoint = ends(address)
+            self.address = peer.channel == 0 ? endpoint : clinux_address(peer.address ?? address)
             channel = peer.channel
             hasEndpoint = true
         }

@@ -26,6 +26,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var peerCapacity: Int
     /// Whether a peer's endpoint roams at once to the source of its latest authenticated packet.
     package var roamsEndpoints: Bool
+    /// Makes the local address a part of each path. If `nil`, the route always selects it.
+    package var underlay: UnderlayRoutes?
     /// Opens the file in which pinned flows outlive this process. It should be on a tmpfs.
     package var openFlowFile: @Sendable () -> Int32? = { nil }
 
@@ -113,6 +115,7 @@ package final class PacketPlane: Sendable {
             flows: UDPFlowMemory(), pins: PinnedFlowMemory(file: nil))
         var made: [WorkerShared] = []
         for (index, socket) in configuration.sockets.enumerated() {
+            if configuration.underlay != nil { socket.reportLocalEnds() }
             let device = index < configuration.devices.count ? configuration.devices[index] : nil
             made.append(
                 try WorkerShared(
@@ -193,7 +196,7 @@ package final class PacketPlane: Sendable {
             let epoch = (control.tables.last?.epoch ?? 0) + 1
             let table = ForwardingTable(
                 accepted, slots: slots, slotCount: control.slots.count, epoch: epoch,
-                mtu: configuration.mtu, flows: control.flows,
+                mtu: configuration.mtu, underlay: configuration.underlay, flows: control.flows,
                 pins: control.pinnedFlows(configuration.openFlowFile))
             control.tables.append(table)
             for worker in workers { worker.publish(table) }
@@ -228,9 +231,11 @@ package final class PacketPlane: Sendable {
     private static let drainLimit = 64
 
     /// Sends a control datagram from the data plane's port. Returns whether the kernel accepted it.
+    ///
+    /// - Parameter hops: The TTL or hop limit, or `nil` for the default.
     @discardableResult
-    package func send(datagram: [UInt8], to destination: SocketAddress) -> Bool {
-        configuration.sockets[0].send(datagram, to: destination)
+    package func send(datagram: [UInt8], to path: SocketAddress, hops: UInt8? = nil) -> Bool {
+        configuration.sockets[0].send(datagram, to: destination(of: path), hops: hops)
     }
 
     /// Sends a datagram that must not be fragmented. Returns whether the kernel accepted it, which
@@ -239,25 +244,23 @@ package final class PacketPlane: Sendable {
     /// The workers share the socket, so the setting also applies to what they send in the same few
     /// microseconds. At worst, a packet that needed fragmentation is lost.
     @discardableResult
-    package func send(unfragmented datagram: [UInt8], to destination: SocketAddress) -> Bool {
+    package func send(unfragmented datagram: [UInt8], to path: SocketAddress) -> Bool {
         let socket = configuration.sockets[0]
         socket.setFragmentation(isAllowed: false)
         defer { socket.setFragmentation(isAllowed: true) }
-        return socket.send(datagram, to: destination)
+        return send(datagram: datagram, to: path)
     }
 
     /// Sends equal-sized datagrams in one GSO send, as the workers do. Falls back to separate sends
     /// if the kernel rejects it.
-    package func send(joined datagrams: [[UInt8]], to destination: SocketAddress) {
+    package func send(joined datagrams: [[UInt8]], to path: SocketAddress) {
         let socket = configuration.sockets[0]
-        guard !socket.send(joined: datagrams, to: destination) else { return }
-        for datagram in datagrams { socket.send(datagram, to: destination) }
+        guard !socket.send(joined: datagrams, to: destination(of: path)) else { return }
+        for datagram in datagrams { send(datagram: datagram, to: path) }
     }
 
-    /// Sends a control datagram with the given TTL or hop limit.
-    @discardableResult
-    package func send(datagram: [UInt8], to destination: SocketAddress, hops: UInt8) -> Bool {
-        configuration.sockets[0].send(datagram, to: destination, hops: hops)
+    private func destination(of path: SocketAddress) -> SocketAddress {
+        configuration.underlay?.destination(of: path) ?? path
     }
 
     /// Returns the traffic with `peer` since it was first published.
@@ -283,7 +286,9 @@ package final class PacketPlane: Sendable {
 
     private func event(_ header: EventHeader, _ bytes: [UInt8]) -> DataPlaneEvent? {
         guard let kind = EventKind(rawValue: header.kind) else { return nil }
-        if kind == .datagram { return .datagram(bytes, from: header.address.socketAddress) }
+        let source =
+            configuration.underlay?.path(of: header.address) ?? header.address.socketAddress
+        if kind == .datagram { return .datagram(bytes, from: source) }
         if kind == .denied {
             let packet = bytes.withUnsafeBytes { $0.loadUnaligned(as: ParsedPacket.self) }
             return PacketDirection(rawValue: UInt8(truncatingIfNeeded: header.localIndex))
@@ -292,13 +297,12 @@ package final class PacketPlane: Sendable {
         guard let key = control.withLock({ $0.slots.key(at: header.peer) }) else { return nil }
         switch kind {
         case .datagram, .denied: return nil
-        case .controlFrame: return .controlFrame(peer: key, bytes)
+        case .controlFrame: return .controlFrame(peer: key, bytes, from: source)
         case .sessionWanted: return .sessionWanted(peer: key)
         case .bulkSent: return .bulkSent(peer: key)
         case .sessionConfirmed:
             return .sessionConfirmed(peer: key, localIndex: header.localIndex)
-        case .endpointMoved:
-            return .endpointMoved(peer: key, header.address.socketAddress)
+        case .endpointMoved: return .endpointMoved(peer: key, source)
         }
     }
 }

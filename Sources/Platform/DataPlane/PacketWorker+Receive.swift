@@ -177,9 +177,8 @@ extension PacketWorker {
     private mutating func deliverControl(_ frame: UnsafePointer<UInt8>, count: Int) {
         let peer = PeerSlot(
             index: current.slot, generation: peers[Int(current.slot)].generation)
-        if !report(EventHeader(.controlFrame, peer: peer, count: count), frame) {
-            drop(.controlRingFull)
-        }
+        let header = EventHeader(.controlFrame, peer: peer, address: currentSource, count: count)
+        if !report(header, frame) { drop(.controlRingFull) }
     }
 
     /// Looks up the session for the following packets. Returns `false` if it is unknown or expired.
@@ -236,6 +235,7 @@ extension PacketWorker {
         // neither.
         if message.pointee.ecn != ECNField.notCapable { state.pointee.peerSendsECN = true }
         let source = message.pointee.from
+        currentSource = source
         if state.pointee.hasEndpoint, sameAddress(state.pointee.address, source) { return }
         if roamsEndpoints {
             endpoints[Int(current.slot)] = source

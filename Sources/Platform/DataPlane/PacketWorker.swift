@@ -52,6 +52,8 @@ package struct PacketWorker: ~Copyable {
 
     var incoming = ReceiveBuffer()
     var current = ReceiveRun()
+    /// The path on which the packets of ``current`` arrived.
+    var currentSource = clinux_address()
     var flows = FlowTable()
     /// This TUN queue rejects coalesced packets. See ``writeSegmentsAfterRejection(_:)``.
     var rejectsCoalesced: Bool
@@ -230,6 +232,8 @@ struct PeerState: BitwiseCopyable {
             hasPublished && entry.endpointSerial == publishedSerial
             && sameAddress(entry.address, publishedAddress)
             && sameAddress(entry.endpoint, published)
+            && entry.endpoint.is_pinned == published.is_pinned
+            && entry.endpoint.interface == published.interface
         if isSame { return false }
         hasEndpoint = true
         published = entry.endpoint
@@ -242,23 +246,17 @@ struct PeerState: BitwiseCopyable {
     }
 }
 
-/// Whether two socket addresses have the same IP address, port and scope.
+/// Whether two paths have the same remote IP address, port and scope, and the same local address.
 @inline(__always)
 func sameAddress(_ first: clinux_address, _ second: clinux_address) -> Bool {
-    let (high1, low1) = first.rawHalves
-    let (high2, low2) = second.rawHalves
-    return low1 == low2 && high1 == high2 && first.port == second.port
-        && first.scope == second.scope
+    rawHalves(first.ip) == rawHalves(second.ip) && first.port == second.port
+        && first.scope == second.scope && rawHalves(first.local) == rawHalves(second.local)
 }
 
-extension clinux_address {
-    @inline(__always)
-    fileprivate var rawHalves: (UInt64, UInt64) {
-        withUnsafeBytes(of: ip) {
-            (
-                $0.loadUnaligned(as: UInt64.self),
-                $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self)
-            )
-        }
+/// - Parameter address: 16 bytes.
+@inline(__always)
+private func rawHalves<Bytes: BitwiseCopyable>(_ address: Bytes) -> (UInt64, UInt64) {
+    withUnsafeBytes(of: address) {
+        ($0.loadUnaligned(as: UInt64.self), $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
     }
 }

@@ -1,13 +1,10 @@
 import Glibc
+import WireGuard
 
-/// The four-byte header of each fragment of a packet that exceeded the path MTU. A fragment is a
-/// normal transport packet whose payload starts with this header. The two fragments have
-/// consecutive counters.
+/// The header of a ``Fragment``, for the packet loops.
 enum FragmentHeader {
-    static let count = 4
-    /// Distinct from IP (4, 6) and from control frames (1). The lowest bit marks the second
-    /// fragment.
-    static let marker: UInt8 = 0xF0
+    static var count: Int { Fragment.headerCount }
+    static var marker: UInt8 { Fragment.marker }
     static let mask: UInt8 = 0xF0
 
     /// Writes the header of a fragment of `length` bytes.

@@ -76,6 +76,9 @@ package final class UDPSocket: Sendable {
         clinux_udp_set_fragmentation(descriptor, family, isAllowed ? 1 : 0)
     }
 
+    /// Makes each received datagram report the local address and the interface that it arrived at.
+    package func reportLocalEnds() { clinux_udp_report_local(descriptor, family) }
+
     /// The link MTU of the route to `destination`, as this machine knows it; `nil` without a route.
     package static func routeMTU(to destination: SocketAddress, firewallMark: UInt32 = 0) -> Int? {
         var address = clinux_address(destination)
@@ -154,10 +157,25 @@ package struct UDPEndpoint: Sendable, BitwiseCopyable {
 extension clinux_address {
     package init(_ address: SocketAddress) {
         self.init()
-        let mapped = address.ip.mappedBytes
-        withUnsafeMutableBytes(of: &ip) { $0.copyBytes(from: mapped) }
+        withUnsafeMutableBytes(of: &ip) { $0.copyBytes(from: address.ip.mappedBytes) }
         port = address.port
         scope = address.scope
+        guard let end = address.local, end.ip.isIPv4 == address.ip.isIPv4 else { return }
+        setLocal(end.ip)
+        interface = end.interface
+        is_pinned = 1
+    }
+
+    mutating func setLocal(_ address: IPAddress) {
+        withUnsafeMutableBytes(of: &local) { $0.copyBytes(from: address.mappedBytes) }
+    }
+
+    /// Where a datagram arrived, if its socket reports that.
+    var localEnd: LocalEnd? {
+        guard let address = withUnsafeBytes(of: local, { IPAddress(bytes: $0) }),
+            !address.isUnspecified
+        else { return nil }
+        return LocalEnd(ip: address.unmapped, interface: interface)
     }
 
     /// Converts an IPv4-mapped address to plain IPv4.

@@ -4,7 +4,7 @@ import NetAddress
 /// could use DNS rebinding to make a browser reach hosts on the user's network.
 package func isPrivateAddress(_ address: IPAddress) -> Bool {
     let ip = address.unmapped
-    if ip.isUnspecified || ip.isLoopback || ip.isLinkLocal || ip.isPrivate || ip.isShared {
+    if ip.isUnspecified || ip.isLoopback || ip.isLinkLocal || ip.isInternal {
         return true
     }
     switch ip {

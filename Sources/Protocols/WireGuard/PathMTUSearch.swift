@@ -7,24 +7,27 @@ package enum PathMTUAction: Hashable, Sendable {
     case probe(size: Int, number: UInt32)
     /// ``PathMTUSearch/limit`` changed to this value.
     case limitChanged(Int)
+    /// The path lost even the probes of ``PathMTUSearch/minimum``.
+    case unusable
 }
 
 /// Discovers the path MTU to one peer and detects when it shrinks (RFC 8899). It uses probes only
 /// and ignores ICMP.
 ///
-///     begin -> probe the full size -> acknowledged: idle
-///                                  -> lost: use the base size, binary search to within 16
-///                                     bytes, idle
-///     idle  -> traffic for 15 s: probe the current size -> lost: black hole, restart at the base
+///     begin -> probe the full size, then the base size, then the minimum, until one is acknowledged
+///           -> binary search upwards to within 16 bytes, idle
+///     idle  -> traffic for 15 s: probe the current size -> lost: black hole, try the smaller sizes
 ///           -> after 10 minutes below the full size: probe the full size again
 package struct PathMTUSearch: Sendable {
-    /// The UDP payload of the IPv6 minimum link MTU: every path carries it (RFC 8200 section 5).
+    /// The UDP payload of the IPv6 minimum link MTU (RFC 8200 section 5). Few paths carry less.
     package static let base = 1280 - 40 - 8
     /// The search stops within this many bytes, where further probes would gain too little.
     static let precision = 16
     /// Consecutive losses after which a size is considered too large (MAX_PROBES, RFC 8899 section
     /// 5.1.2).
     static let maximumProbes = 3
+    /// The same for ``minimum``, whose loss disqualifies the path.
+    static let maximumLastProbes = 10
     static let probeTimeout = Duration.milliseconds(500)
     /// PMTU_RAISE_TIMER, RFC 8899 section 5.1.1.
     static let raiseInterval = Duration.seconds(600)
@@ -44,10 +47,20 @@ package struct PathMTUSearch: Sendable {
     private enum Phase: Sendable {
         /// No path is known.
         case waiting
-        /// Probing `size`, which is above the confirmed `low` and at most `high`. `first` is the
-        /// number of its first probe.
-        case probing(size: Int, low: Int, high: Int, first: UInt32, sent: Int, until: BootInstant)
+        case probing(Probe)
         case resting(checkAt: BootInstant)
+    }
+
+    /// The probes of one size.
+    private struct Probe: Sendable {
+        let size: Int
+        /// The largest size that this search has confirmed.
+        let low: Int?
+        /// The largest size that may still pass.
+        let high: Int
+        let firstNumber: UInt32
+        var sent: Int = 0
+        var until: BootInstant = .zero
     }
 
     /// - Parameter full: The UDP payload size for a packet of the interface MTU.
@@ -56,11 +69,17 @@ package struct PathMTUSearch: Sendable {
         limit = full
     }
 
+    /// The smallest useful size: two fragments of it hold the largest packet.
+    package var minimum: Int {
+        let packet = full - SessionHandle.overhead
+        return min((packet + 1) / 2 + Fragment.headerCount + SessionHandle.overhead, Self.base)
+    }
+
     /// Starts a search on a new or changed path.
     package mutating func begin(at now: BootInstant, into actions: inout [PathMTUAction]) {
         guard full > PathMTUSearch.base else { return }
         raiseAt = nil
-        probe(full, low: PathMTUSearch.base, high: full, at: now, into: &actions)
+        probe(full, low: nil, high: full, at: now, into: &actions)
     }
 
     /// Stops the search because the path is gone.
@@ -79,11 +98,14 @@ package struct PathMTUSearch: Sendable {
     package mutating func receive(
         answerTo number: UInt32, at now: BootInstant, into actions: inout [PathMTUAction]
     ) {
-        guard case .probing(let size, _, let high, let first, _, _) = phase, number >= first,
-            number < nextNumber
+        guard case .probing(let probe) = phase, number >= probe.firstNumber, number < nextNumber
         else { return }
-        use(size, into: &actions)
-        narrow(low: size, high: high, at: now, into: &actions)
+        // If small probes were lost too, an outage explains the earlier losses.
+        guard probe.size != minimum || number == probe.firstNumber else {
+            return begin(at: now, into: &actions)
+        }
+        use(probe.size, into: &actions)
+        narrow(low: probe.size, high: probe.high, at: now, into: &actions)
     }
 
     /// - Parameter bytesSent: The total bytes sent to the peer.
@@ -92,19 +114,21 @@ package struct PathMTUSearch: Sendable {
     ) {
         switch phase {
         case .waiting: return
-        case .probing(let size, let low, let high, let first, let sent, let until):
-            guard until <= now else { return }
-            if sent < PathMTUSearch.maximumProbes {
-                send(
-                    .probing(
-                        size: size, low: low, high: high, first: first, sent: sent + 1,
-                        until: now + PathMTUSearch.probeTimeout), size, into: &actions)
-            } else if size <= limit {
-                // The current size no longer works, or never did.
-                use(min(PathMTUSearch.base, size), into: &actions)
-                narrow(low: PathMTUSearch.base, high: size - 1, at: now, into: &actions)
+        case .probing(let probe):
+            guard probe.until <= now else { return }
+            if probe.sent < (probe.size == minimum ? Self.maximumLastProbes : Self.maximumProbes) {
+                send(probe, at: now, into: &actions)
+            } else if let low = probe.low {
+                narrow(low: low, high: probe.size - 1, at: now, into: &actions)
+            } else if probe.size > minimum {
+                // A dead path also loses every probe, so a size below the base needs proof.
+                use(min(limit, Self.base), into: &actions)
+                let next = probe.size > Self.base ? Self.base : minimum
+                self.probe(next, low: nil, high: probe.size - 1, at: now, into: &actions)
             } else {
-                narrow(low: low, high: size - 1, at: now, into: &actions)
+                sentBefore = bytesSent
+                actions.append(.unusable)
+                rest(at: now)
             }
         case .resting(let checkAt):
             if let raiseAt, raiseAt <= now {
@@ -113,13 +137,11 @@ package struct PathMTUSearch: Sendable {
             } else if checkAt <= now {
                 let fresh = bytesSent &- sentBefore
                 sentBefore = bytesSent
-                guard limit > PathMTUSearch.base,
-                    fresh > PathMTUSearch.checkThreshold * UInt64(full)
-                else {
+                guard fresh > PathMTUSearch.checkThreshold * UInt64(full) else {
                     phase = .resting(checkAt: now + PathMTUSearch.checkInterval)
                     return
                 }
-                probe(limit, low: PathMTUSearch.base, high: limit, at: now, into: &actions)
+                probe(limit, low: nil, high: limit, at: now, into: &actions)
             }
         }
     }
@@ -127,7 +149,7 @@ package struct PathMTUSearch: Sendable {
     package var deadline: BootInstant? {
         switch phase {
         case .waiting: nil
-        case .probing(_, _, _, _, _, let until): until
+        case .probing(let probe): probe.until
         case .resting(let checkAt): min(checkAt, raiseAt ?? checkAt)
         }
     }
@@ -140,22 +162,29 @@ package struct PathMTUSearch: Sendable {
             probe(low + (high - low + 1) / 2, low: low, high: high, at: now, into: &actions)
             return
         }
+        rest(at: now)
+    }
+
+    private mutating func rest(at now: BootInstant) {
         if limit < full, raiseAt == nil { raiseAt = now + PathMTUSearch.raiseInterval }
         phase = .resting(checkAt: now + PathMTUSearch.checkInterval)
     }
 
     private mutating func probe(
-        _ size: Int, low: Int, high: Int, at now: BootInstant, into actions: inout [PathMTUAction]
+        _ size: Int, low: Int?, high: Int, at now: BootInstant, into actions: inout [PathMTUAction]
     ) {
-        send(
-            .probing(
-                size: size, low: low, high: high, first: nextNumber, sent: 1,
-                until: now + PathMTUSearch.probeTimeout), size, into: &actions)
+        let probe = Probe(size: size, low: low, high: high, firstNumber: nextNumber)
+        send(probe, at: now, into: &actions)
     }
 
-    private mutating func send(_ next: Phase, _ size: Int, into actions: inout [PathMTUAction]) {
-        phase = next
-        actions.append(.probe(size: size, number: nextNumber))
+    private mutating func send(
+        _ probe: Probe, at now: BootInstant, into actions: inout [PathMTUAction]
+    ) {
+        var probe = probe
+        probe.sent += 1
+        probe.until = now + PathMTUSearch.probeTimeout
+        phase = .probing(probe)
+        actions.append(.probe(size: probe.size, number: nextNumber))
         nextNumber &+= 1
     }
 

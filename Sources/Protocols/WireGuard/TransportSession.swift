@@ -57,10 +57,26 @@ public final class TransportSession: @unchecked Sendable {
     package func seal(
         _ plaintext: [UInt8], paddedTo limit: Int = .max, at now: BootInstant
     ) -> [UInt8]? {
-        let handle = self.handle
         guard handle.isUsable(at: now.nanoseconds), let counter = handle.reserve(1) else {
             return nil
         }
+        return seal(plaintext, counter: counter, paddedTo: limit, at: now)
+    }
+
+    /// Like ``seal(_:paddedTo:at:)``, but returns the datagrams of two ``Fragment``s.
+    package func sealFragments(of plaintext: [UInt8], at now: BootInstant) -> [[UInt8]]? {
+        guard handle.isUsable(at: now.nanoseconds), let first = handle.reserve(2) else {
+            return nil
+        }
+        return zip(Fragment.split(plaintext), first...).map {
+            seal($0, counter: $1, paddedTo: 0, at: now)
+        }
+    }
+
+    private func seal(
+        _ plaintext: [UInt8], counter: UInt64, paddedTo limit: Int, at now: BootInstant
+    ) -> [UInt8] {
+        let handle = self.handle
         var padded = plaintext
         while padded.count % 16 != 0, padded.count < limit { padded.append(0) }
         let count = SessionHandle.overhead + padded.count

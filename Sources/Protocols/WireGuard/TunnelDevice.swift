@@ -183,6 +183,9 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
+    /// Whether an initiation to the peer is waiting for its response.
+    package func isConnecting(_ key: StaticPublicKey) -> Bool { peers[key]?.attempt != nil }
+
     /// Returns the peer that owns `localIndex`.
     package func peer(ofIndex localIndex: UInt32) -> StaticPublicKey? { indices[localIndex] }
 

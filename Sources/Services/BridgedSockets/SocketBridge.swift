@@ -18,6 +18,7 @@ package final class SocketBridge: Sendable {
     /// Readable when there are events.
     package let eventBell: Doorbell
     package let proxyRoutes: ProxyRoutes
+    package let underlay: UnderlayRoutes = UnderlayRoutes()
 
     struct Commands {
         var sockets: [SocketCommand] = []

@@ -135,7 +135,8 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
                 !streams.values.contains(where: { $0.remote == remote && $0.outboundKind == kind })
             else { return bridge.report(.failed(remote, kind)) }
             let socket = try StreamSocket(
-                connectingTo: route?.proxy ?? remote, firewallMark: settings.firewallMark)
+                connectingTo: bridge.underlay.destination(of: route?.proxy ?? remote),
+                firewallMark: settings.firewallMark)
             let session = kind == .tls ? clientContext.flatMap { TLSSession($0) } : nil
             guard kind == .plain || session != nil else {
                 return bridge.report(.failed(remote, kind))

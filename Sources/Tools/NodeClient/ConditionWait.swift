@@ -99,7 +99,7 @@ package struct ConditionWait {
         switch condition {
         case .node, .ledger: return nil
         case .peers(let count):
-            let alive = status.peers.count { $0.state == .alive }
+            let alive = status.peers.count(where: \.isReachable)
             return alive >= count ? nil : "\(counted(alive, "peer is", "peers are")) alive"
         case .machine(let text):
             let name = canonicalMachineName(text, zone: status.mesh?.zone)
@@ -110,9 +110,12 @@ package struct ConditionWait {
                 status.node, status.peers.filter { matches($0.id, $0.hostname, $0.ipv4, $0.ipv6) }
             )
             if matches(node.id, node.hostname, node.ipv4, node.ipv6)
-                || named.contains(where: { $0.state == .alive })
+                || named.contains(where: \.isReachable)
             {
                 return nil
+            }
+            if named.contains(where: { $0.state == .alive }) {
+                return "it is running, but no packet has passed through its tunnel"
             }
             return named.first.map {
                 $0.state == .left ? "its node has stopped" : "it is a member, but does not respond"

@@ -128,7 +128,7 @@ package struct Masker {
         guard !address.isLoopback, !address.isMulticast, bytes.first != 255,
             bytes.dropFirst().contains(where: { $0 != 0 })
         else { return nil }
-        let isPrivate = address.isPrivate || address.isShared
+        let isPrivate = address.isInternal
         let scope = address.isLinkLocal ? "link" : isPrivate ? "private" : "public"
         let kind = "\(scope)\(address.isIPv4 ? 4 : 6)"
         let length = address.isIPv4 ? 3 : 8

@@ -14,6 +14,8 @@ final class SettableOptions: ParsableArguments {
     @Option(.renewCertificates) var renewCertificates: Setting?
     @Option(.listen) var listen: Setting?
     @Option(.peer) var peer: [Setting] = []
+    @Option(.advertiseEndpoint) var advertiseEndpoint: [Setting] = []
+    @Option(.transport) var transport: Setting?
     @Option(.dht) var dht: Setting?
     @Option(.dhtBootstrap) var dhtBootstrap: [Setting] = []
     @Flag(.dhtAnnounce) var dhtAnnounce: Bool?

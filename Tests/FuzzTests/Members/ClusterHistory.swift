@@ -67,7 +67,7 @@ private struct ClusterHistory {
 
     private mutating func editNextInput(_ step: Step) {
         guard let input = next() else { return }
-        guard case .controlFrame(let bytes, let key) = input,
+        guard case .controlFrame(let bytes, let key, _) = input,
             let frame = try? ControlFrame(decoding: bytes),
             let sender = others.first(where: { $0.staticKey.publicKey == key })
         else {

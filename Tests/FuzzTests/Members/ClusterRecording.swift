@@ -57,7 +57,7 @@ struct ClusterRecording {
 
     private mutating func record(_ input: NodeInput, at machine: Int, of world: Simulation) {
         defer { inputs[machine].append((input, world.clock(of: machine))) }
-        guard case .controlFrame(let bytes, _) = input, let node = world.node(of: machine),
+        guard case .controlFrame(let bytes, _, _) = input, let node = world.node(of: machine),
             let frame = try? ControlFrame(decoding: bytes),
             [.ledger, .founding, .cluster, .lease].contains(frame.kind)
         else { return }

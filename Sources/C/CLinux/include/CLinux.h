@@ -52,8 +52,12 @@ pid_t clinux_start(
 struct clinux_address {
     uint8_t ip[16];
     uint16_t port;
-    uint16_t reserved;
+    // Whether to send from local and through interface. Otherwise the route selects both.
+    uint16_t is_pinned;
     uint32_t scope;
+    // This machine's end, in the form of ip; zero if it is unknown or a loopback address.
+    uint8_t local[16];
+    uint32_t interface;
 };
 
 struct clinux_socket_options {
@@ -77,6 +81,13 @@ int clinux_udp_share_port(int fd);
 
 // Allows or forbids IP fragmentation. If forbidden, sending a datagram above the link MTU fails.
 void clinux_udp_set_fragmentation(int fd, int family, int allowed);
+
+// Makes clinux_udp_receive report the local address and the interface of each datagram.
+void clinux_udp_report_local(int fd, int family);
+
+// Stores the source address of the route to an address. Connects a socket but sends nothing.
+int clinux_route_source(
+    const struct clinux_address *to, uint32_t firewall_mark, struct clinux_address *source);
 
 // Returns the MTU of the route to an address. Connects a socket but sends nothing.
 int clinux_route_mtu(const struct clinux_address *to, uint32_t firewall_mark);

@@ -1,6 +1,7 @@
 import MeshBase
 import MeshNode
 import NetAddress
+import PathDiscovery
 import ProcessSupport
 
 /// The node's connectivity to its peers.
@@ -9,7 +10,7 @@ extension Diagnosis {
         var findings = [nat()]
         if let gateway = gateway() { findings.append(gateway) }
         let alive = status.peers.filter { $0.state == .alive }
-        findings += contactFindings(alive) + udpFindings(alive)
+        findings += contactFindings(alive) + udpFindings(alive) + tunnelFindings(alive)
         if let failure = details?.httpProxyFailure {
             findings.append(
                 Diagnostic(
@@ -18,7 +19,7 @@ extension Diagnosis {
                         + "`edgevpn-swift set --relay-tls on` on the peer"))
         }
         if let summary = healthyPaths(alive) { findings.append(summary) }
-        findings += alive.compactMap(peer)
+        findings += alive.filter { $0.tunnelFailed != true }.compactMap(peer)
         if let segmentation = segmentation() { findings.append(segmentation) }
         return findings
     }
@@ -95,7 +96,16 @@ extension Diagnosis {
     private func udpFindings(_ alive: [PeerModel]) -> [Diagnostic] {
         let streams = alive.filter { $0.via != nil }
         let direct = alive.filter { $0.path == .direct && $0.via == nil && $0.pathState != .idle }
-        guard direct.isEmpty, !streams.isEmpty else { return [] }
+        if let transport = details?.transport, transport != .auto {
+            return [
+                Diagnostic(
+                    .udpDisabled, .note,
+                    "UDP to peers outside the LAN is turned off (transport: \(transport.rawValue))",
+                    fix: "to use direct connections again, run `edgevpn-swift set --transport auto`"
+                )
+            ]
+        }
+        guard direct.isEmpty, streams.contains(where: { $0.udpFiltered != true }) else { return [] }
         let names = streams.map(\.displayName).joined(separator: ", ")
         return [
             Diagnostic(
@@ -103,6 +113,41 @@ extension Diagnosis {
                 fix: "allow outbound UDP (any port) for direct connections; TCP is slower on "
                     + "lossy links")
         ]
+    }
+
+    /// Reports the tunnels that carry nothing, and those that have left a path which dropped them.
+    private func tunnelFindings(_ alive: [PeerModel]) -> [Diagnostic] {
+        let failed = alive.filter { $0.tunnelFailed == true }.map(\.displayName)
+        let moved = alive.filter { $0.udpFiltered == true && $0.tunnelFailed != true }
+        var findings: [Diagnostic] = []
+        if !failed.isEmpty {
+            let remedy = Remedy(
+                .manual(
+                    "allow outbound TCP to the port of a peer that has a public address, and "
+                        + "inbound TCP on that peer"), "if this network filters UDP or VPN traffic"
+            ).or(
+                .manual("run `edgevpn-swift set --relay-tls on` on such a peer and restart it"),
+                "if this network allows only port 443"
+            ).or(
+                .manual("add a machine that both ends reach, and list it in their peer option"),
+                "if no peer has a public address")
+            findings.append(
+                Diagnostic(
+                    .tunnelFailed, .problem,
+                    "packets through the tunnel to \(failed.joined(separator: ", ")) get no response",
+                    remedy: remedy))
+        }
+        if !moved.isEmpty {
+            findings.append(
+                Diagnostic(
+                    .tunnelFiltered, .note,
+                    "the direct path to \(moved.map(\.displayName).joined(separator: ", ")) drops "
+                        + "WireGuard packets or large datagrams, so traffic takes another path",
+                    fix:
+                        "to restore full throughput, allow them on the firewall or ask the provider"
+                ))
+        }
+        return findings
     }
 
     private func healthyPaths(_ alive: [PeerModel]) -> Diagnostic? {
@@ -130,7 +175,13 @@ extension Diagnosis {
         let rest = spares.isEmpty ? "" : "; other paths: " + spares.joined(separator: ", ")
         let why = peer.pathReason.map { " (\($0))" } ?? ""
         switch (peer.pathState == .probing ? nil : peer.path, peer.via) {
-        case (.direct?, nil): return nil
+        case (.direct?, nil):
+            guard let detour = peer.detour else { return nil }
+            let way = detour == "uplink" ? "a standby uplink" : "another VPN"
+            return Diagnostic(
+                .peerDetour, .note,
+                "\(name) is connected through \(way) at \(peer.endpoint ?? "?")\(speed), because "
+                    + "no other direct path responds")
         case (.direct?, let via?):
             let isProxied = peer.endpoint.flatMap { SocketAddress($0) }?.ip.isPlaceholder == true
             let location = isProxied ? "through the HTTP proxy" : "at \(peer.endpoint ?? "?")"

@@ -3,6 +3,7 @@ import Configuration
 import HostNetwork
 import MeshBase
 import MeshNode
+import PathDiscovery
 import ProcessSupport
 
 /// Everything that `doctor` knows about a running node. The findings follow from it without I/O.
@@ -31,6 +32,7 @@ package struct Diagnosis: Sendable {
         package var ingress: IngressIntent?
         var dnsUpstreams: [DNSUpstream] = []
         var httpProxyFailure: String?
+        package var transport: TransportMode = .auto
         var serviceFailure: String?
         var serviceOutcomes: [ServiceOutcome] = []
         package var clusterPorts: ClusterPortMode = .auto

@@ -39,6 +39,7 @@ extension RunningNode {
         let options = runtime.options
         var details = Diagnosis.NodeDetails()
         details.warnings = status.problems
+        details.transport = status.transport
         details.bootstrap = status.bootstrap
         details.clusterEntry = status.clusterEntry
         details.meshFindings = status.meshFindings

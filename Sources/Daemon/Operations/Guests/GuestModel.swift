@@ -91,7 +91,7 @@ extension RunningNode {
                 guest: GuestModel(guest, names: names),
                 member: names[access.member] ?? access.member.short,
                 publicKey: "\(access.publicKey)", endpoints: access.endpoints.map { "\($0)" },
-                isLocal: first.map { $0.isPrivate || $0.isShared } ?? true,
+                isLocal: first.map(\.isInternal) ?? true,
                 // Both families, so that none bypasses an exit node that has only one.
                 networks: usesExit ? ["0.0.0.0/0", "::/0"] : access.networks.map { "\($0)" },
                 nameServers: hasNames ? access.nameServers.map { "\($0)" } : [], zone: zone,

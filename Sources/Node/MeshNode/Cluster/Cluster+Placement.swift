@@ -39,7 +39,7 @@ extension Cluster {
         to fact: inout SiteFact, previous: SiteFact, _ reachability: Reachability
     ) {
         let observed = reachability.paths.observedAddresses.map(\.ip)
-            .filter { $0.isIPv4 && !$0.isPrivate && !$0.isLinkLocal }
+            .filter { $0.isIPv4 && !$0.isInternal && !$0.isLinkLocal }
         fact.publicAddress =
             observed.first { $0 == previous.publicAddress } ?? observed.first
             ?? previous.publicAddress

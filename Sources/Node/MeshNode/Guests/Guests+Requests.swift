@@ -154,7 +154,7 @@ extension Guests {
 extension IPAddress {
     /// Ranks an address by reachability; 0 is the most widely reachable.
     fileprivate var distance: Int {
-        (isPrivate || isShared ? 2 : 0) + (isIPv4 ? 0 : 1)
+        (isInternal ? 2 : 0) + (isIPv4 ? 0 : 1)
     }
 }
 

@@ -84,7 +84,9 @@ package struct MachineDirectory: Sendable {
         let path = paths.selectedSnapshot(of: node, at: now)
         return [
             RouteCandidate(
-                node, isResponsive: member.state == .alive && path?.state != .broken,
+                node,
+                isResponsive: member.state == .alive && path?.state != .broken
+                    && path?.state != .filtered,
                 isDirect: path?.address.isDirect ?? false, roundTrip: path?.roundTrip,
                 lastResponse: member.activity?.received)
         ]

@@ -114,6 +114,7 @@ package struct Member: Sendable {
                 result.received = max(result.received ?? time, time)
             }
         }
+        result.anySent = result.sent
         result.packetSent = result.sent == lastFrame?.sentAt ? lastFrame?.packetBefore : result.sent
         if let background, result.sent == background.sentAt { result.sent = background.dataBefore }
         return result
@@ -126,6 +127,8 @@ struct PathActivity {
     var received: BootInstant?
     /// Like ``sent``, but without any control frames.
     var packetSent: BootInstant?
+    /// Like ``sent``, but with the background frames.
+    var anySent: BootInstant?
 }
 
 /// Bytes of tunnel datagrams in both directions.

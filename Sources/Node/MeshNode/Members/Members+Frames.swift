@@ -1,5 +1,7 @@
 import Cryptography
 import MeshBase
+import NetAddress
+import WireGuard
 
 /// Sends and receives control frames inside the tunnels for all components.
 extension Members {
@@ -22,21 +24,38 @@ extension Members {
         }
     }
 
-    mutating func sendSealed(_ payload: [UInt8], to member: NodeID, _ context: inout StepContext) {
-        known[member]?.noteFrame(
-            isBackground: ControlFrame.isBackground(payload), at: context.now.boot)
-        guard let found = known[member], let endpoint = found.endpoint,
-            let datagram = found.sending?.seal(payload, at: context.now.boot)
+    /// - Parameter path: `nil` for the selected path.
+    mutating func sendSealed(
+        _ payload: [UInt8], to member: NodeID, on path: SocketAddress? = nil,
+        _ context: inout StepContext
+    ) {
+        let now = context.now.boot
+        known[member]?.noteFrame(isBackground: ControlFrame.isBackground(payload), at: now)
+        guard let found = known[member], let endpoint = path ?? found.endpoint,
+            let datagrams = found.seal(payload, at: now)
         else {
             context.drop("frame without session")
             return
         }
-        context.countSent(datagram.count, as: ControlFrame.name(of: payload))
-        context.emit(.send(datagram, to: endpoint))
+        for datagram in datagrams {
+            context.countSent(datagram.count, as: ControlFrame.name(of: payload))
+            context.emit(.send(datagram, to: endpoint))
+        }
+    }
+
+    /// Responds on the probe's own path, so that the response proves both of its directions.
+    mutating func respond(
+        toProbe probe: ControlFrame, of member: NodeID, on path: SocketAddress?,
+        _ context: inout StepContext
+    ) {
+        let response = probe.response(.pathAnswer)
+        guard known[member]?.sending != nil else { return send(response, to: member, &context) }
+        sendSealed(response.encode(), to: member, on: path, &context)
     }
 
     mutating func receive(
-        _ payload: [UInt8], from key: StaticPublicKey, _ context: inout StepContext
+        _ payload: [UInt8], from key: StaticPublicKey, on path: SocketAddress?,
+        _ context: inout StepContext
     ) {
         guard let member = nodesByKey[key] else { return context.drop("malformed frame") }
         let frame: ControlFrame
@@ -48,7 +67,7 @@ extension Members {
             return context.drop(isNew ? "unknown frame kind" : "malformed frame")
         }
         heard(member, &context)
-        context.emit(.frameReceived(frame, from: member))
+        context.emit(.frameReceived(frame, from: member, on: path))
     }
 
     // MARK: - Pings
@@ -67,6 +86,17 @@ extension Members {
 
     mutating func expirePings(_ context: inout StepContext) {
         for (id, ping) in pings where ping.deadline <= context.now.boot { pings[id] = nil }
+    }
+}
+
+extension Member {
+    /// Returns one datagram, or two if the payload exceeds the path MTU.
+    fileprivate func seal(_ payload: [UInt8], at now: BootInstant) -> [[UInt8]]? {
+        guard let room = pathMTU.map({ $0.limit - SessionHandle.overhead }) else {
+            return sending?.seal(payload, at: now).map { [$0] }
+        }
+        guard payload.count <= room else { return sending?.sealFragments(of: payload, at: now) }
+        return sending?.seal(payload, paddedTo: room, at: now).map { [$0] }
     }
 }
 

@@ -63,7 +63,7 @@ extension Members {
         let preferred = relays.first { relay in
             guard let found = known[relay], let address = found.endpoint else { return false }
             return reachability.configured.peers.contains(address)
-                || !address.ip.isPrivate && found.record?.endpoints.contains(address) == true
+                || !address.ip.isInternal && found.record?.endpoints.contains(address) == true
         }
         return preferred ?? relays.first
     }

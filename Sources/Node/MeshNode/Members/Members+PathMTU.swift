@@ -73,6 +73,12 @@ extension Members {
                 guard let probe = pathProbe(to: member, size: size, number: number, &context)
                 else { continue }
                 context.emit(.sendUnfragmented(probe.datagram, to: probe.endpoint))
+            case .unusable:
+                // A relay at its rate limit drops the large datagrams first.
+                guard known[member]?.endpoint?.isDirect == true, swim.lag.grace == .zero else {
+                    continue
+                }
+                context.emit(.tunnelFailed(member))
             case .limitChanged(let limit):
                 // A member that has failed loses the probes of every size.
                 let isAlive = known[member]?.state == .alive

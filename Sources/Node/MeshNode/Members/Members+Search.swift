@@ -90,6 +90,9 @@ extension Members {
         for member in connected.sorted() {
             guard let activity = known[member]?.activity else { continue }
             scheduleTrafficPoll(at: context.now.boot)
+            if let sent = activity.anySent, sent > activity.received ?? .zero {
+                watchTunnel(to: member, silentSince: sent, context)
+            }
             guard !isLeaving, let sent = activity.sent, sent != known[member]?.lastDataSeen else {
                 continue
             }
@@ -97,6 +100,7 @@ extension Members {
             context.emit(.dataSent(to: member))
             if known[member]?.isPathMeasured == false { searchPathMTU(of: member, &context) }
         }
+        pollTunnelChecks(&context)
     }
 
     mutating func scheduleTrafficPoll(at now: BootInstant) {
@@ -140,7 +144,7 @@ extension Member {
     /// The member's advertised endpoints and its last known one.
     var candidates: [SocketAddress] {
         var addresses = record?.endpoints ?? []
-        if let endpoint, !endpoint.isVirtual, !addresses.contains(endpoint) {
+        if let endpoint = endpoint?.routed, !endpoint.isVirtual, !addresses.contains(endpoint) {
             addresses.append(endpoint)
         }
         return addresses

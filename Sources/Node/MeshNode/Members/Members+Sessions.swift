@@ -14,7 +14,10 @@ extension Members {
     /// Requests a session for queued packets.
     mutating func requestSession(withKey key: StaticPublicKey, _ context: inout StepContext) {
         guard let member = nodesByKey[key] else { return }
-        if known[member]?.sending == nil { known[member]?.hasQueuedPackets = true }
+        if known[member]?.sending == nil {
+            known[member]?.hasQueuedPackets = true
+            watchTunnel(to: member, silentSince: context.now.boot, context)
+        }
         requestSession(with: member, &context)
     }
 
@@ -33,6 +36,7 @@ extension Members {
         with member: NodeID, isPathConfirmed: Bool, _ context: inout StepContext
     ) {
         guard let found = known[member] else { return }
+        if found.sending == nil { watchTunnel(to: member, silentSince: context.now.boot, context) }
         // Peers on a crowded link may all be starting. An early retransmission would invalidate the
         // response that a busy peer is about to send.
         let isUrgent = !isLinkCrowded || found.hasQueuedTraffic
@@ -231,6 +235,7 @@ extension Members {
         guard known[member]?.endpoint != address else { return }
         known[member]?.endpoint = address
         known[member]?.segmentation.pathChanged()
+        tunnelChecks[member]?.pathChanged(at: context.now.boot)
         searchPathMTU(of: member, &context)
     }
 

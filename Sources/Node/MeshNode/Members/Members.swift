@@ -14,6 +14,7 @@ import WireGuard
 ///          |
 ///     control frames for all components, in both directions      Members+Frames
 ///     path MTU and UDP GSO checks                                Members+PathMTU, +Segmentation
+///     tunnels whose packets get no response                      Members+TunnelChecks
 struct Members: Sendable {
     let node: NodeID
     let token: NetworkToken
@@ -31,6 +32,7 @@ struct Members: Sendable {
     /// The candidates that are first in line to become voters, as of the last search.
     var leadingCandidates: Set<NodeID> = []
     var pings: [UInt32: PendingPing] = [:]
+    var tunnelChecks: [NodeID: TunnelCheck] = [:]
     /// When to search again for members without a path.
     var nextSearch: BootInstant
     var lastSearch: BootInstant = .zero

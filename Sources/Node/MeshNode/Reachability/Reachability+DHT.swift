@@ -79,15 +79,15 @@ extension Reachability {
                 return true
             }
             (message, room) = opened
-            if rotated != nil { rotatedSender = source }
+            if rotated != nil { rotatedSender = source.routed }
         } else if bytes.first != UInt8(ascii: "d") {
             return false
         }
         var results: [DHTAction] = []
         dht?.agent.receive(
-            message, from: source, room: room, at: context.now, random: &context.random,
+            message, from: source.routed, room: room, at: context.now, random: &context.random,
             into: &results)
-        apply(results, rotatedSender: rotatedSender, &context)
+        apply(results, respondingTo: source, rotatedSender: rotatedSender, &context)
         return true
     }
 
@@ -125,7 +125,7 @@ extension Reachability {
         guard introduction.isProven,
             !introduction.address.isVirtual
         else { return }
-        addMemberNodes([introduction.address], at: now)
+        addMemberNodes([introduction.address.routed], at: now)
     }
 
     /// Publishes this machine's endpoints in the DHT.
@@ -133,14 +133,16 @@ extension Reachability {
         guard dht != nil else { return }
         let local = interfaces.flatMap(\.addresses).filter { !$0.isLinkLocal && !$0.isLoopback }
         dht?.agent.setLocalAddresses(Set(local), at: now)
-        var endpoints = observedAddresses
         let announced = interfaces.filter(\.isAnnounced).flatMap(\.addresses)
-        for ip in local.filter(announced.contains).sorted(by: { $0.isIPv4 && !$1.isIPv4 }) {
-            let address = SocketAddress(ip: ip, port: listenPort)
-            if !endpoints.contains(address) { endpoints.append(address) }
-        }
-        if let mapped = portMapper?.mapped, !endpoints.contains(mapped) {
-            endpoints.insert(mapped, at: 0)
+        // The router may forward the listening port, although it gives outgoing flows other ports.
+        let hosts =
+            local.filter(announced.contains).sorted(by: { $0.isIPv4 && !$1.isIPv4 })
+            + observedAddresses.map(\.ip)
+        var endpoints: [SocketAddress] = []
+        for address in forwardedEndpoints + observedAddresses
+            + hosts.map({ SocketAddress(ip: $0, port: listenPort) })
+        where !endpoints.contains(address) {
+            endpoints.append(address)
         }
         dht?.agent.setEndpoints(endpoints, at: now)
     }
@@ -168,8 +170,10 @@ extension Reachability {
         return envelopes.map { $0.seal(message, room: room, random: &random) }
     }
 
+    /// - Parameter source: the path of the query, whose local end the response must use.
     private mutating func apply(
-        _ results: [DHTAction], rotatedSender: SocketAddress? = nil, _ context: inout StepContext
+        _ results: [DHTAction], respondingTo source: SocketAddress? = nil,
+        rotatedSender: SocketAddress? = nil, _ context: inout StepContext
     ) {
         let now = context.now.boot
         var hasCandidates = false
@@ -183,7 +187,8 @@ extension Reachability {
                     random: &context.random)
                 {
                     context.countSent(datagram.count, as: "dht")
-                    context.act(.send(datagram, to: target))
+                    let local = source?.routed == target ? source?.local : nil
+                    context.act(.send(datagram, to: target.via(local)))
                 }
             case .found(let records):
                 context.emit(.rendezvousFound(records))

@@ -35,6 +35,7 @@ extension Reachability {
         let now = context.now.boot
         interfaces = networks.interfaces
         paths.setOnLinkPrefixes(interfaces.filter(\.isMulticast).flatMap(\.prefixes))
+        paths.setDetours(standbyUplinks: networks.standbyUplinks, tunnels: networks.otherTunnels)
         var lost: [PathAction] = []
         paths.setOverlay(networks.overlay, at: now, into: &lost)
         apply(lost, &context)

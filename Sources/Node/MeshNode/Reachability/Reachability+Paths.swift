@@ -22,6 +22,8 @@ extension Reachability {
                 context.act(.sendWithTTL(datagram, to: target, hops: hops))
             case .socket(let command):
                 context.act(.socket(command))
+            case .resolveConfigured:
+                context.act(.resolvePeers)
             case .channelsChanged:
                 context.revisions.channels &+= 1
             case .introduced(let introduction):
@@ -34,7 +36,7 @@ extension Reachability {
                 let address = paths.remote(of: source)
                 context.emit(.nodeRejected(certificate, at: address.isVirtual ? nil : address))
             case .selected, .pathLost, .pathBroke, .helloRejected, .welcomeRejected, .joinNotice,
-                .keyProven, .restarted, .message:
+                .keyProven, .restarted, .message, .pathFiltered, .probeTunnel:
                 context.emit(.path(result))
             case .dropped(let reason):
                 context.drop("envelope \(reason.rawValue)")
@@ -132,6 +134,13 @@ extension Reachability {
         apply(results, &context)
     }
 
+    /// Handles the response to a probe inside a member's tunnel.
+    mutating func tunnelResponded(_ member: NodeID, to id: UInt32, _ context: inout StepContext) {
+        var results: [PathAction] = []
+        paths.tunnelResponded(member, to: id, at: context.now.boot, into: &results)
+        apply(results, &context)
+    }
+
     /// Returns the current path to a member.
     func selectedPath(to member: NodeID) -> SelectedPath? {
         paths.address(of: member).map {
@@ -199,6 +208,7 @@ extension Reachability {
     mutating func defaultRouteChanged(_ context: inout StepContext) {
         context.log(.info, "this machine's outbound network path changed")
         var results: [PathAction] = []
+        paths.forgetTunnelFailures()
         paths.defaultRouteChanged(at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)
     }

@@ -27,7 +27,7 @@ package enum GatewayReport: Sendable {
 extension Reachability {
     mutating func gatewayChanged(_ link: GatewayLink?, _ context: inout StepContext) {
         // A machine with a public address needs no port mapping.
-        let link = link.flatMap { $0.client.isPrivate || $0.client.isShared ? $0 : nil }
+        let link = link.flatMap { $0.client.isInternal ? $0 : nil }
         var results: [PortMappingAction] = []
         portMapper?.setGateway(
             link?.gateway, client: link?.client, at: context.now.boot, into: &results)
@@ -72,9 +72,21 @@ extension Reachability {
         } else {
             context.log(.info, "the gateway no longer maps a port to this node")
         }
+        forwardedEndpointsChanged(&context)
+    }
+
+    /// The external addresses that the operator has configured, or that the gateway has mapped.
+    var forwardedEndpoints: [SocketAddress] {
+        guard let mapped = portMapper?.mapped, !advertised.contains(mapped) else {
+            return advertised
+        }
+        return advertised + [mapped]
+    }
+
+    mutating func forwardedEndpointsChanged(_ context: inout StepContext) {
         updateRendezvous(at: context.now.boot)
         var results: [PathAction] = []
-        paths.setMapped(address, at: context.now.boot, into: &results)
+        paths.setAdvertised(forwardedEndpoints, at: context.now.boot, into: &results)
         apply(results, &context)
         context.emit(.pathTimersDue)
     }

@@ -25,6 +25,8 @@ struct Reachability {
     var interfaces: [LocalInterface] = []
     /// The addresses of the configured peers and DHT bootstrap nodes.
     var configured: (peers: Set<SocketAddress>, dht: Set<SocketAddress>) = ([], [])
+    /// The external addresses that the operator has configured for this node.
+    var advertised: [SocketAddress] = []
     /// Whether no member is connected.
     var isIsolated = true
     /// See ``Members/isFullMesh``.
@@ -52,6 +54,8 @@ struct Reachability {
                 configuration, rules: rules, bootNonce: random.next() | 1))
         paths.setCanOpenSockets(configuration.canOpenSockets)
         paths.isJoining = rules.isJoining
+        var none: [PathAction] = []
+        paths.setTransport(configuration.transport, at: now, into: &none)
         if configuration.usesLocalDiscovery {
             localDiscovery = LocalDiscovery(secrets, port: listenPort, random: &random)
         }
@@ -74,11 +78,12 @@ struct Reachability {
             earlier(isDiscoveryPaused ? nil : dht?.deadline, portMapper?.deadline))
     }
 
-    /// Reports this machine's hostname and capabilities to peers.
+    /// Applies the settings that concern paths, and reports the hostname and capabilities to peers.
     mutating func advertise(_ settings: NodeSettings, _ context: inout StepContext) {
         var results: [PathAction] = []
         setMetered(settings.isMetered)
         paths.setHostname(settings.hostname)
+        paths.setTransport(settings.transport, at: context.now.boot, into: &results)
         paths.setCapabilities(settings.capabilities, at: context.now.boot, into: &results)
         apply(results, &context)
         context.emit(.pathTimersDue)
@@ -98,6 +103,7 @@ struct Reachability {
         }
         // Streams and relays never carry DHT traffic.
         if !source.isVirtual, receiveDHT(bytes, from: source, &context) { return }
+        if let reason = exclusion(of: source) { return context.drop(reason) }
         switch bytes.first {
         case 1, 2, 3, 5, 6:
             if paths.quietUntil == nil { context.emit(.handshake(bytes, from: source)) }
@@ -154,11 +160,15 @@ struct Reachability {
             context.drop("relay is gone")
             return nil
         }
-        guard !paths.isRoutedThroughMesh(target) else {
-            context.drop("through the mesh itself")
-            return nil
-        }
-        return (bytes, target)
+        guard let reason = exclusion(of: target) else { return (bytes, target) }
+        context.drop(reason)
+        return nil
+    }
+
+    /// Returns why a path must not be used, as the name of a drop counter.
+    func exclusion(of path: SocketAddress) -> String? {
+        if paths.isRoutedThroughMesh(path) { return "through the mesh itself" }
+        return paths.isDisabled(path) ? "UDP is turned off" : nil
     }
 
     func send(_ datagram: [UInt8], to address: SocketAddress, _ context: inout StepContext) {

@@ -52,7 +52,7 @@ struct DerivationInputs: Sendable {
     let hasMachinesForgottenByPeers: Bool
     let sparesListedMachines: Bool
     let interfaces: [LocalInterface]
-    let mappedAddress: SocketAddress?
+    let forwardedEndpoints: [SocketAddress]
     let isLinkCrowded: Bool
     let isHeld: Bool
     let isLogSaved: Bool
@@ -79,7 +79,7 @@ struct DerivationInputs: Sendable {
         hasMachinesForgottenByPeers = !node.forgetting.forgottenByPeers.isEmpty
         sparesListedMachines = node.forgetting.sparesListedMachines
         interfaces = node.reachability.interfaces
-        mappedAddress = node.reachability.portMapper?.mapped
+        forwardedEndpoints = node.reachability.forwardedEndpoints
         isLinkCrowded = node.reachability.isLinkCrowded
         isHeld = node.cluster.hold != nil
         isLogSaved = node.trust.isLogSaved

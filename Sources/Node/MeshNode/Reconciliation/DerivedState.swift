@@ -116,7 +116,7 @@ extension StaleState {
         if old.host != new.host { insert(.ownFacts, .routes, .forwarding) }
         if old.interfaces != new.interfaces || old.isHeld != new.isHeld { insert(.site) }
         if old.isLinkCrowded != new.isLinkCrowded { insert(.discovery) }
-        if old.mappedAddress != new.mappedAddress || old.homeRelay != new.homeRelay
+        if old.forwardedEndpoints != new.forwardedEndpoints || old.homeRelay != new.homeRelay
             || old.isLogSaved != new.isLogSaved
         {
             insert(.ownFacts)

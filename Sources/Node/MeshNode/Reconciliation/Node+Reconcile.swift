@@ -187,7 +187,7 @@ extension Node {
     }
 
     private mutating func publishFacts() {
-        records.setMappedAddress(reachability.portMapper?.mapped, &context)
+        records.setForwardedEndpoints(reachability.forwardedEndpoints, &context)
         // A late write would cancel a `forget` entry for this machine.
         guard !membership.isLeaving else { return }
         var facts = records.facts

@@ -7,9 +7,12 @@ import NetAddress
 extension Records {
     /// Publishes this machine's name, address claim and endpoints.
     mutating func publishRecord(_ context: inout StepContext) {
+        // A machine with many addresses must not run out of room for those that work from outside.
+        let forwarded = forwardedEndpoints.prefix(MachineRecord.endpointLimit / 2)
+        let local = localEndpoints.prefix(MachineRecord.endpointLimit - forwarded.count)
         let record = MachineRecord(
             hostname: hostname, ipv4: address.ipv4, priority: address.priority,
-            endpoints: localEndpoints + [mappedAddress].compactMap { $0 })
+            endpoints: Array(local) + forwarded.filter { !local.contains($0) })
         publish(
             bucket: MachineRecord.bucket, key: MachineRecord.key, value: record.encode(), &context)
     }
@@ -57,10 +60,11 @@ extension Records {
         publishRecord(&context)
     }
 
-    /// Publishes the gateway's port mapping, or its removal.
-    mutating func setMappedAddress(_ address: SocketAddress?, _ context: inout StepContext) {
-        guard address != mappedAddress else { return }
-        mappedAddress = address
+    /// Publishes the external addresses that are forwarded to this machine.
+    mutating func setForwardedEndpoints(_ endpoints: [SocketAddress], _ context: inout StepContext)
+    {
+        guard endpoints != forwardedEndpoints else { return }
+        forwardedEndpoints = endpoints
         publishRecord(&context)
     }
 }

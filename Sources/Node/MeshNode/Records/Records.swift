@@ -45,8 +45,8 @@ package struct Records: Sendable {
     var facts = MachineFacts()
     /// The local addresses that this machine advertises to peers.
     var localAddresses: [IPAddress] = []
-    /// The external address of the gateway's port mapping.
-    var mappedAddress: SocketAddress?
+    /// See ``Reachability/forwardedEndpoints``.
+    var forwardedEndpoints: [SocketAddress] = []
 
     /// The handles of the guests that were removed when a revocation came. The revocation may erase
     /// removals that were not read yet.

@@ -78,6 +78,10 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case relayDisabled = "relay-disabled"
     case relayLimitReached = "relay-limit-reached"
     case udpBlocked = "udp-blocked"
+    case udpDisabled = "udp-disabled"
+    case tunnelFailed = "tunnel-failed"
+    case tunnelFiltered = "tunnel-filtered"
+    case peerDetour = "peer-detour"
     case httpProxyFailed = "http-proxy-failed"
     case peerDirect = "peer-direct"
     case peerOverTCP = "peer-over-tcp"
@@ -194,7 +198,8 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
             .noPeers, .peersUnreachable, .udpBlocked, .peerDirect, .peerOverTCP, .peerRelayed,
             .peerUnresponsive, .segmentationOff, .httpProxyFailed, .staticPeersUnreachable,
-            .peersLocal, .relayDisabled, .relayLimitReached:
+            .peersLocal, .relayDisabled, .relayLimitReached, .udpDisabled, .tunnelFailed,
+            .tunnelFiltered, .peerDetour:
             "paths"
         case .routeActive, .routeNotAccepted, .routeUnused, .routeRejected, .routeUnreachable,
             .routeDetached, .subnetRouteMissing:

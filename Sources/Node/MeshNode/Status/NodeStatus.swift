@@ -31,6 +31,7 @@ package struct NodeStatus: Sendable {
     /// The estimated control traffic per day, in both directions; `nil` just after the start.
     package var overheadBytesPerDay: UInt64?
     package var isMetered: Bool
+    package var transport: TransportMode
     /// The behavior of the NAT in front of this node. `observed` has its public addresses.
     package var natBehavior: NATBehavior
     package var observed: [SocketAddress]
@@ -88,6 +89,7 @@ package struct MemberStatus: Sendable {
     /// The families that the member forwards as an exit node; `nil` if it is not one.
     package var offeredExit: InternetFamilies?
     package var path: PathReport?
+    package var tunnel: TunnelCondition
 }
 
 extension Members {
@@ -96,6 +98,7 @@ extension Members {
     ) -> MemberStatus? {
         guard let member = known.all[node] else { return nil }
         let (tunnel, traffic) = (tunnels.status(of: member.certificate.staticKey), member.traffic)
+        let path = paths.report(of: node, at: now)
         return MemberStatus(
             id: node, hostname: hostname, ipv4: member.ipv4, ipv6: member.certificate.ipv6,
             state: member.state, stateChangedAt: member.lastPresent,
@@ -107,7 +110,7 @@ extension Members {
             suite: member.sending == nil ? nil : tunnel?.suite,
             isVoter: member.certificate.roles.contains(.voter),
             refusesJoined: !member.segmentation.isUsable, offeredExit: member.facts.offeredExit,
-            path: paths.report(of: node, at: now))
+            path: path, tunnel: path?.isFiltered == true ? .failed : tunnelCondition(of: node))
     }
 }
 
@@ -126,6 +129,7 @@ extension Node {
             meshID: configuration.token.meshID, names: names, drops: drops,
             sentBytes: context.sentBytes.merging(paths.sentBytes, uniquingKeysWith: +),
             overheadBytesPerDay: overhead.bytesPerDay(at: now), isMetered: settings.isMetered,
+            transport: settings.transport,
             natBehavior: paths.natBehavior, observed: paths.observedAddresses,
             mapped: reachability.portMapper?.mapped,
             mappedBy: reachability.portMapper?.mappedBy, problems: problems,

@@ -37,7 +37,7 @@ struct OverheadMeter: Sendable {
         switch input {
         case .datagram(let bytes, let source):
             add(bytes.count + Self.headers(source.ip), at: now)
-        case .controlFrame(let payload, _):
+        case .controlFrame(let payload, _, _):
             add(payload.count + Self.tunnelBytes + Self.headers(.v4(0)), at: now)
         default: break
         }

@@ -45,6 +45,9 @@ struct HelloScheduler {
 
     func contains(_ address: SocketAddress) -> Bool { targets[address] != nil }
 
+    /// How many hellos an address has been sent without a response.
+    func helloCount(of address: SocketAddress) -> Int { targets[address]?.hellos ?? 0 }
+
     var deadline: BootInstant? { targets.values.map(\.nextHello).min() }
 
     /// The targets whose next hello is due, sorted.

@@ -89,7 +89,7 @@ struct ExtraSockets {
     ) -> [(node: NodeID, address: SocketAddress)] {
         let observers = peers.compactMap { other, peer -> (NodeID, SocketAddress)? in
             guard other != node, let address = peer.selected, !address.isVirtual,
-                address.ip.isIPv4, !address.ip.isPrivate, peer.isUsable(address, at: now)
+                address.ip.isIPv4, !address.ip.isInternal, peer.isUsable(address, at: now)
             else { return nil }
             return (other, address)
         }.sorted { $0.0 < $1.0 }.prefix(2)
@@ -155,7 +155,7 @@ struct ExtraSockets {
     ///
     /// - Returns: whether the address changed.
     mutating func recordObserved(_ address: SocketAddress, of node: NodeID) -> Bool {
-        guard address.isUsableCandidate, !address.ip.isPrivate,
+        guard address.isUsableCandidate, !address.ip.isInternal,
             sockets[node]?.observed != address
         else { return false }
         sockets[node]?.observed = address

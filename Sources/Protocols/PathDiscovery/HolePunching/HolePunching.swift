@@ -208,7 +208,7 @@ struct HolePunching {
     private func openers(for node: NodeID, _ paths: PeerPaths) -> [HolePunchAction] {
         addresses(of: node, paths, isPredicting: true).map { address in
             // The local NAT is not on the path to a private address.
-            .probe(address, hops: address.ip.isPrivate ? nil : Self.openerTTL)
+            .probe(address, hops: address.ip.isInternal ? nil : Self.openerTTL)
         }
     }
 
@@ -225,7 +225,7 @@ struct HolePunching {
         let offsets = Self.portOffsets(step: peers[node]?.portStep ?? 0)
         // Leave room for existing paths.
         let limit = PeerPaths.pathLimit - 8
-        for base in paths.candidates where base.ip.isIPv4 && !base.ip.isPrivate {
+        for base in paths.candidates where base.ip.isIPv4 && !base.ip.isInternal {
             for offset in offsets where result.count < limit {
                 let port = Int(base.port) + offset
                 guard (1...65_535).contains(port) else { continue }

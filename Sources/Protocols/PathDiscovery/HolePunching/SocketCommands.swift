@@ -7,6 +7,16 @@ package enum StreamKind: UInt8, Hashable, Sendable {
     case tls
 }
 
+/// How a node reaches the members beyond its local links.
+package enum TransportMode: String, Hashable, Sendable, CaseIterable {
+    /// Over UDP, and over streams where that fails.
+    case auto
+    /// Over streams of either kind.
+    case tcp
+    /// Over TLS streams.
+    case tls
+}
+
 /// An operation on a socket other than the node's main UDP socket.
 package enum SocketCommand: Hashable, Sendable {
     /// Results in ``SocketEvent/connected(_:to:_:)`` or ``SocketEvent/failed(_:_:)``.

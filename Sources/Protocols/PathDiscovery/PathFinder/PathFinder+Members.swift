@@ -7,6 +7,11 @@ extension PathFinder {
     /// were rejected, for lack of room or for false claims, and can be evicted.
     private static let unadmittedPeerLimit = 64
 
+    /// After this many hellos without a response, another uplink or another address may do better.
+    private static let hellosBeforeAlternatives = 2
+    /// Two minutes of hellos. After those, only an isolated node resolves a configured peer early.
+    private static let hellosWithLookups = 28
+
     /// Adds a member that the node has admitted.
     package mutating func admit(_ credential: PeerCredential) {
         unadmittedPeers.removeAll { $0 == credential.node }
@@ -133,14 +138,15 @@ extension PathFinder {
     ) -> [NodeID] {
         guard !endpoints.isEmpty else { return [] }
         let hosts = Set(endpoints.map(\.ip))
-        let addresses =
-            endpoints + endpoints.compactMap { responseSources[$0] }
-            + streams.addresses.filter {
-                streams.kind(of: $0) != nil && hosts.contains(remote(of: $0).ip)
-            }
+        let addresses = endpoints.union(
+            endpoints.compactMap { responseSources[$0] }
+                + streams.addresses.filter {
+                    streams.kind(of: $0) != nil && hosts.contains(remote(of: $0).ip)
+                })
         return peers.filter { _, peer in
-            addresses.contains {
-                peer.paths[$0]?.lastResponse.map { now - $0 < age } == true
+            peer.paths.contains { address, path in
+                path.lastResponse.map { now - $0 < age } == true
+                    && addresses.contains(address.routed)
             }
         }.map(\.key).sorted()
     }
@@ -174,14 +180,24 @@ extension PathFinder {
         guard
             let transaction = firstContact.nextHello(to: address, at: now, random: &random)
         else { return }
-        sendContact(.hello, transaction, to: address, random: &random, into: &actions)
+        let count = firstContact.helloCount(of: address)
+        let isUnanswered = count > Self.hellosBeforeAlternatives
+        for path in [address] + (isUnanswered ? failoverPaths(to: address, at: now) : []) {
+            sendContact(.hello, transaction, to: path, random: &random, into: &actions)
+        }
+        guard isUnanswered, configured.contains(address),
+            count <= Self.hellosWithLookups
+                || !peers.values.contains(where: { $0.hasUsablePath(at: now) })
+        else { return }
+        actions.append(.resolveConfigured)
     }
 
     // MARK: - Own addresses
 
     /// Whether the address is this node's, before or after a NAT.
     package func isOwn(_ address: SocketAddress) -> Bool {
-        localEndpoints.local.contains(address) || observedAddresses.contains(address)
+        localEndpoints.local.contains(address) || localEndpoints.advertised.contains(address)
+            || observedAddresses.contains(address)
     }
 
     /// Records the address that a member reports for this node.
@@ -189,18 +205,20 @@ extension PathFinder {
         _ address: SocketAddress, by node: NodeID, at location: SocketAddress, now: BootInstant,
         into actions: inout [PathAction]
     ) {
+        recordUplinkResponse(from: location, at: now)
+        guard !otherTunnels.contains(location) else { return }
         if localEndpoints.record(address, seenBy: node, at: location) {
             repeatPunchRequests(at: now, into: &actions)
         }
     }
 
-    /// Sets the external address of the gateway's port mapping; `nil` if there is none.
-    package mutating func setMapped(
-        _ address: SocketAddress?, at now: BootInstant, into actions: inout [PathAction]
+    /// Sets the external addresses that are forwarded to this node.
+    package mutating func setAdvertised(
+        _ addresses: [SocketAddress], at now: BootInstant, into actions: inout [PathAction]
     ) {
-        guard address != localEndpoints.mapped else { return }
-        localEndpoints.mapped = address
-        if address != nil { repeatPunchRequests(at: now, into: &actions) }
+        guard addresses != localEndpoints.advertised else { return }
+        localEndpoints.advertised = addresses
+        if !addresses.isEmpty { repeatPunchRequests(at: now, into: &actions) }
     }
 
     /// Restarts hole punching after an address change, since peers are opening their NATs for the

@@ -30,13 +30,15 @@ extension PathFinder {
         for address in due.sorted() {
             probe(node, at: address, now: now, random: &random, into: &actions)
         }
+        sendProofs(to: node, at: now, random: &random, into: &actions)
         if peers[node]?.isProbingStalePath(at: now) == false, !expectsOnLinkPath(to: node, at: now)
         {
             requestRelays(to: node, at: now, random: &random, into: &actions)
             beginGuessing(with: node, at: now)
             beginPunching(to: node, at: now, random: &random, into: &actions)
         }
-        let nextProbe = probeTimes(of: node, at: now).map(\.due).min()
+        let proofs = peers[node]?.proofTimes(at: now) ?? []
+        let nextProbe = (probeTimes(of: node, at: now) + proofs).map(\.due).min()
         peers[node]?.scheduleCheck(
             at: now, nextProbe: nextProbe, fastCheckInterval: Self.fastCheckInterval)
         let waitEnd = onLinkWaitEnd(of: node, at: now)
@@ -56,7 +58,7 @@ extension PathFinder {
     private func expectsOnLinkPath(to node: NodeID, at now: BootInstant) -> Bool {
         guard let peer = peers[node] else { return false }
         if let selected = peer.selected, peer.isUsable(selected, at: now) {
-            return localEndpoints.isOnLink(selected)
+            return localEndpoints.isOnLink(selected) && !isDetour(selected)
         }
         return now < onLinkWaitEnd(of: node, at: now)
     }
@@ -134,6 +136,7 @@ extension PathFinder {
                 // A relay may have been selected already when the path began to lose probes.
                 address == selected || selected?.isDirect == false
             else { continue }
+            if usesPreferredUplink(address) { uplinks.pathBroke(to: address) }
             punching.pathBroke(to: node)
             relayClient.retryNow(for: node)
             // This node's external address may have changed, and idle paths would report that late.
@@ -141,7 +144,7 @@ extension PathFinder {
                 verify(relay, at: now)
             }
             // The peer may have restarted and no longer know this node.
-            if !address.isVirtual { retryHello(to: address, at: now) }
+            if !address.isVirtual { retryHello(to: address.routed, at: now) }
         }
         verifyRelays(to: node, at: now)
     }
@@ -175,6 +178,7 @@ extension PathFinder {
     mutating func selectPath(
         to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
+        markDetours(of: node)
         guard let best = peers[node]?.bestPath(at: now) else {
             return selectUnrelayedPath(to: node, into: &actions)
         }
@@ -248,7 +252,7 @@ extension PathFinder {
     // MARK: - Keepalive
 
     /// How long a peer's probe counts as interest: longer than the idle probe interval (27 s).
-    private static let peerKeepaliveWindow = Duration.seconds(30)
+    static let peerKeepaliveWindow = Duration.seconds(30)
     /// Long enough for a path to validate or break. With more, two nodes would keep each other
     /// probing forever.
     static let validationWindow = Duration.seconds(5)
@@ -342,7 +346,9 @@ extension PathFinder {
 
     /// Returns the member whose selected path is at `address` and is usable.
     package func member(at address: SocketAddress, now: BootInstant) -> NodeID? {
-        peers.filter { $1.selected == address && $1.isUsable(address, at: now) }.map(\.key).min()
+        peers.filter { _, peer in
+            peer.selected.map { $0.routed == address && peer.isUsable($0, at: now) } ?? false
+        }.map(\.key).min()
     }
 
     package func isRelay(_ node: NodeID) -> Bool {
@@ -356,52 +362,4 @@ extension PathFinder {
 
     /// The address of the selected path to a member.
     package func address(of node: NodeID) -> SocketAddress? { peers[node]?.selected }
-
-    // MARK: - Network changes
-
-    package func isOnLink(_ address: SocketAddress) -> Bool { localEndpoints.isOnLink(address) }
-
-    /// Sets the subnets of this machine's interfaces.
-    package mutating func setOnLinkPrefixes(_ prefixes: [IPPrefix]) {
-        localEndpoints.prefixes = prefixes
-    }
-
-    /// Handles a change of this machine's local addresses.
-    package mutating func networkChanged(
-        local: [SocketAddress], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
-        guard local != localEndpoints.local else { return }
-        localEndpoints.local = local
-        defaultRouteChanged(at: now, random: &random, into: &actions)
-    }
-
-    /// Handles a change of the default route, which invalidates the observed addresses.
-    package mutating func defaultRouteChanged(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
-        localEndpoints.forgetObserved()
-        revalidateAllPaths(at: now, random: &random, into: &actions)
-    }
-
-    /// Probes every usable path to each needed member, and retries everything that had failed.
-    mutating func revalidateAllPaths(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
-        endGuessing(at: now, into: &actions)
-        guessing.forgetHistory()
-        for node in peers.keys.sorted() {
-            guard let peer = peers[node], peer.isNeeded(at: now) else { continue }
-            punching.cancel(node)
-            punching.forgetFailures(with: node)
-            relayClient.retryNow(for: node)
-            peers[node]?.keepAlive(for: Self.peerKeepaliveWindow, at: now)
-            peers[node]?.nextCheck = now + Self.fastCheckInterval
-            for address in peer.paths.keys.sorted() where peer.isUsable(address, at: now) {
-                probe(node, at: address, now: now, random: &random, into: &actions)
-            }
-        }
-        firstContact.retryNow(at: now)
-        if !firstContact.isEmpty { checkStreamsIfIdle(at: now) }
-    }
 }

@@ -11,7 +11,7 @@ extension PathFinder {
         to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        guard guessing.peer != node, let peer = peers[node],
+        guard guessing.peer != node, streams.transport == .auto, let peer = peers[node],
             punching.mayBegin(with: node, peer, at: now)
         else { return }
         guard
@@ -44,7 +44,7 @@ extension PathFinder {
         let candidates = request.candidates.filter { !isRoutedThroughMesh($0) }
         let hasNewAddress = peers[node]?.addCandidates(candidates) == true
         keepAlive(node, candidates: [], at: now)
-        guard let peer = peers[node] else { return }
+        guard streams.transport == .auto, let peer = peers[node] else { return }
         let steps = punching.handle(
             request, from: node, over: source, hasNewAddress: hasNewAddress, peer, at: now)
         execute(steps, with: node, at: now, random: &random, into: &actions)
@@ -71,7 +71,11 @@ extension PathFinder {
                     continue
                 }
                 probe(node, at: target, hops: hops, now: now, random: &random, into: &actions)
-                guard target.ip.isIPv4, !target.ip.isPrivate, extraSockets.isReady(for: node),
+                for path in failoverPaths(to: target, at: now) {
+                    markFailover(to: node, at: path, now: now)
+                    probe(node, at: path, hops: hops, now: now, random: &random, into: &actions)
+                }
+                guard target.ip.isIPv4, !target.ip.isInternal, extraSockets.isReady(for: node),
                     punching.spendProbe(to: target, of: node, at: now, random: &random)
                 else { continue }
                 probe(
@@ -179,7 +183,7 @@ extension PathFinder {
         _ step: PathMessage.PortGuessingStep, of node: NodeID, at address: SocketAddress,
         now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
-        guard address.ip.isIPv4, address.isUsableCandidate, !address.ip.isPrivate,
+        guard address.ip.isIPv4, address.isUsableCandidate, !address.ip.isInternal,
             !isRoutedThroughMesh(address)
         else { return }
         switch step {

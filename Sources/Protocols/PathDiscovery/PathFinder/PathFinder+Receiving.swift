@@ -80,6 +80,10 @@ extension PathFinder {
         guard !defersContact(from: source, at: now), extraSockets.accepts(node, from: source) else {
             return
         }
+        guard
+            responds(to: node, at: source, now: now)
+                || !messages.isPresent(hello.bootNonce, of: node)
+        else { return }
         // A hello may be a replay, so its source address never changes an existing path.
         let isFirstPath = peers[node]?.selected == nil
         if isFirstPath {
@@ -124,7 +128,12 @@ extension PathFinder {
         }
         guard !defersContact(from: source, at: now) else { return }
         try addUnadmittedPeer(credential, into: &actions)
-        if configured.contains(target) { responseSources[target] = source }
+        if configured.contains(target) {
+            responseSources[target] = source.routed == target ? nil : source.routed
+        }
+        if source.usesStandbyUplink, target.local == nil {
+            markFailover(to: node, at: source, now: now)
+        }
         let roundTrip = firstContact.finish(target, at: now)
         apply(
             welcome, of: credential, from: source, roundTrip: roundTrip, at: now, random: &random,
@@ -154,6 +163,7 @@ extension PathFinder {
         of node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
         peers[node]?.restartedAt = now
+        peers[node]?.forgetTunnelFailure()
         actions.append(.restarted(node))
     }
 
@@ -252,8 +262,7 @@ extension PathFinder {
     ) {
         switch message {
         case .ping(let id):
-            // A pong would make another peer's temporary socket look like a path to this node.
-            guard extraSockets.accepts(node, from: source) else { return }
+            guard responds(to: node, at: source, now: now) else { return }
             sendPong(id, to: node, at: source, random: &random, into: &actions)
             handleKeepalive(of: node, at: source, now: now, random: &random, into: &actions)
         case .pong(let id, let observed):
@@ -281,7 +290,7 @@ extension PathFinder {
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         if peers[node]?.paths[source]?.recordResponse(to: id, at: now) == true {
-            // The response to a regular path probe.
+            confirmTunnelFailure(to: node, on: source, at: now, into: &actions)
         } else if source.isExtraSocket, let owner = extraSockets.recordResponse(to: id) {
             if owner == node {
                 validatePath(to: node, at: source, now: now, into: &actions)
@@ -307,7 +316,7 @@ extension PathFinder {
         recordObserved(observed, by: node, at: source, now: now, into: &actions)
         // A handshake needs the cipher suites, and the hellos may have gone to other addresses.
         if peers[node]?.isIntroduced == false { retryHello(to: source, at: now) }
-        if source.isDirect {
+        if source.isDirect, !isDetour(source), peers[node]?.isUsable(source, at: now) == true {
             punching.succeed(with: node)
             finishGuessing(with: node, through: source, at: now, into: &actions)
         }

@@ -29,6 +29,10 @@ package struct PathReport: Hashable, Sendable {
     package let sample: RoundTripSample?
     /// The fraction of the selected path's recent probes that were lost; `nil` before the first.
     package let loss: Double?
+    /// Whether the selected path is known not to carry the tunnel.
+    package let isFiltered: Bool
+    /// Whether every direct path is unused, because one did not carry the tunnel.
+    package let isUDPFiltered: Bool
 }
 
 extension PathFinder {
@@ -45,6 +49,7 @@ extension PathFinder {
             case .live, .doubtful: .active
             // On a LAN only one side sends keepalives, and the other side's path goes stale.
             case .stale: peer.isNeeded(at: now) ? .active : .idle
+            case .filtered: .probing
             case .unvalidated, .broken, nil: peer.isNeeded(at: now) ? .probing : .idle
             }
         return PathReport(
@@ -53,7 +58,8 @@ extension PathFinder {
             reason: peer.reason, paths: paths,
             candidates: peer.candidates.filter { !peer.isUsable($0, at: now) },
             isGuessing: guessing.peer == node, condition: condition, sample: selected?.lastSample,
-            loss: selected.flatMap { $0.probed > 0 ? Double($0.lost) / Double($0.probed) : nil })
+            loss: selected.flatMap { $0.probed > 0 ? Double($0.lost) / Double($0.probed) : nil },
+            isFiltered: selected?.pendingProof != nil, isUDPFiltered: peer.tunnelFailure.affectsUDP)
     }
 
     /// The relays on the selected paths.

@@ -57,6 +57,34 @@ extension PathFinder {
 
     // MARK: - Streams
 
+    /// Whether the operator has turned off UDP for a path. The local links are exempt.
+    package func isDisabled(_ address: SocketAddress) -> Bool {
+        streams.transport != .auto && address.isDirect
+            && (address.isExtraSocket || !address.ip.isLoopback && !isOnLink(address))
+    }
+
+    /// Sets the transport, and leaves the paths that it excludes.
+    package mutating func setTransport(
+        _ transport: TransportMode, at now: BootInstant, into actions: inout [PathAction]
+    ) {
+        guard transport != streams.transport else { return }
+        streams.transport = transport
+        for address in streams.addresses
+        where transport == .tls && streams.kind(of: address) == .plain {
+            actions.append(.socket(.disconnect(address)))
+        }
+        for node in peers.keys.sorted() {
+            let disabled = peers[node]?.provenAddresses.filter(isDisabled).map(\.routed) ?? []
+            removePaths(to: node, where: isDisabled, at: now, into: &actions)
+            // A stream may reach the member at the same address.
+            _ = peers[node]?.addCandidates(disabled)
+            punching.cancel(node)
+            punching.forgetFailures(with: node)
+        }
+        streams.resetBackoff(at: now)
+        if configuration.canOpenSockets { streams.checkSoon(at: now) }
+    }
+
     /// Schedules the TCP fallback during a search, leaving members time to respond over UDP first.
     mutating func checkStreamsIfIdle(at now: BootInstant) {
         if configuration.canOpenSockets { streams.checkIfIdle(at: now) }
@@ -72,7 +100,7 @@ extension PathFinder {
         }
         // A router can drop the flows to the relays while it passes others.
         let lacksHub =
-            hubs.contains { !$0.ip.isPrivate } && !hubs.contains { reached.contains($0.ip) }
+            hubs.contains { !$0.ip.isInternal } && !hubs.contains { reached.contains($0.ip) }
         if hasUDP, !lacksHub {
             commands = streams.close(at: now)
         } else {
@@ -129,19 +157,18 @@ extension PathFinder {
             actions.append(.socket(.disconnect(address)))
         }
         for node in peers.keys.sorted() {
-            guard let peer = peers[node],
-                (peer.candidates + peer.paths.keys).contains(where: isRoutedThroughMesh)
-            else { continue }
-            removeOverlayPaths(node, at: now, into: &actions)
+            removePaths(to: node, where: isRoutedThroughMesh, at: now, into: &actions)
         }
     }
 
-    private mutating func removeOverlayPaths(
-        _ node: NodeID, at now: BootInstant, into actions: inout [PathAction]
+    private mutating func removePaths(
+        to node: NodeID, where isGone: (SocketAddress) -> Bool, at now: BootInstant,
+        into actions: inout [PathAction]
     ) {
-        guard var peer = peers[node] else { return }
-        peer.removeAddresses(where: isRoutedThroughMesh)
-        let isLost = peer.selected.map(isRoutedThroughMesh) ?? false
+        guard var peer = peers[node], (peer.candidates + peer.paths.keys).contains(where: isGone)
+        else { return }
+        peer.removeAddresses(where: isGone)
+        let isLost = peer.selected.map(isGone) ?? false
         if isLost { peer.selected = nil }
         peers[node] = peer
         guard isLost else { return selectUnrelayedPath(to: node, into: &actions) }

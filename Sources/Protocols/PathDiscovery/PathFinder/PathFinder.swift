@@ -14,6 +14,8 @@ import NetAddress
 ///                                ``ExtraSockets``: punches from a fresh port
 ///                                ``PortGuessing``: traverses a symmetric NAT
 ///     no UDP path                ``StreamFallback``: uses TCP or TLS
+///     a dead uplink              ``Uplinks``: tries another
+///     a dead tunnel              ``TunnelFailure``: leaves the paths that filter it
 ///     other nodes need a relay   ``RelayServer``: forwards for them
 ///     a duplicate node key       ``CloneTable``: sends claims until one node concedes
 package struct PathFinder {
@@ -35,12 +37,15 @@ package struct PathFinder {
     var configured: Set<SocketAddress> = []
     /// Configured addresses that get no hellos, but are still the first choice for streams and relays.
     var paused: Set<SocketAddress> = []
-    /// The source of each configured peer's last welcome. A host with several addresses can respond
-    /// from another one than that in the configuration.
+    /// The source of a configured peer's last welcome, if that is another address than the configured
+    /// one. Releases up to 0.4.0 respond from the address that their route selects.
     var responseSources: [SocketAddress: SocketAddress] = [:]
     var streams = StreamFallback()
     /// The destinations routed through the mesh.
     var overlay = OverlayDestinations()
+    /// The destinations routed through other VPNs.
+    var otherTunnels = OverlayDestinations()
+    var uplinks = Uplinks()
     var clones = CloneTable()
     /// Ranks this node against a clone to decide which keeps the identity.
     package var seniority = Seniority()

@@ -12,12 +12,14 @@ package enum PathState: Hashable, Sendable {
     case stale
     /// Lost too many probes in a row.
     case broken
+    /// May respond to probes, but has not carried the tunnel's packets; see ``TunnelFailure``.
+    case filtered
 
     /// Whether the path can carry traffic.
     var isUsable: Bool {
         switch self {
         case .live, .doubtful: true
-        case .unvalidated, .stale, .broken: false
+        case .unvalidated, .stale, .broken, .filtered: false
         }
     }
 }
@@ -46,8 +48,14 @@ struct Path {
     private var usableSince: BootInstant = .zero
     private(set) var lastResponse: BootInstant?
     private(set) var lastProbe: BootInstant?
-    /// Whether an authenticated packet from the peer has arrived on this path.
-    private(set) var hasReceived = false
+    /// When an authenticated packet from the peer was last reported on this path.
+    private(set) var lastReceived: BootInstant?
+    /// Set while the path is not used, because it has yet to carry a packet of the tunnel.
+    var pendingProof: TunnelProof?
+    /// Whether the path leads through another VPN or a standby uplink.
+    var isDetour: Bool = false
+    /// Whether this node tried the path because its preferred uplink did not work.
+    var isFailover: Bool = false
     /// Probes lost since the last response.
     private(set) var consecutiveLosses = 0
     /// One bit per recent probe, with the newest in the lowest bit. A set bit means lost.
@@ -79,7 +87,14 @@ struct Path {
 
     // MARK: - State
 
+    var hasReceived: Bool { lastReceived != nil }
+
     func state(at now: BootInstant) -> PathState {
+        pendingProof == nil ? probeState(at: now) : .filtered
+    }
+
+    /// The state as far as the probes outside the tunnel show it.
+    func probeState(at now: BootInstant) -> PathState {
         guard let lastResponse else { return .unvalidated }
         if consecutiveLosses >= lossLimit { return .broken }
         if now - lastResponse >= Self.validity { return .stale }
@@ -101,7 +116,7 @@ struct Path {
 
     // MARK: - Events
 
-    mutating func recordPacket() { hasReceived = true }
+    mutating func recordPacket(at now: BootInstant) { lastReceived = now }
 
     /// Lets a message from the peer replace the next probe of a live path.
     mutating func postponeProbe(at now: BootInstant) {
@@ -181,7 +196,7 @@ struct Path {
     /// - Parameter measured: the RTT, if known. It is used until the first probe response.
     mutating func validate(at now: BootInstant, roundTrip measured: Duration? = nil) {
         // Losses from before validation or during an outage do not reflect the loss rate.
-        if !isUsable(at: now) {
+        if !probeState(at: now).isUsable {
             baseRoundTrip = nil
             usableSince = now
             history >>= consecutiveLosses
@@ -189,7 +204,7 @@ struct Path {
         }
         consecutiveLosses = 0
         lastResponse = now
-        hasReceived = true
+        lastReceived = now
         if roundTrip == nil { roundTrip = measured }
         guard let measured else { return }
         lastSample = RoundTripSample(value: measured, measuredAt: now)

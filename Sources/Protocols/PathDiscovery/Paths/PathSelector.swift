@@ -18,11 +18,13 @@ package struct PathSnapshot: Hashable, Sendable {
     package var lastSample: RoundTripSample?
     /// The RTT without queueing.
     package var baseRoundTrip: Duration?
+    /// Whether the path leads through another VPN or a standby uplink.
+    package var isDetour: Bool
 
     package init(
         _ address: SocketAddress, _ state: PathState, isSuperseded: Bool = false,
         roundTrip: Duration? = nil, lost: Int = 0, probed: Int = 16, hasReceived: Bool = true,
-        lastSample: RoundTripSample? = nil, baseRoundTrip: Duration? = nil
+        lastSample: RoundTripSample? = nil, baseRoundTrip: Duration? = nil, isDetour: Bool = false
     ) {
         self.address = address
         self.state = state
@@ -33,6 +35,7 @@ package struct PathSnapshot: Hashable, Sendable {
         self.hasReceived = hasReceived
         self.lastSample = lastSample
         self.baseRoundTrip = baseRoundTrip ?? roundTrip
+        self.isDetour = isDetour
     }
 
     /// Whether the path can carry traffic.
@@ -47,6 +50,7 @@ package enum PathReason: String, Hashable, Sendable {
     case kept = "kept: no other path is clearly better"
     case lossy = "high packet loss on the direct path"
     case unvalidated = "no path has responded yet"
+    case detour = "only another VPN or a standby uplink gives a direct path"
 }
 
 /// Selects among the paths to one peer, as a pure function.
@@ -59,6 +63,7 @@ package enum PathReason: String, Hashable, Sendable {
 /// 4. A stream beats a relay. A relay replaces a working one only if it halves the RTT.
 /// 5. A path that has lost its last probe does not replace one that works.
 /// 6. A doubtful relay with more than 50% loss is replaced by a live path with at most half of that.
+/// 7. Any other direct path beats a detour.
 package enum PathSelector {
     package static func choose(_ paths: [PathSnapshot], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
@@ -69,6 +74,9 @@ package enum PathSelector {
         }
         if usable.contains(where: \.address.isStream) {
             usable.removeAll(where: \.address.isRelayed)
+        }
+        if usable.contains(where: { $0.address.isDirect && !$0.isDetour }) {
+            usable.removeAll(where: \.isDetour)
         }
         guard !usable.isEmpty else { return chooseUnusable(among: paths, current: current) }
         let direct = usable.filter { $0.address.isDirect }
@@ -91,7 +99,7 @@ package enum PathSelector {
         {
             return (current, .kept)
         }
-        return (best.address, reason)
+        return (best.address, best.isDetour ? .detour : reason)
     }
 
     /// The failure threshold grows with the loss, so an overloaded relay takes long to break.
@@ -132,7 +140,7 @@ package enum PathSelector {
     /// Returns the RTT minus bonuses. An unknown RTT counts as slow.
     private static func cost(_ path: PathSnapshot) -> Duration {
         var cost = path.roundTrip ?? .seconds(1)
-        if path.address.ip.isPrivate { cost -= .milliseconds(3) }
+        if path.address.ip.isInternal { cost -= .milliseconds(3) }
         if !path.address.ip.isIPv4, !path.address.isRelayed { cost -= .milliseconds(2) }
         return cost
     }

@@ -102,6 +102,13 @@ package enum PathAction: Sendable {
     case pathLost(NodeID)
     /// The selected path to a member stopped responding.
     case pathBroke(NodeID)
+    /// The selected path to a member responds to probes, but does not carry the tunnel.
+    case pathFiltered(NodeID, SocketAddress)
+    /// Send a probe inside the member's tunnel to this address, and pass the ID of its response to
+    /// ``PathFinder/tunnelResponded(_:to:at:into:)``.
+    case probeTunnel(NodeID, at: SocketAddress, id: UInt32)
+    /// A configured peer does not respond, so its hostname may have a new address.
+    case resolveConfigured
     /// ``PathFinder/forwardedChannels`` or ``PathFinder/relayedChannels`` changed.
     case channelsChanged
     /// A member presented its certificate.

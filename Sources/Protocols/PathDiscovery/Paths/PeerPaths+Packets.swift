@@ -19,10 +19,11 @@ extension PeerPaths {
         from address: SocketAddress, isFollower: Bool, at now: BootInstant
     ) -> PacketAction? {
         addPath(address, at: now)
-        paths[address]?.recordPacket()
+        paths[address]?.recordPacket(at: now)
         let formerSource = lastSource
         lastSource = address
         guard let selected else { return .select(.unvalidated) }
+        guard paths[address]?.pendingProof == nil else { return nil }
         guard address != selected else { return hasReturned(at: now) ? .probe : nil }
         // A node that only responds would otherwise begin to detect the relay's failure now.
         if selected.isRelayed, address.isRelayed, formerSource ?? selected == selected {

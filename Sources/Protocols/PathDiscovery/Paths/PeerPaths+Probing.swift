@@ -32,7 +32,12 @@ extension PeerPaths {
     ) -> [(address: SocketAddress, due: BootInstant)] {
         let use = TrafficState(of: self, hasExtraSocket: hasExtraSocket, at: now)
         return paths.compactMap { address, path in
-            if isIdleBackup(path, at: address, use, now), isOnLink(address) { return nil }
+            if path.isDetour, address != selected, use.isDirect, !use.hasBetterKind { return nil }
+            if isIdleBackup(path, at: address, use, now),
+                isOnLink(address) || selected?.isSameHost(as: address) == true
+            {
+                return nil
+            }
             guard let interval = probeInterval(of: path, at: address, use, now) else { return nil }
             guard let lastProbe = path.lastProbe else { return (address, now) }
             if address == selected, use.isDirect, !use.isActive, isOnLink(address) {
@@ -50,8 +55,8 @@ extension PeerPaths {
         let isLosingProbes: Bool
         /// The selected path is direct and live.
         let isDirect: Bool
-        /// The selected path is a relay or a stream.
-        let isIndirect: Bool
+        /// The selected path is a relay, a stream or a detour.
+        let hasBetterKind: Bool
         /// The direct path that responded last. It recovers after an outage if both NATs still have
         /// its mappings, which avoids the long backoff of hole punching.
         let formerDirect: SocketAddress?
@@ -62,14 +67,18 @@ extension PeerPaths {
             isSilent = peer.isSilent(at: now)
             isLosingProbes = isActive && (path?.consecutiveLosses ?? 0) > 0
             isDirect = peer.selected?.isDirect == true && path?.state(at: now) == .live
-            isIndirect = peer.selected?.isDirect == false
-            formerDirect = isIndirect ? peer.lastDirectPath(hasExtraSocket) : nil
+            hasBetterKind = peer.selected?.isDirect == false || path?.isDetour == true
+            if path?.isFailover == true {
+                formerDirect = peer.selected?.routed
+            } else {
+                formerDirect = hasBetterKind ? peer.lastDirectPath(hasExtraSocket) : nil
+            }
         }
     }
 
     private func lastDirectPath(_ hasExtraSocket: Bool) -> SocketAddress? {
-        lastToRespond { address, _ in
-            address.isDirect && (hasExtraSocket || !address.isExtraSocket)
+        lastToRespond { address, path in
+            address.isDirect && !path.isDetour && (hasExtraSocket || !address.isExtraSocket)
         }
     }
 
@@ -84,7 +93,7 @@ extension PeerPaths {
         return switch path.state(at: now) {
         case .live: true
         case .stale: path.consecutiveLosses == 0
-        case .unvalidated, .doubtful, .broken: false
+        case .unvalidated, .doubtful, .broken, .filtered: false
         }
     }
 
@@ -104,6 +113,9 @@ extension PeerPaths {
             return path.retryInterval
         case .unvalidated where address == selected, .broken where address == selected:
             return path.recheckInterval(at: now)
+        case .filtered:
+            // The peer may still serve as a relay on it.
+            return address == selected ? Self.idleInterval : nil
         case .live, .doubtful:
             return alternativeInterval(of: path, at: address, use)
         case .unvalidated, .stale, .broken:
@@ -121,7 +133,7 @@ extension PeerPaths {
     ) -> Duration? {
         // Relays cost an idle mesh more than direct paths. New ones are requested on the next loss.
         if address.isRelayed, !use.isActive, use.isDirect { return nil }
-        let isBetter = use.isIndirect && address.isDirect
+        let isBetter = use.hasBetterKind && address.isDirect && !path.isDetour
         let hasLost = path.consecutiveLosses > 0
         if use.isLosingProbes || isBetter && hasLost { return path.retryInterval }
         if hasLost { return Self.lossInterval }
@@ -134,5 +146,15 @@ extension PeerPaths {
             address.isDirect && path.state(at: now) == .stale && path.consecutiveLosses == 0
                 && path.oldestProbe != nil && !path.isResponseOverdue(at: now)
         }
+    }
+}
+
+extension SocketAddress {
+    /// Whether two paths to one peer differ only in addresses of the same links, such as IPv6 privacy
+    /// addresses. They then fail together, so one is no backup for the other.
+    fileprivate func isSameHost(as other: SocketAddress) -> Bool {
+        guard !isVirtual, port == other.port else { return false }
+        if case .v6(let network, _) = ip, case .v6(network, _) = other.ip { return true }
+        return ip == other.ip
     }
 }

@@ -37,6 +37,8 @@ struct PeerPaths {
     /// When urgent data was last sent, and whether some is waiting for a session.
     var urgent: (sent: BootInstant?, isQueued: Bool) = (nil, false)
 
+    var tunnelFailure: TunnelFailure = TunnelFailure()
+
     /// When this node began to need the paths, if it has not stopped since.
     private(set) var neededSince = BootInstant.zero
 
@@ -127,7 +129,9 @@ struct PeerPaths {
             guard let victim = unusable.keys.min() else { return }
             paths[victim] = nil
         }
-        paths[address] = Path(isRelayed: address.isRelayed)
+        var path = Path(isRelayed: address.isRelayed)
+        if address.isDirect, tunnelFailure.affectsUDP { path.pendingProof = TunnelProof() }
+        paths[address] = path
     }
 
     /// The UDP addresses from which authenticated packets have arrived, sorted.
@@ -141,8 +145,9 @@ struct PeerPaths {
         paths.values.contains { $0.isUsable(at: now) }
     }
 
+    /// Whether hole punching has nothing left to improve.
     func hasUsableDirectPath(at now: BootInstant) -> Bool {
-        paths.contains { $0.key.isDirect && $0.value.isUsable(at: now) }
+        paths.contains { $0.key.isDirect && !$0.value.isDetour && $0.value.isUsable(at: now) }
     }
 
     func isUsable(_ address: SocketAddress, at now: BootInstant) -> Bool {
@@ -200,7 +205,8 @@ struct PeerPaths {
 
     /// Returns the best path, or `nil` if there are no paths.
     func bestPath(at now: BootInstant) -> (address: SocketAddress, reason: PathReason)? {
-        PathSelector.choose(snapshots(at: now), current: selected)
+        if let address = filteredPathToRetry(at: now) { return (address, .unvalidated) }
+        return PathSelector.choose(snapshots(at: now), current: selected)
     }
 
     func snapshots(at now: BootInstant) -> [PathSnapshot] {
@@ -209,7 +215,7 @@ struct PeerPaths {
                 address, path.state(at: now), isSuperseded: isSuperseded(path, at: address, now),
                 roundTrip: path.roundTrip, lost: path.lost, probed: path.probed,
                 hasReceived: path.hasReceived, lastSample: path.lastSample,
-                baseRoundTrip: path.baseRoundTrip)
+                baseRoundTrip: path.baseRoundTrip, isDetour: path.isDetour)
         }
     }
 
@@ -228,7 +234,7 @@ struct PeerPaths {
         else { return false }
         return paths.contains { other, rival in
             other != address && other.isDirect && rival.state(at: now) == .live
-                && rival.lastResponse ?? .zero >= since
+                && rival.lastResponse ?? .zero >= since && (path.isDetour || !rival.isDetour)
         }
     }
 

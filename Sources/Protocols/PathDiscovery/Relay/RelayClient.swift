@@ -56,7 +56,7 @@ struct RelayClient {
         peers.compactMap { node, peer -> (Duration, NodeID)? in
             guard peer.capabilities & PathCapability.relays != 0 else { return nil }
             // A stream counts as direct here.
-            let trips = peer.paths.filter { !$0.key.isRelayed && $0.value.isUsable(at: now) }
+            let trips = peer.paths.filter { !$0.isRelayed && $1.probeState(at: now).isUsable }
                 .map { $0.value.roundTrip ?? .seconds(1) }
             return trips.min().map { ($0, node) }
         }.sorted { $0.0 == $1.0 ? $0.1 < $1.1 : $0.0 < $1.0 }.map(\.1)

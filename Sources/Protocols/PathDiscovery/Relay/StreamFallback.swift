@@ -23,6 +23,7 @@ struct StreamFallback {
         let kind: StreamKind
     }
 
+    var transport: TransportMode = .auto
     /// Keyed by virtual address.
     private var streams: [SocketAddress: Stream] = [:]
     /// Pending attempts and their start times.
@@ -114,7 +115,7 @@ struct StreamFallback {
         attempts = attempts.filter { now - $0.value < Self.attemptTime }
         return peers.values.contains { peer in
             peer.paths.contains { address, path in
-                !address.isVirtual && !address.ip.isPrivate && !isOnLink(address)
+                !address.isVirtual && !address.ip.isInternal && !isOnLink(address)
                     && path.isUsable(at: now)
             }
         }
@@ -204,12 +205,12 @@ struct StreamFallback {
     ) -> [SocketAddress] {
         // Private addresses of another network are unreachable, so skip them unless they are
         // configured.
-        var result = targets.filter { !$0.address.ip.isPrivate || $0.source == .configured }
+        var result = targets.filter { !$0.address.ip.isInternal || $0.source == .configured }
             .map(\.address)
         for node in peers.keys.sorted() {
             guard let peer = peers[node] else { continue }
             for address in peer.candidates + peer.provenAddresses
-            where !address.isVirtual && !address.ip.isPrivate && !result.contains(address) {
+            where !address.isVirtual && !address.ip.isInternal && !result.contains(address) {
                 result.append(address)
             }
         }
@@ -221,7 +222,8 @@ struct StreamFallback {
         let reached = Set(streams.values.map(\.remote.ip))
         var result: [Attempt] = []
         for address in addresses where !address.ip.isLinkLocal && !reached.contains(address.ip) {
-            result.append(Attempt(address: address, kind: .plain))
+            let plain = Attempt(address: address.routed, kind: .plain)
+            if transport != .tls, !result.contains(plain) { result.append(plain) }
             let secure = Attempt(address: SocketAddress(ip: address.ip, port: 443), kind: .tls)
             if !result.contains(secure) { result.append(secure) }
         }

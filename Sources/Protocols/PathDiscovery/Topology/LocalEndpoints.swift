@@ -1,8 +1,7 @@
 import MeshBase
 import NetAddress
 
-/// This node's endpoints: local addresses, addresses observed by peers, and a gateway's port
-/// mapping.
+/// This node's endpoints: local addresses, addresses observed by peers, and forwarded ports.
 struct LocalEndpoints {
     /// This node's address as reported by another member.
     private struct Observation {
@@ -16,8 +15,8 @@ struct LocalEndpoints {
     var local: [SocketAddress] = []
     /// The subnets of those interfaces.
     var prefixes: [IPPrefix] = []
-    /// The external address of a port mapping on the gateway.
-    var mapped: SocketAddress?
+    /// The external addresses that the operator has configured, or that the gateway has mapped.
+    var advertised: [SocketAddress] = []
     /// Oldest first.
     private var observations: [Observation] = []
 
@@ -33,7 +32,7 @@ struct LocalEndpoints {
         // Ignore observers on the same LAN. A private address may still be beyond a NAT, for
         // example in an office or ISP network.
         guard !location.isVirtual, address.isUsableCandidate,
-            !location.ip.isPrivate || !local.contains(address)
+            !location.ip.isInternal || !local.contains(address)
         else { return false }
         let isNew = !observations.contains { $0.address == address }
         observations.removeAll { $0.observer == observer && $0.location.ip == location.ip }
@@ -59,13 +58,22 @@ struct LocalEndpoints {
 
     /// The most recently observed public IPv4 endpoint.
     var publicIPv4: SocketAddress? {
-        observations.last { $0.address.ip.isIPv4 && !$0.address.ip.isPrivate }?.address
+        observations.last { $0.address.ip.isIPv4 && !$0.address.ip.isInternal }?.address
+    }
+
+    /// Where a port forward on the router would be. No peer observes it if the router gives outgoing
+    /// flows other ports.
+    private var forwarded: SocketAddress? {
+        guard let ip = publicIPv4?.ip ?? observedIPv4, let port = local.first?.port else {
+            return nil
+        }
+        return SocketAddress(ip: ip, port: port)
     }
 
     /// Addresses for a punch request, likeliest first.
     var candidates: [SocketAddress] {
         var result: [SocketAddress] = []
-        for address in [mapped].compactMap({ $0 }) + observed + local
+        for address in advertised + observed + local + [forwarded].compactMap({ $0 })
         where address.isUsableCandidate && !result.contains(address) {
             result.append(address)
         }
@@ -124,7 +132,7 @@ extension LocalEndpoints {
     /// private observers if there are none.
     private var outermostObservations: [Observation] {
         let all = observations.filter { $0.address.ip.isIPv4 }
-        let outside = all.filter { !$0.location.ip.isPrivate }
+        let outside = all.filter { !$0.location.ip.isInternal }
         return outside.isEmpty ? all : outside
     }
 }

@@ -1,17 +1,19 @@
 import NetAddress
 
-/// The destinations that this machine routes through the mesh. No path may use one of them.
+/// The destinations that this machine routes through an overlay network: the mesh or another VPN.
 package struct OverlayDestinations: Hashable, Sendable {
-    /// Whether each prefix is routed through the mesh. The longest match applies.
+    /// Whether each prefix is routed through the overlay. The longest match applies.
     private var blocks: [IPPrefix: Bool] = [:]
     /// The prefix lengths in use, longest first.
     private var lengths: [Int] = []
-    /// The interfaces that run over the mesh, used to classify link-local addresses by scope.
+    /// The overlay's interfaces, used to classify link-local addresses by scope.
     private var devices: Set<UInt32> = []
 
     /// Creates an empty set.
     package init() {}
 
+    /// Finds the destinations that are routed through the mesh. No path may use one of them.
+    ///
     /// - Parameters:
     ///   - routes: the routes of all tables.
     ///   - egress: returns the interface that the kernel uses to reach an address. It applies the
@@ -19,7 +21,24 @@ package struct OverlayDestinations: Hashable, Sendable {
     package init(
         routes: [NetworkRoute], topology: LinkTopology, egress: (IPAddress) -> UInt32?
     ) {
-        devices = Set(topology.roles.filter { $0.value == .overlay }.keys)
+        let devices = Set(topology.roles.filter { $0.value == .overlay }.keys)
+        self.init(routes: routes, devices: devices, egress: egress)
+    }
+
+    /// Finds the destinations that are routed through other VPNs. The default route of a full tunnel
+    /// does not count, because no path could avoid it.
+    package init(
+        otherTunnels devices: Set<UInt32>, routes: [NetworkRoute], egress: (IPAddress) -> UInt32?
+    ) {
+        let specific = routes.filter { $0.destination.length >= Self.shortestTunnelPrefix }
+        self.init(routes: specific, devices: devices, egress: egress)
+    }
+
+    /// The length of fc00::/7, the largest private block.
+    private static let shortestTunnelPrefix = 7
+
+    private init(routes: [NetworkRoute], devices: Set<UInt32>, egress: (IPAddress) -> UInt32?) {
+        self.devices = devices
         let routes = routes.filter { !$0.destination.address.isMulticast && !$0.isScoped }
         let overlayPrefixes = Set(
             routes.filter { route in route.hops.contains { devices.contains($0.interface) } }

@@ -26,6 +26,7 @@ interface Peer {
   id: string; hostname?: string; ipv4?: string; ipv6?: string; exit?: string[];
   state: "known" | "alive" | "suspect" | "dead" | "left"; lastSeenSeconds?: number; stateAgeSeconds?: number;
   path?: "direct" | "relay"; pathState?: "active" | "idle" | "probing"; pathReason?: string;
+  tunnelFailed?: boolean;
   endpoint?: string; relay?: string; via?: string; candidates?: string[]; suite?: string;
   rttMs?: number; rttAgeSeconds?: number; lossRatio?: number; lastHandshakeSeconds?: number;
   rxBytes?: number; txBytes?: number;

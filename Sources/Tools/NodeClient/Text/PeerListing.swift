@@ -102,6 +102,7 @@ package struct PeerListing {
     private func path(_ peer: PeerModel) -> Cell {
         // Nodes of earlier releases report the last path of an offline peer.
         guard peer.isOnline else { return Cell("-") }
+        if peer.tunnelFailed == true { return Cell("failed", .warning) }
         if peer.pathState == .probing { return Cell("probing", .warning) }
         guard let path = peer.path, peer.pathState != .idle else { return Cell("idle") }
         return Cell(peer.via ?? path.rawValue, path == .direct && peer.via == nil ? nil : .warning)

@@ -25,6 +25,7 @@ function rank({ state, path }) {
 /** @param {Machine} machine */
 export function pathText({ isSelf, path, peer }) {
   if (isSelf) return "This machine";
+  if (peer.tunnelFailed) return "No traffic passes";
   if (peer.pathState === "probing") return "Looking for a path";
   if (!path && peer.pathState === "idle") return "Idle";
   return path === "relay" ? `Relayed through ${peer.relay ?? "a peer"}` : path && "Direct";

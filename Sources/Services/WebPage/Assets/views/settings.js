@@ -12,7 +12,7 @@ const ownConfig = new Resource("/v1/config", 10);
  * @type {[string, RegExp][]}
  */
 const groups = [["Node", /./],
-  ["Discovery and paths", /^(peer|dht|mdns|relay|birthday|metered)/], ["Routing", /route|exit|network/],
+  ["Discovery and paths", /^(peer|advertise|transport|dht|mdns|relay|birthday|metered)/], ["Routing", /route|exit|network/],
   ["DNS", /^dns/]];
 const [booleans, switches] = [["true", "false"], ["on", "off"]];
 /** @type {Record<string, string[] | undefined>} options without an entry take any text */
@@ -25,6 +25,7 @@ const choices = {
   "route-masquerade": switches,
   "birthday-punching": switches,
   "renew-certificates": switches,
+  transport: ["auto", "tcp", "tls"],
   "cluster-ports": ["auto", "open", "closed"],
   "load-balancer": ["all", "class"],
   "exit-fallback": ["block", "direct"],

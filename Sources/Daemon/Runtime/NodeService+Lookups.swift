@@ -1,0 +1,43 @@
+import Configuration
+import MeshNode
+import NetAddress
+import Synchronization
+
+/// The tasks that keep resolving hostnames.
+extension NodeService {
+    /// Keeps the addresses of the configured peers current.
+    func resolvePeers() async throws {
+        let hints = token.peerHints.compactMap { splitHostPort($0) }
+            .map { HostAndPort(host: $0.host, port: $0.port) }
+        await runtime.lookups.peers.run(targets: { config.peers + hints }, lookUp: lookUpPeer) {
+            addresses, unresolved in
+            await runtime.resolved(
+                addresses, unresolved: unresolved.map { "\($0.host):\($0.port)" })
+            // Retry failures sooner, so that a corrected DNS record takes effect quickly.
+            return .seconds(unresolved.isEmpty ? 60 : 10)
+        }
+    }
+
+    /// Keeps this node's advertised endpoints current.
+    func resolveAdvertisedEndpoints() async {
+        await runtime.lookups.advertised.run(
+            targets: { config.advertisedEndpoints }, lookUp: lookUp
+        ) {
+            addresses, unresolved in
+            await runtime.resolvedAdvertised(addresses)
+            return .seconds(unresolved.isEmpty ? 60 : 10)
+        }
+    }
+
+    /// Finds the NAT64 prefix while the machine has no route to the IPv4 Internet (RFC 7050).
+    func discoverNAT64() async {
+        let lookups = runtime.lookups
+        let name = HostAndPort(host: NAT64Prefix.discoveryName, port: 1)
+        await lookups.nat64.run(
+            targets: { lookups.needsNAT64.load(ordering: .relaxed) ? [name] : [] }, lookUp: lookUp
+        ) { addresses, unresolved in
+            await runtime.resolvedNAT64(addresses)
+            return .seconds(unresolved.isEmpty ? 600 : 20)
+        }
+    }
+}

@@ -1,0 +1,89 @@
+import MeshBase
+import NetAddress
+import WireGuard
+
+/// Watches the tunnels whose packets get no response. Probes outside a tunnel cannot show that it
+/// works, because some networks drop only the datagrams that look like WireGuard.
+extension Members {
+    /// The request ID of the checks' pings. Any packet ends a check, so no response is matched.
+    private static let checkPingID: UInt32 = .max
+    /// The extra time for the members of a large site, which may all be starting.
+    private static let crowdGrace: Duration = .seconds(20)
+
+    /// Starts a check, unless one is running.
+    mutating func watchTunnel(
+        to member: NodeID, silentSince time: BootInstant, _ context: StepContext
+    ) {
+        guard tunnelChecks[member] == nil else { return }
+        tunnelChecks[member] = TunnelCheck(silentSince: time)
+        scheduleTrafficPoll(at: context.now.boot)
+    }
+
+    /// Whether a member's tunnel has failed, or has not delivered its first packet yet.
+    func tunnelCondition(of member: NodeID) -> TunnelCondition {
+        guard let check = tunnelChecks[member], let found = known[member],
+            !check.hasEnded(received: found.activity?.received)
+        else { return .working }
+        if check.failedAt != nil { return .failed }
+        return found.traffic.received == 0 ? .unproven : .working
+    }
+
+    mutating func pollTunnelChecks(_ context: inout StepContext) {
+        for member in tunnelChecks.keys.sorted() {
+            switch poll(member, at: context.now.boot) {
+            case .end: tunnelChecks[member] = nil
+            case .wait: break
+            case .ping(let count): ping(member, count: count, &context)
+            case .fail: context.emit(.tunnelFailed(member))
+            }
+        }
+        if !tunnelChecks.isEmpty { scheduleTrafficPoll(at: context.now.boot) }
+    }
+
+    private mutating func poll(_ member: NodeID, at now: BootInstant) -> TunnelCheck.Action {
+        guard !isLeaving, let found = known[member], found.state != .dead, found.state != .left
+        else { return .end }
+        let use = found.activity
+        let awaitsSession =
+            use == nil
+            && (found.hasQueuedPackets || tunnels.isConnecting(found.certificate.staticKey))
+        // An idle session expires, but a failure counts until the tunnel works again.
+        let hasFailed = tunnelChecks[member]?.failedAt != nil && found.isPresent
+        guard use != nil || awaitsSession || hasFailed else { return .end }
+        let hasPackets = found.hasQueuedPackets || use?.packetSent != nil
+        let grace = swim.lag.grace + (isSmall || hasPackets ? .zero : Self.crowdGrace)
+        let activity = TunnelCheck.Activity(
+            urgentSent: isSmall ? use?.sent : use?.packetSent, received: use?.received,
+            awaitsSession: awaitsSession)
+        return tunnelChecks[member]?.poll(activity, grace: grace, at: now) ?? .end
+    }
+
+    private mutating func ping(_ member: NodeID, count: Int, _ context: inout StepContext) {
+        guard let found = known[member], found.endpoint != nil else { return }
+        guard found.sending != nil else { return requestSession(with: member, &context) }
+        let ping = ControlFrame(kind: .ping, requestID: Self.checkPingID, body: []).encode()
+        for _ in 0..<count { sendSealed(ping, to: member, &context) }
+    }
+
+    /// Sends a probe of the smallest useful size inside the tunnel, on a path that is not in use.
+    mutating func probeTunnel(
+        to member: NodeID, at address: SocketAddress, id: UInt32, _ context: inout StepContext
+    ) {
+        guard let found = known[member], found.isPresent else { return }
+        let size = found.pathMTU?.minimum ?? PathMTUSearch.base / 2
+        if let probe = pathProbe(to: member, size: size, number: id, &context) {
+            context.emit(.send(probe.datagram, to: address))
+        } else if found.endpoint == address {
+            requestSession(with: member, &context)
+        }
+    }
+}
+
+/// What the packets inside a tunnel have shown.
+package enum TunnelCondition: Hashable, Sendable {
+    /// Nothing that was sent is overdue for a response.
+    case working
+    /// The first packet from the member has yet to arrive.
+    case unproven
+    case failed
+}

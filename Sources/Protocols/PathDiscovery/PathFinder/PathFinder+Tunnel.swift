@@ -1,0 +1,50 @@
+import MeshBase
+import NetAddress
+
+/// Leaves the paths that respond to probes but do not carry the tunnel; see ``TunnelFailure``.
+extension PathFinder {
+    /// Handles the report that packets inside a member's tunnel get no response.
+    package mutating func tunnelFailed(to node: NodeID, at now: BootInstant) {
+        keepAlive(node, candidates: [], at: now)
+        peers[node]?.suspectTunnel(at: now)
+    }
+
+    /// Handles the response to a probe, which shows whether the path or only the tunnel has failed.
+    mutating func confirmTunnelFailure(
+        to node: NodeID, on address: SocketAddress, at now: BootInstant,
+        into actions: inout [PathAction]
+    ) {
+        guard peers[node]?.confirmTunnelFailure(on: address, at: now) == true else { return }
+        actions.append(.pathFiltered(node, address))
+        relayClient.retryNow(for: node)
+        if configuration.canOpenSockets { streams.checkSoon(at: now) }
+        peers[node]?.nextCheck = now
+    }
+
+    /// Requests the probes that are due on a member's filtered paths.
+    mutating func sendProofs(
+        to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        for (address, due) in peers[node]?.proofTimes(at: now) ?? [] where due <= now {
+            let id = UInt32(truncatingIfNeeded: random.next())
+            peers[node]?.paths[address]?.pendingProof = TunnelProof(id: id, sentAt: now)
+            actions.append(.probeTunnel(node, at: address, id: id))
+        }
+    }
+
+    /// Handles the response to a ``PathAction/probeTunnel(_:at:id:)``. Unknown IDs are ignored.
+    package mutating func tunnelResponded(
+        _ node: NodeID, to id: UInt32, at now: BootInstant, into actions: inout [PathAction]
+    ) {
+        guard let address = peers[node]?.acceptProof(id, at: now) else { return }
+        validatePath(to: node, at: address, now: now, into: &actions)
+        if configuration.canOpenSockets, streams.hasStreams { streams.checkSoon(at: now) }
+    }
+
+    /// Whether to respond to a member's probe or hello from `source`.
+    func responds(to node: NodeID, at source: SocketAddress, now: BootInstant) -> Bool {
+        // A response would make another peer's temporary socket look like a path to this node.
+        extraSockets.accepts(node, from: source) && peers[node]?.declines(source, at: now) != true
+    }
+}

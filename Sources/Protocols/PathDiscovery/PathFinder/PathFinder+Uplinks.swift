@@ -1,0 +1,53 @@
+import MeshBase
+import NetAddress
+
+/// Detours: paths through a standby uplink or another VPN, which serve until a better one responds.
+extension PathFinder {
+    /// Sets the uplinks to try when the preferred one fails, and the destinations that are routed
+    /// through other VPNs.
+    package mutating func setDetours(standbyUplinks: [LocalEnd], tunnels: OverlayDestinations) {
+        uplinks.standbys = standbyUplinks
+        otherTunnels = tunnels
+    }
+
+    /// Brings ``Path/isDetour`` up to date for a member's paths.
+    mutating func markDetours(of node: NodeID) {
+        let changed = peers[node]?.paths.compactMap { $1.isDetour == isDetour($0) ? nil : $0 }
+        for address in changed ?? [] { peers[node]?.paths[address]?.isDetour.toggle() }
+    }
+
+    func isDetour(_ address: SocketAddress) -> Bool {
+        address.usesStandbyUplink || !address.isVirtual && otherTunnels.contains(address)
+    }
+
+    /// Whether the path leaves this machine's links through the preferred uplink.
+    func usesPreferredUplink(_ address: SocketAddress) -> Bool {
+        !uplinks.standbys.isEmpty && !address.isVirtual && !address.ip.isLoopback
+            && !isOnLink(address) && !isDetour(address)
+    }
+
+    /// Returns the paths to try in addition to `address`, because its uplink may be down.
+    func failoverPaths(to address: SocketAddress, at now: BootInstant) -> [SocketAddress] {
+        usesPreferredUplink(address) ? uplinks.failoverPaths(to: address, at: now) : []
+    }
+
+    /// Handles a response on any path. The first after an outage starts the return from the standby
+    /// uplink.
+    mutating func recordUplinkResponse(from address: SocketAddress, at now: BootInstant) {
+        guard usesPreferredUplink(address), uplinks.recordResponse(from: address, at: now) else {
+            return
+        }
+        for (node, peer) in peers where peer.selected?.usesStandbyUplink == true {
+            punching.forgetFailures(with: node)
+            peers[node]?.check(by: now)
+        }
+    }
+
+    /// Records that this node, and not the member, has chosen a path through a standby uplink.
+    mutating func markFailover(to node: NodeID, at address: SocketAddress, now: BootInstant) {
+        peers[node]?.addPath(address, at: now)
+        peers[node]?.paths[address]?.isFailover = true
+        // Its probes show when the preferred uplink works again.
+        peers[node]?.addPath(address.routed, at: now)
+    }
+}

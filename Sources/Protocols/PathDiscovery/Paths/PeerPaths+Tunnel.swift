@@ -1,0 +1,151 @@
+import MeshBase
+import NetAddress
+
+/// The record of a tunnel that carried nothing although its path responded to probes.
+///
+/// 1. The failed path becomes ``PathState/filtered``. If it is direct, so does every other direct
+///    path, because a filter for WireGuard's packets would cost seconds on each of them.
+/// 2. The usual search for a relay or a stream follows.
+/// 3. This node ignores the peer's probes on those paths, which makes every release leave them too.
+/// 4. A path is used again once it has carried a probe inside the tunnel: its ``TunnelProof``.
+struct TunnelFailure {
+    /// Whether new direct paths need a proof.
+    fileprivate(set) var affectsUDP: Bool = false
+    /// Until when a response to a probe shows that only the tunnel has failed.
+    fileprivate var suspectedUntil: BootInstant = .zero
+    fileprivate var failedAt: BootInstant?
+    /// When this node last began to ignore the peer's probes.
+    fileprivate var ignoringSince: BootInstant = .zero
+    /// The failures that followed soon after a proof. Some filters let a few packets pass.
+    fileprivate var relapses: Int = 0
+    fileprivate var provenAt: BootInstant?
+
+    /// How long no proof is tried after a relapse, while another path works.
+    fileprivate var holdTime: Duration {
+        relapses == 0 ? .zero : .seconds(min(15 << (2 * min(relapses, 4)), 3_600))
+    }
+}
+
+/// The last probe that was sent inside the tunnel on a filtered path.
+struct TunnelProof {
+    var id: UInt32?
+    var sentAt: BootInstant?
+}
+
+extension PeerPaths {
+    /// Long enough for a probe and one retry.
+    private static let suspicionTime: Duration = .seconds(2)
+    /// A restarted peer has lost its sessions, which silences the tunnel on every path.
+    private static let restartTime: Duration = .seconds(20)
+    /// A failure this soon after a proof is a relapse.
+    private static let relapseTime: Duration = .seconds(600)
+    /// Without another path, probes are ignored for this long at a time: long enough for the peer to
+    /// open a stream. In between, the peer may need a welcome to repair the tunnel.
+    private static let ignoringTime: Duration = .seconds(30)
+    /// Both address families and an extra socket, with a margin.
+    private static let proofLimit: Int = 4
+
+    // MARK: - Failure
+
+    /// Probes the selected path, whose response confirms that only the tunnel has failed.
+    mutating func suspectTunnel(at now: BootInstant) {
+        guard let selected, let path = paths[selected],
+            restartedAt.map({ now - $0 >= Self.restartTime }) ?? true
+        else { return }
+        if path.pendingProof != nil {
+            if now - tunnelFailure.ignoringSince >= Self.ignoringTime * 2 {
+                tunnelFailure.ignoringSince = now
+            }
+        } else if path.isUsable(at: now) {
+            tunnelFailure.suspectedUntil = now + Self.suspicionTime
+            paths[selected]?.requestProbe()
+            nextCheck = now
+        }
+    }
+
+    /// Handles the response to a probe.
+    ///
+    /// - Returns: whether it has confirmed a failure of the tunnel.
+    mutating func confirmTunnelFailure(on address: SocketAddress, at now: BootInstant) -> Bool {
+        guard address == selected, now < tunnelFailure.suspectedUntil else { return false }
+        let isRelapse = tunnelFailure.provenAt.map { now - $0 < Self.relapseTime } ?? false
+        tunnelFailure = TunnelFailure(
+            affectsUDP: tunnelFailure.affectsUDP || address.isDirect, failedAt: now,
+            ignoringSince: now, relapses: isRelapse ? tunnelFailure.relapses + 1 : 0)
+        for other in paths.keys where other == address || address.isDirect && other.isDirect {
+            paths[other]?.pendingProof = TunnelProof()
+        }
+        return true
+    }
+
+    /// Forgets a failure whose cause may be gone, because the peer restarted or this machine moved.
+    mutating func forgetTunnelFailure() {
+        guard tunnelFailure.failedAt != nil else { return }
+        tunnelFailure = TunnelFailure()
+        for address in paths.keys { paths[address]?.pendingProof = nil }
+    }
+
+    /// Whether to ignore the peer's probes and hellos from `address`, so that it leaves that path.
+    func declines(_ address: SocketAddress, at now: BootInstant) -> Bool {
+        guard let path = paths[address] else {
+            return address.isDirect && tunnelFailure.affectsUDP && ignoresFilteredPaths(at: now)
+        }
+        if path.pendingProof != nil { return ignoresFilteredPaths(at: now) }
+        // The peer cannot know that a standby uplink may be metered.
+        guard path.isFailover, let selected else { return false }
+        return selected.isDirect && paths[selected]?.isDetour == false && isLive(selected, at: now)
+    }
+
+    private func ignoresFilteredPaths(at now: BootInstant) -> Bool {
+        hasUsablePath(at: now) || now - tunnelFailure.ignoringSince < Self.ignoringTime
+    }
+
+    /// Returns where the peer has moved to while no path works. A proof needs a session, and its
+    /// handshake takes the selected path.
+    func filteredPathToRetry(at now: BootInstant) -> SocketAddress? {
+        guard tunnelFailure.affectsUDP, !hasUsablePath(at: now), let selected,
+            let newest = pathsToProve.first, let received = paths[newest]?.lastReceived,
+            received - (paths[selected]?.lastReceived ?? .zero) > Self.idleInterval
+        else { return nil }
+        return newest
+    }
+
+    // MARK: - Proof
+
+    /// The filtered paths on which the peer was seen last.
+    private var pathsToProve: [SocketAddress] {
+        paths.compactMap { address, path in
+            path.pendingProof == nil ? nil : path.lastReceived.map { ($0, address) }
+        }.sorted(by: >).prefix(Self.proofLimit).map(\.1)
+    }
+
+    /// Returns when each filtered path is due for a probe inside the tunnel.
+    func proofTimes(at now: BootInstant) -> [(address: SocketAddress, due: BootInstant)] {
+        guard let failedAt = tunnelFailure.failedAt else { return [] }
+        let start = hasUsablePath(at: now) ? failedAt + tunnelFailure.holdTime : failedAt
+        let interval = min(max((now - failedAt) / 4, .seconds(1)), Self.idleInterval)
+        let isOver = selected?.isDirect == true && selected.map { isLive($0, at: now) } == true
+        return pathsToProve.map { address in
+            guard let path = paths[address], let sentAt = path.pendingProof?.sentAt else {
+                return (address, start)
+            }
+            // A peer that has just proven the path needs this node to respond to its probes again.
+            let isInUse = path.lastReceived ?? .zero > sentAt && lastSource == address
+            let pause = isOver ? Self.relapseTime : isInUse ? min(interval, .seconds(5)) : interval
+            return (address, max(start, sentAt + pause))
+        }
+    }
+
+    /// Handles the response to a probe inside the tunnel.
+    ///
+    /// - Returns: the path that it proves.
+    mutating func acceptProof(_ id: UInt32, at now: BootInstant) -> SocketAddress? {
+        guard tunnelFailure.failedAt != nil,
+            let address = paths.filter({ $1.pendingProof?.id == id }).keys.min()
+        else { return nil }
+        paths[address]?.pendingProof = nil
+        tunnelFailure.provenAt = now
+        if address.isDirect { tunnelFailure.affectsUDP = false }
+        return address
+    }
+}
