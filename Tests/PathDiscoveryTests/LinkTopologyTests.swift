@@ -229,3 +229,30 @@ func dependents() {
     #expect(needed.dependentLinks == [other])
     #expect(needed.dependentRoutes(among: [automatic, foreign]) == [foreign.destination])
 }
+
+@Test("Another VPN's networks are detours, but its default route is not")
+func otherTunnels() {
+    let all = routes + [route("100.64.0.0/10", other), route("0.0.0.0/1", other)]
+    let vpn = NetworkLink(index: other, kind: .tun, addresses: [ip("100.90.0.2")])
+    let topology = LinkTopology(links: links + [vpn], routes: all, own: mesh, egress: egress(all))
+    let tunnels = OverlayDestinations(
+        otherTunnels: topology.otherTunnels(except: [eth0]), routes: all, egress: egress(all))
+    let addresses = ["100.90.0.3", "45.18.1.2", "192.168.0.3", "10.1.0.6"]
+    #expect(
+        addresses.filter { tunnels.contains(SocketAddress(ip: ip($0), port: 7)) } == ["100.90.0.3"])
+}
+
+@Test("A second default route is a standby uplink, unless it or the preferred one is a tunnel")
+func standbyUplinks() {
+    let all = routes + [route("0.0.0.0/0", other), route("0.0.0.0/0", more)]
+    let modem = NetworkLink(index: other, addresses: [ip("fe80::1"), ip("10.200.0.2")])
+    let vpn = NetworkLink(index: more, kind: .tun, addresses: [ip("10.8.0.2")])
+    let topology = LinkTopology(
+        links: links + [modem, vpn], routes: all, own: mesh, egress: egress(all))
+    #expect(
+        topology.standbyUplinks(of: .ipv4, besides: eth0, routes: all) == [
+            LocalEnd(ip: ip("10.200.0.2"), interface: other)
+        ])
+    #expect(topology.standbyUplinks(of: .ipv4, besides: more, routes: all) == [])
+    #expect(topology.standbyUplinks(of: .ipv6, besides: eth0, routes: all) == [])
+}

@@ -145,3 +145,13 @@ func coding() throws {
     }
     #expect(decoded > 0)
 }
+
+@Test("A detour ranks after any other direct path, and before a relay")
+func detoursRankLastAmongDirectPaths() {
+    var detour = live(home, 1)
+    detour.isDetour = true
+    #expect(PathSelector.choose([detour, live(world, 90)], current: home)?.address == world)
+    #expect(
+        PathSelector.choose([detour, doubtful(world, lost: 1)], current: world)?.address == world)
+    #expect(PathSelector.choose([detour, live(relay, 1)], current: relay)?.address == home)
+}
