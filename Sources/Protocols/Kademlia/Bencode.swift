@@ -1,8 +1,8 @@
-/// A bencoded value (BEP 3), with sorted dictionary keys.
+/// A bencoded value (BEP 3).
 ///
-/// The decoder accepts only canonical encodings (no leading zeros, sorted and unique keys, no
-/// trailing bytes), so re-encoding a decoded value gives the same bytes. Verifying the signature of
-/// a received value depends on this.
+/// An encoding is canonical if it has no leading zeros, sorted and unique keys, and no trailing
+/// bytes. Only then does re-encoding give the same bytes, which a signature or a hash depends on.
+/// Many DHT clients send other encodings, so there is a strict and a tolerant decoder.
 package enum Bencode: Hashable, Sendable {
     case integer(Int64)
     case bytes([UInt8])
@@ -14,6 +14,8 @@ package enum Bencode: Hashable, Sendable {
 package struct BencodeEntry: Hashable, Sendable {
     package var key: [UInt8]
     package var value: Bencode
+    /// `false` if the value was decoded from an encoding that is not canonical.
+    var isCanonical = true
 }
 
 /// The reason that input is not exactly one canonical bencoded value.
@@ -42,9 +44,17 @@ extension Bencode {
 
     package static func text(_ text: String) -> Bencode { .bytes(Array(text.utf8)) }
 
-    package subscript(key: String) -> Bencode? {
+    /// The first value of a key.
+    package subscript(key: String) -> Bencode? { entry(key)?.value }
+
+    /// The bytes of a key's value as they were received; `nil` unless they are canonical.
+    func canonicalEncoding(of key: String) -> [UInt8]? {
+        entry(key).flatMap { $0.isCanonical ? $0.value.encoded : nil }
+    }
+
+    private func entry(_ key: String) -> BencodeEntry? {
         guard case .dictionary(let entries) = self else { return nil }
-        return entries.first { $0.key.elementsEqual(key.utf8) }?.value
+        return entries.first { $0.key.elementsEqual(key.utf8) }
     }
 
     package var bytesValue: [UInt8]? {
@@ -105,7 +115,15 @@ extension Bencode {
     package init(decoding bytes: [UInt8]) throws(BencodeFailure) {
         var parser = BencodeParser(bytes: bytes)
         self = try parser.value(depth: 0)
+        if let deviation = parser.deviations.first { throw deviation }
         guard parser.position == bytes.count else { throw .trailingBytes }
+    }
+
+    /// Decodes the first value as libtorrent does. Keys may repeat and come in any order, numbers may
+    /// have leading zeros, an integer beyond 64 bits reads as 0, and trailing bytes are ignored.
+    init(tolerating bytes: [UInt8]) throws(BencodeFailure) {
+        var parser = BencodeParser(bytes: bytes)
+        self = try parser.value(depth: 0)
     }
 }
 
@@ -113,6 +131,8 @@ private struct BencodeParser {
     let bytes: [UInt8]
     var position = 0
     var count = 0
+    /// What made the input so far not canonical. The limit on values also bounds this list.
+    var deviations: [BencodeFailure] = []
 
     mutating func value(depth: Int) throws(BencodeFailure) -> Bencode {
         guard depth < BencodeLimits.depth else { throw .tooDeep }
@@ -121,7 +141,7 @@ private struct BencodeParser {
         switch try peek() {
         case UInt8(ascii: "i"):
             position += 1
-            return .integer(try number(endingWith: UInt8(ascii: "e")))
+            return .integer(try number(endingWith: UInt8(ascii: "e")) ?? 0)
         case UInt8(ascii: "0")...UInt8(ascii: "9"):
             return .bytes(try byteString())
         case UInt8(ascii: "l"):
@@ -143,9 +163,12 @@ private struct BencodeParser {
         while try peek() != UInt8(ascii: "e") {
             let key = try byteString()
             if let last = entries.last, !last.key.lexicographicallyPrecedes(key) {
-                throw .unsortedKeys
+                deviations.append(.unsortedKeys)
             }
-            entries.append(BencodeEntry(key: key, value: try value(depth: depth + 1)))
+            let before = deviations.count
+            let value = try value(depth: depth + 1)
+            entries.append(
+                BencodeEntry(key: key, value: value, isCanonical: deviations.count == before))
         }
         position += 1
         return entries
@@ -157,36 +180,28 @@ private struct BencodeParser {
     }
 
     private mutating func byteString() throws(BencodeFailure) -> [UInt8] {
-        let length = try number(endingWith: UInt8(ascii: ":"))
+        guard let length = try number(endingWith: UInt8(ascii: ":")) else { throw .badNumber }
         guard length >= 0 else { throw .badLength }
         guard length <= Int64(bytes.count - position) else { throw .truncated }
         defer { position += Int(length) }
         return Array(bytes[position..<position + Int(length)])
     }
 
-    /// Parses a signed decimal number. Rejects leading zeros, negative zero and 64-bit overflow.
-    private mutating func number(endingWith end: UInt8) throws(BencodeFailure) -> Int64 {
-        let isNegative = try peek() == UInt8(ascii: "-")
-        if isNegative { position += 1 }
+    /// Parses a signed decimal number. Returns `nil` if it does not fit in 64 bits.
+    private mutating func number(endingWith end: UInt8) throws(BencodeFailure) -> Int64? {
         let start = position
-        var value: Int64 = 0
+        if try peek() == UInt8(ascii: "-") { position += 1 }
+        let firstDigit = position
         while try peek() != end {
-            let digit = try peek()
-            guard (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(digit) else { throw .badNumber }
-            let (product, overflow) = value.multipliedReportingOverflow(by: 10)
-            let step = Int64(digit - UInt8(ascii: "0"))
-            let (sum, sumOverflow) =
-                isNegative
-                ? product.subtractingReportingOverflow(step)
-                : product.addingReportingOverflow(step)
-            guard !overflow, !sumOverflow else { throw .badNumber }
-            value = sum
+            guard (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(bytes[position]) else {
+                throw .badNumber
+            }
             position += 1
         }
-        let count = position - start
-        guard count > 0, count == 1 || bytes[start] != UInt8(ascii: "0"),
-            !(isNegative && value == 0)
-        else { throw .badNumber }
+        guard position > firstDigit else { throw .badNumber }
+        let value = Int64(String(decoding: bytes[start..<position], as: UTF8.self))
+        let hasLeadingZero = bytes[firstDigit] == UInt8(ascii: "0") && position - start > 1
+        if value == nil || hasLeadingZero { deviations.append(.badNumber) }
         position += 1
         return value
     }

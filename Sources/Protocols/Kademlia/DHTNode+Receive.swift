@@ -36,7 +36,7 @@ extension DHTNode {
                 query, message, from: source, replyLimit: replyLimit, at: now, random: &random,
                 into: &actions)
         case .response(let response):
-            guard !message.isReadOnly, let query = takePending(message, from: source) else {
+            guard let query = takePending(message, from: source) else {
                 actions.append(.dropped(.unexpected))
                 return
             }

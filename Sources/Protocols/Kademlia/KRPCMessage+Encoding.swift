@@ -98,18 +98,22 @@ extension KRPCMessage {
     package static let sizeLimit = 2_040
     /// Clients normally send 2 to 8 bytes; one was seen with 40.
     static let transactionLimit = 64
-    static let tokenLimit = 64
+    /// Clients send 4 to 20 bytes. A write with the longest token still fits in one packet.
+    static let tokenLimit = 256
+    static let errorTextLimit = 512
     static let peerLimit = 128
 
+    /// Accepts whatever libtorrent accepts, because that is what other clients are tested against.
+    /// Only a stored value (BEP 44) must be canonical.
     package init(decoding datagram: [UInt8]) throws(KRPCDecodingError) {
-        guard datagram.count <= Self.sizeLimit, let root = try? Bencode(decoding: datagram),
+        guard datagram.count <= Self.sizeLimit, let root = try? Bencode(tolerating: datagram),
             let transaction = root["t"]?.bytesValue, transaction.count <= Self.transactionLimit,
             let kind = root["y"]?.bytesValue
         else { throw .notKRPC }
         self.transaction = transaction
         version = root["v"]?.bytesValue.flatMap { $0.count <= 16 ? $0 : nil }
         observed = root["ip"]?.bytesValue.flatMap { SocketAddress(compact: $0) }
-        isReadOnly = root["ro"]?.integerValue == 1
+        isReadOnly = root["ro"]?.integerValue.map { $0 != 0 } ?? false
         switch kind {
         case [UInt8(ascii: "q")]:
             do throws(KRPCFailure) {
@@ -121,14 +125,22 @@ extension KRPCMessage {
             guard let response = root["r"].flatMap({ KRPCResponse($0) }) else { throw .notKRPC }
             body = .response(response)
         case [UInt8(ascii: "e")]:
-            guard let parts = root["e"]?.listValue, parts.count >= 2,
-                let code = parts[0].integerValue, let text = parts[1].bytesValue,
-                text.count <= 512
-            else { throw .notKRPC }
-            body = .failure(KRPCFailure(code: code, text: String(decoding: text, as: UTF8.self)))
+            body = .failure(KRPCFailure(root["e"]))
         default:
             throw .notKRPC
         }
+    }
+}
+
+extension KRPCFailure {
+    /// Some clients send only a code or only a text. The query has failed in any case.
+    fileprivate init(_ error: Bencode?) {
+        let parts = error.map { $0.listValue ?? [$0] } ?? []
+        let text = parts.compactMap(\.bytesValue).first ?? []
+        self.init(
+            code: parts.first?.integerValue ?? 201,
+            text: text.count <= KRPCMessage.errorTextLimit
+                ? String(decoding: text, as: UTF8.self) : "")
     }
 }
 
@@ -176,7 +188,7 @@ extension KRPCQuery {
 extension StoredValue {
     /// Parses the arguments of a `put` and runs the stateless checks.
     fileprivate init(_ arguments: Bencode) throws(KRPCFailure) {
-        guard let value = arguments["v"]?.encoded else { throw .malformed }
+        guard let value = arguments.canonicalEncoding(of: "v") else { throw .malformed }
         guard value.count <= MutableItem.valueLimit else { throw .tooBig }
         guard let keyBytes = arguments["k"]?.bytesValue else {
             self = .immutable(value)
@@ -200,22 +212,29 @@ extension KRPCResponse {
         guard let sender = fields.identifier("id") else { return nil }
         self.init(sender: sender)
         for (key, family) in [("nodes", IPFamily.ipv4), ("nodes6", .ipv6)] {
-            guard let bytes = fields[key]?.bytesValue else { continue }
-            guard let contacts = NodeContact.list(bytes, family: family) else { return nil }
-            nodes += contacts
+            nodes += NodeContact.list(fields[key]?.bytesValue ?? [], family: family)
         }
         token = fields["token"]?.bytesValue.flatMap {
             $0.count <= KRPCMessage.tokenLimit ? $0 : nil
         }
-        peers = (fields["values"]?.listValue ?? []).prefix(KRPCMessage.peerLimit).compactMap {
-            $0.bytesValue.flatMap { SocketAddress(compact: $0) }
-        }.filter(\.isUsable)
-        if let encoded = fields["v"]?.encoded, encoded.count <= MutableItem.valueLimit {
+        peers = Self.compactPeers(fields["values"]?.listValue ?? []).prefix(KRPCMessage.peerLimit)
+            .compactMap { SocketAddress(compact: $0) }.filter(\.isUsable)
+        if let encoded = fields.canonicalEncoding(of: "v"), encoded.count <= MutableItem.valueLimit
+        {
             value = encoded
         }
         key = fields["k"]?.bytesValue.flatMap { Bytes32($0) }.map { NodeID($0) }
         signature = fields["sig"]?.bytesValue.flatMap { $0.count == 64 ? $0 : nil }
         sequence = fields["seq"]?.integerValue
+    }
+
+    /// The original Mainline client joins all IPv4 peers in one string. 18 bytes are an IPv6 peer.
+    private static func compactPeers(_ values: [Bencode]) -> [ArraySlice<UInt8>] {
+        let strings = values.compactMap(\.bytesValue)
+        guard strings.count == 1, let joined = strings.first, joined.count != 18 else {
+            return strings.map { $0[...] }
+        }
+        return stride(from: 6, through: joined.count, by: 6).map { joined[$0 - 6..<$0] }
     }
 }
 

@@ -138,12 +138,10 @@ extension SocketAddress {
 extension NodeContact {
     package var compact: [UInt8] { id.bytes + address.compact }
 
-    /// Parses compact node info with entries of 26 or 38 bytes. Returns `nil` for an invalid
-    /// length.
-    static func list(_ bytes: [UInt8], family: IPFamily) -> [NodeContact]? {
+    /// Parses compact node info with entries of 26 or 38 bytes. Ignores an incomplete last entry.
+    static func list(_ bytes: [UInt8], family: IPFamily) -> [NodeContact] {
         let size = family == .ipv4 ? 26 : 38
-        guard bytes.count.isMultiple(of: size) else { return nil }
-        return stride(from: 0, to: bytes.count, by: size).compactMap { start in
+        return stride(from: 0, through: bytes.count - size, by: size).compactMap { start in
             guard let id = KademliaID(bytes[start..<start + 20]),
                 let address = SocketAddress(compact: bytes[start + 20..<start + size]),
                 address.isUsable
