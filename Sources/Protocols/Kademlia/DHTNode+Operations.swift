@@ -99,8 +99,9 @@ extension DHTNode {
             for contact in known { lookup.add(contact) }
             tables[family]?.touched(lookup.target, at: now)
         }
-        if lookup.candidates.count < RoutingTable.bucketSize {
-            for address in bootstrap { lookup.add(address) }
+        if lookup.candidates.count(where: { $0.rank == .validID }) < RoutingTable.bucketSize {
+            // The contacts of a previous run can fill a lookup, and may all be gone.
+            for address in bootstrap.filter(routers.contains) + bootstrap { lookup.add(address) }
         }
         let operation = DHTOperation(number: nextOperation)
         nextOperation += 1

@@ -3,7 +3,7 @@ import NetAddress
 
 /// The limits and policies of a node, which differ between the public DHT and a private one.
 package struct DHTRules: Hashable, Sendable {
-    /// Node IDs must be derived from IP addresses (BEP 42).
+    /// Nodes derive their IDs from their IP addresses (BEP 42). Those that do not are a last resort.
     var requiresSecureIDs: Bool
     /// Allows one entry per /24 or /64 instead of one per address and port.
     var limitsPerSubnet: Bool
@@ -49,9 +49,9 @@ package struct DHTRules: Hashable, Sendable {
         limitsAmplification: false, observerQuorum: 2, branches: 1, expectsSybils: false,
         verificationRate: 10)
 
-    func admits(_ contact: NodeContact) -> Bool {
-        contact.address.isUsable
-            && (!requiresSecureIDs || contact.id.isSecured(by: contact.address.ip))
+    /// Whether the node cannot have chosen its ID freely, or the rules do not require that.
+    func hasValidID(_ contact: NodeContact) -> Bool {
+        !requiresSecureIDs || contact.id.isSecured(by: contact.address.ip)
     }
 
     /// Whether two addresses count as one source.

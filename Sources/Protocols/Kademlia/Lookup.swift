@@ -10,6 +10,9 @@ import NetAddress
 /// own nodes, so one malicious node cannot mislead both. If the IDs near the target are denser than
 /// expected, the lookup queries and writes to more than k nodes, so that a Sybil cluster cannot
 /// displace all honest ones.
+///
+/// Many clients ignore BEP 42, and a router may list only such nodes. They rank after all others,
+/// so a lookup uses them only while it knows fewer than k nodes with valid IDs.
 struct Lookup: Sendable {
     let target: KademliaID
     let kind: Kind
@@ -47,9 +50,15 @@ struct Lookup: Sendable {
         case failed
     }
 
+    /// Candidates sort by rank, and then by distance.
+    enum Rank: Comparable, Sendable {
+        case validID, unknownID, invalidID
+    }
+
     struct Candidate: Sendable {
-        /// `nil` if the ID is not known yet. Such a candidate sorts last.
+        /// `nil` if the ID is not known yet.
         var id: KademliaID?
+        var rank = Rank.unknownID
         var address: SocketAddress
         /// The disjoint branch that the candidate belongs to.
         var branch = 0
@@ -82,10 +91,14 @@ struct Lookup: Sendable {
     // MARK: - Candidates
 
     mutating func add(_ contact: NodeContact, branch: Int? = nil) {
-        guard rules.admits(contact) else { return }
+        guard contact.address.isUsable else { return }
+        let rank = rank(of: contact)
         if let known = candidates.firstIndex(where: { $0.address == contact.address }) {
-            if candidates[known].id == nil {
+            let former = candidates[known]
+            // A false referral must not demote a node, nor keep it from being promoted.
+            if rank < former.rank, former.state != .answered {
                 candidates[known].id = contact.id
+                candidates[known].rank = rank
                 insert(candidates.remove(at: known))
             }
             return
@@ -93,11 +106,17 @@ struct Lookup: Sendable {
         // Keep the first candidate of each subnet. It came from a node that responded, and later
         // Sybil nodes cannot displace it.
         let isDuplicateSource = candidates.contains {
-            $0.id == contact.id || rules.areSameSource($0.address, contact.address)
+            ($0.rank != .invalidID || rank == .invalidID)
+                && ($0.id == contact.id || rules.areSameSource($0.address, contact.address))
         }
         guard !isDuplicateSource else { return }
         insert(
-            Candidate(id: contact.id, address: contact.address, branch: branch ?? nextBranch))
+            Candidate(
+                id: contact.id, rank: rank, address: contact.address, branch: branch ?? nextBranch))
+    }
+
+    private func rank(of contact: NodeContact) -> Rank {
+        rules.hasValidID(contact) ? .validID : .invalidID
     }
 
     /// Adds a bootstrap or cached address whose ID is unknown.
@@ -111,7 +130,7 @@ struct Lookup: Sendable {
     /// Initial candidates are assigned to the branches round-robin.
     private var nextBranch: Int { candidates.count % rules.branches }
 
-    /// Inserts in order of distance. Candidates without an ID go last, in arrival order.
+    /// Inserts in order of rank and distance. Candidates without an ID stay in arrival order.
     private mutating func insert(_ candidate: Candidate) {
         let index = candidates.partitioningIndex { isNearer(candidate, than: $0) }
         candidates.insert(candidate, at: index)
@@ -119,11 +138,10 @@ struct Lookup: Sendable {
     }
 
     private func isNearer(_ first: Candidate, than second: Candidate) -> Bool {
-        switch (first.id, second.id) {
-        case (let first?, let second?): first ^ target < second ^ target
-        case (.some, nil): true
-        default: false
+        guard first.rank == second.rank, let firstID = first.id, let secondID = second.id else {
+            return first.rank < second.rank
         }
+        return firstID ^ target < secondID ^ target
     }
 
     mutating func nextUnlessFinished() -> SocketAddress? { isFinished ? nil : next() }
@@ -166,8 +184,10 @@ struct Lookup: Sendable {
         return result
     }
 
+    /// `nil` without a valid ID, because any other can be placed next to the target.
     private func distance(_ index: Int) -> Double? {
-        candidates[index].id.map { ($0 ^ target).fraction }
+        guard candidates[index].rank == .validID else { return nil }
+        return candidates[index].id.map { ($0 ^ target).fraction }
     }
 
     /// Returns the distances of the closest nodes that responded, in ascending order.
@@ -201,6 +221,7 @@ struct Lookup: Sendable {
         guard let index = candidates.firstIndex(where: { $0.address == address }) else { return }
         candidates[index].state = .answered
         candidates[index].id = response.sender
+        candidates[index].rank = rank(of: NodeContact(id: response.sender, address: address))
         candidates[index].token = response.token
         take(response, at: index)
         let branch = candidates[index].branch
@@ -219,7 +240,8 @@ struct Lookup: Sendable {
     {
         let takesPrivate = !rules.requiresSecureIDs || source.ip.isExemptFromSecureIDs
         let nearest = contacts.filter { takesPrivate || !$0.address.ip.isExemptFromSecureIDs }
-            .sorted { $0.id ^ target < $1.id ^ target }
+            .map { (rank: rank(of: $0), distance: $0.id ^ target, contact: $0) }
+            .sorted { ($0.rank, $0.distance) < ($1.rank, $1.distance) }.map(\.contact)
         return IPFamily.allCases.flatMap { family in
             nearest.filter { $0.address.family == family }.prefix(RoutingTable.bucketSize)
         }

@@ -96,7 +96,10 @@ package struct RoutingTable: Sendable {
             remove(contact.address)
             return false
         }
-        guard contact.id != ownID, rules.admits(contact) else { return true }
+        // Nodes with invalid IDs only get a table started, so they can never dominate it.
+        guard contact.id != ownID, rules.hasValidID(contact) || count < Self.bucketSize else {
+            return true
+        }
         let index = ownID.sharedBits(with: contact.id)
         var bucket = buckets[index] ?? Bucket(refreshedAt: now)
         bucket.replacements.removeAll { $0.address == contact.address }
@@ -126,7 +129,7 @@ package struct RoutingTable: Sendable {
     /// Records an unverified contact. Returns `true` if it is worth a ping because its bucket has
     /// room.
     mutating func recordUnverified(_ contact: NodeContact, at now: BootInstant) -> Bool {
-        guard contact.id != ownID, rules.admits(contact), bucketIndexes[contact.address] == nil
+        guard contact.id != ownID, rules.hasValidID(contact), bucketIndexes[contact.address] == nil
         else {
             return false
         }
