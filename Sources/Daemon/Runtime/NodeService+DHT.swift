@@ -6,9 +6,9 @@ import NetAddress
 extension NodeService {
     /// The public DHT's well-known bootstrap nodes, under the names that their operators publish.
     private static let routers = [
-        HostAndPort(host: "router.bittorrent.com", port: 6_881),
-        HostAndPort(host: "dht.transmissionbt.com", port: 6_881),
         HostAndPort(host: "dht.libtorrent.org", port: 25_401),
+        HostAndPort(host: "dht.transmissionbt.com", port: 6_881),
+        HostAndPort(host: "router.bt.ouinet.work", port: 6_881),
         HostAndPort(host: "relay.pkarr.org", port: 6_881),
     ]
 
