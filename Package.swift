@@ -399,7 +399,7 @@ let package = Package(
                 "AccessPolicy", "AdminLog",
                 "Operations", "HTTPAPI", "Runtime", "Configuration", "Simulator", "Consensus",
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
-                "Daemon", "ProcessSupport", logging,
+                "Daemon", "HostNetwork", "ProcessSupport", logging,
             ]),
         tests(
             "DaemonTests",

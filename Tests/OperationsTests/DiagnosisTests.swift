@@ -1,5 +1,6 @@
 import Configuration
 import HTTPAPI
+import HostNetwork
 import MeshBase
 import MeshNode
 import Operations
@@ -57,6 +58,30 @@ struct DiagnosisTests {
             try findings(["active", "active", "idle", "probing"]) == [
                 "2 peers are connected directly, 1 peer is idle", "b has not responded",
             ])
+    }
+
+    @Test("Dropped multicast DNS is a problem only for a node that has no other way to a peer")
+    func droppedMulticast() throws {
+        var details = Diagnosis.NodeDetails()
+        details.usesLocalDiscovery = true
+        details.contact = MeshContact()
+        var alone = try diagnosis(details: details)
+        alone.probes.multicastBlock = MulticastBlock(
+            interfaces: ["eth0"], isTotal: true, commands: ["nft"], areCommandsPermanent: false)
+        func level(_ edit: (inout Diagnosis) -> Void) -> DoctorFinding.Level? {
+            var diagnosis = alone
+            edit(&diagnosis)
+            return diagnosis.report.findings.first { $0.code == "mdns-blocked" }?.level
+        }
+        let peers = try decodeJSON(
+            [PeerModel].self, from: Array(#"[{"id": "b", "state": "alive"}]"#.utf8))
+        let levels: [DoctorFinding.Level?] = [
+            level { _ in }, level { $0.probes.multicastBlock?.isTotal = false },
+            level { $0.details?.contact?.hasConfiguredPeers = true },
+            level { $0.details?.usesLocalDiscovery = false }, level { $0.status.peers = peers },
+        ]
+        #expect(levels == [.problem, .note, .note, nil, nil])
+        #expect(try finding(.multicastBlocked, in: alone).fix?.contains("--open-firewall") == true)
     }
 
     @Test("Only a machine that has left the cluster is advised to rejoin")

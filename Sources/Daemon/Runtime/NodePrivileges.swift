@@ -30,6 +30,8 @@ package protocol NodePrivileges: Sendable {
     func makeHost(_ intent: HostIntent?, logger: Logger) throws(SystemCallError) -> any HostControl
     /// The commands that would let the interface's traffic in; `nil` if the rules cannot be read.
     func firewallRemedies(interface: String) -> [String]?
+    /// `nil` if the firewall accepts multicast DNS, or the rules cannot be read.
+    func multicastBlock(interface: String?) -> MulticastBlock?
     func resolverReport() -> ResolverReport?
 }
 
@@ -80,6 +82,10 @@ package struct OwnPrivileges: NodePrivileges {
 
     package func firewallRemedies(interface: String) -> [String]? {
         HostFirewall.read()?.remedies(for: .input(from: interface, policy: .never))
+    }
+
+    package func multicastBlock(interface: String?) -> MulticastBlock? {
+        MulticastBlock.observe(mesh: interface ?? "")
     }
 
     package func resolverReport() -> ResolverReport? { ResolverReport() }

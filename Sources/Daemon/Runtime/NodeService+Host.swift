@@ -83,6 +83,7 @@ extension HostIntent {
         ingress = IngressIntent(options, node)
         addresses = interfaceAddresses(of: node)
         routes = node.routedSubnets
+        opensMulticastDNS = options.opensFirewall && options.usesLocalDiscovery
         exit = options.exitNode.map { _ in
             var exit = ExitIntent(
                 path: node.internetPath, blocks: options.exitFallback == .block,

@@ -26,6 +26,7 @@ extension HelperClient: NodeSandbox, KernelBroker {
     func podNetworks(stateDirectory: String) -> [IPPrefix] { query(.podNetworks) ?? [] }
     func clusterAddress(stateDirectory: String) -> IPAddress? { query(.clusterAddress) }
     func firewallRemedies(interface: String) -> [String]? { query(.firewallRemedies) }
+    func multicastBlock(interface: String?) -> MulticastBlock? { query(.multicastBlock) }
     func resolverReport() -> ResolverReport? { query(.resolverReport) }
     func removeAPISocket(at path: String) { _ = try? call(.removeAPISocket) }
     func openTunDevice() throws(SystemCallError) -> Int32 { try descriptor(.openTunDevice) }

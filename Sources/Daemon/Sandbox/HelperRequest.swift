@@ -36,6 +36,7 @@ package enum HelperRequest: Codable, Sendable {
     case podNetworks
     case clusterAddress
     case firewallRemedies
+    case multicastBlock
     case resolverReport
     case isServiceRestarting
 

@@ -83,6 +83,7 @@ extension RootHelper {
         case .clusterAddress: return value(own.clusterAddress(stateDirectory: setup.statePath))
         case .firewallRemedies:
             return value(own.firewallRemedies(interface: try require(options.interfaceName)))
+        case .multicastBlock: return value(own.multicastBlock(interface: options.interfaceName))
         case .resolverReport: return value(own.resolverReport())
         case .isServiceRestarting: return value(own.isServiceRestarting)
         }

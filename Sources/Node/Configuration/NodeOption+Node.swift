@@ -180,8 +180,8 @@ extension NodeOption {
 
     package static let openFirewall = NodeOption.flag(
         "open-firewall",
-        "Configure the host firewall to accept traffic from the mesh interface while the "
-            + "node runs. (default: off)"
+        "Configure the host firewall to accept traffic from the mesh interface, and multicast "
+            + "DNS, while the node runs. (default: off)"
     ) { $0.opensFirewall = $1 }.shared
         .settable(by: .localCommand)
 

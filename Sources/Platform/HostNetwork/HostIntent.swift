@@ -26,13 +26,15 @@ package struct HostIntent: Codable, Hashable, Sendable {
     package var tunnel: TunnelIntent?
     /// Which input chains of other firewalls get a rule that accepts the interface's traffic.
     package var opensInput: OpeningPolicy = .never
+    /// Whether other firewalls get a rule that accepts multicast DNS, if they drop it.
+    package var opensMulticastDNS: Bool = false
     /// A UDP port to accept on all interfaces.
     private(set) var openPort: UInt16?
 
     /// Only a node's intent is encoded, so a decoded one has no tunnel and opens no port.
     private enum CodingKeys: String, CodingKey {
         case interface, isRunning, addresses, retiredAddresses, routes, forwarding, exit, opensInput
-        case ingress
+        case ingress, opensMulticastDNS
     }
 
     package init(interface: String) {

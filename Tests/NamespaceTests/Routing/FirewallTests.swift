@@ -63,4 +63,38 @@ struct FirewallTests {
             #expect(try await Self.rules(of: bert.host) == "")
         }
     }
+
+    @Test("doctor reports a firewall that drops multicast DNS, and --open-firewall opens it")
+    func multicastDNS() async throws {
+        try await withMesh { mesh in
+            let machines = try await mesh.lan(["anna", "bert"])
+            let (anna, bert) = (machines[0], machines[1])
+            let rules = """
+                table inet guard {
+                    chain input {
+                        type filter hook input priority 0; policy drop;
+                        ct state established,related accept
+                        iifname { "lo", "edgevpn0" } accept
+                        meta l4proto ipv6-icmp accept
+                    }
+                }
+                """
+            let file = try mesh.lab.file("rules", rules)
+            for machine in machines { try await machine.host.run(["nft", "-f", file]) }
+            let original = try await Self.rules(of: anna.host)
+
+            var process = try await anna.up()
+            let report = try await anna.ask(["doctor"]).output
+            #expect(report.contains(#/PROBLEM.*firewall.*mDNS/#), "\(report)")
+            process.send(SIGTERM)
+            try await process.end(within: waitLimit)
+
+            process = try await anna.up(["--open-firewall"])
+            _ = try await bert.up(["--open-firewall"])
+            try await anna.reaches(bert)
+            process.send(SIGTERM)
+            try await process.end(within: waitLimit)
+            #expect(try await Self.rules(of: anna.host) == original)
+        }
+    }
 }

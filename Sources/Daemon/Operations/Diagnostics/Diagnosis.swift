@@ -22,13 +22,16 @@ package struct Diagnosis: Sendable {
         /// Empty unless disk space is low.
         var previousData: [PreviousData] = []
         var exitRemedy: Remedy = Remedy()
-        var contact: MeshContact?
+        package var contact: MeshContact?
         /// The values of `--peer` and `--accept-routes`.
         package var peers: [String] = []
         package var acceptedRoutes: [String] = []
         /// The subnets whose routers the access policy does not allow.
         package var deniedRoutes: [String] = []
         package var hasInterface: Bool = true
+        var interfaceName: String?
+        package var usesLocalDiscovery: Bool = false
+        package var opensFirewall: Bool = false
         package var ingress: IngressIntent?
         var dnsUpstreams: [DNSUpstream] = []
         var httpProxyFailure: String?
@@ -62,7 +65,8 @@ package struct Diagnosis: Sendable {
 
     package var report: DoctorReport {
         let sections: [[Diagnostic]] = [
-            pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
+            multicastFindings, pathFindings, routeFindings, exitFindings, podFindings,
+            guestFindings, proxyFindings,
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
             previousDataFindings, serviceFindings, serviceAccessFindings,

@@ -15,6 +15,8 @@ package struct HostProbes: Sendable {
     /// The addresses that the system resolver returns for this node's name.
     package var ownAddresses: [String] = []
     package var hasCaptivePortal: Bool = false
+    /// Traced only while the node looks for its first peer.
+    package var multicastBlock: MulticastBlock?
     /// The command that stops the distribution's etcd service, if there is one.
     package var etcdStopCommand: String?
 
@@ -34,6 +36,10 @@ package struct HostProbes: Sendable {
             name.map { HostResolver.addresses(of: $0, port: 0) } ?? []
         }
         async let hasPortal = try? runBlocking { mayBePortal && CaptivePortal.isPresent() }
+        async let block = try? runBlocking {
+            diagnosis.awaitsLocalPeers
+                ? privileges.multicastBlock(interface: diagnosis.details?.interfaceName) : nil
+        }
         var probes = HostProbes()
         probes.service = .current
         probes.etcdStopCommand = installedEtcdStopCommand
@@ -41,6 +47,7 @@ package struct HostProbes: Sendable {
         probes.unresponsiveUpstreams = await unresponsive ?? []
         probes.ownAddresses = (await addresses ?? []).map { "\($0.ip)" }
         probes.hasCaptivePortal = await hasPortal ?? false
+        probes.multicastBlock = await block
         return probes
     }
 

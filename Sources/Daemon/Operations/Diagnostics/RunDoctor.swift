@@ -54,6 +54,9 @@ extension RunningNode {
         details.acceptedRoutes = options.acceptedNetworks.map(\.description)
         details.deniedRoutes = status.routes.filter { $0.state == .denied }.map { "\($0.network)" }
         details.hasInterface = options.interfaceName != nil
+        details.interfaceName = options.interfaceName
+        details.usesLocalDiscovery = options.usesLocalDiscovery
+        details.opensFirewall = options.opensFirewall
         details.ingress = await runtime.read { IngressIntent(options, $0) }
         details.nameConflicts = await runtime.read { $0.nameConflicts }
         details.clusterPorts = options.clusterPorts

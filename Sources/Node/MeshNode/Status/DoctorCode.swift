@@ -63,6 +63,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case hostUnreadable = "host-unreadable"
     case ipv6Disabled = "ipv6-disabled"
     case forwardingBlocked = "forwarding-blocked"
+    case multicastBlocked = "mdns-blocked"
     case hostFinding = "host-finding"
 
     case natUnknown = "nat-unknown"
@@ -195,6 +196,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             "access"
         case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
             "interface"
+        case .multicastBlocked: "firewall"
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
             .noPeers, .peersUnreachable, .udpBlocked, .peerDirect, .peerOverTCP, .peerRelayed,
             .peerUnresponsive, .segmentationOff, .httpProxyFailed, .staticPeersUnreachable,

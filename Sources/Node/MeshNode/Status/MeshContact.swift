@@ -8,6 +8,8 @@ package struct MeshContact: Sendable {
     private var knownPeers: Int
     private var onlinePeers: Int
     private var port: UInt16?
+    /// Whether an option or the token lists the address of a peer.
+    package var hasConfiguredPeers: Bool = false
     /// The configured peers, if none of them responds.
     private var unresponsive: [SocketAddress] = []
     /// The configured peers at other sites, if none of them relays.
@@ -33,6 +35,8 @@ package struct MeshContact: Sendable {
         func isRemote(_ id: NodeID) -> Bool { paths.address(of: id).map(paths.isOnLink) == false }
 
         let configured = node.reachability.configured.peers
+        // A hub whose token lists its own address waits for the others to connect.
+        hasConfiguredPeers = !configured.isEmpty
         let hubs = node.configuredPeers(at: now)
         // The peers that a token lists also use that token.
         if hubs.isEmpty, !configured.contains(where: paths.isOwn) {

@@ -115,7 +115,9 @@ extension Condition {
             case "daddr" where networks.count == values.count: .destination(networks)
             case "state": .states(Set(values.map { $0.lowercased() }))
             case "nfproto": IPFamily(rawValue: value).map { .family($0) } ?? .unknown
-            case "l4proto", "protocol": .transport(values)
+            case "l4proto", "protocol", "nexthdr": .transport(values)
+            case "dst-type" where value == "MULTICAST":
+                .destination(prefixes("224.0.0.0/4 ff00::/8"))
             case "dport" where ports.count == values.count: .port(ports)
             case "status", "mark": .never
             default: .unknown
@@ -132,7 +134,7 @@ extension FirewallRule {
             switch word {
             case "meta", "ct", "ip", "ip6", "th", "counter", "log": continue
             case "packets", "bytes", "prefix", "level": _ = rest.popFirst()
-            case "tcp", "udp": conditions.append(.transport([word]))
+            case "tcp", "udp", "icmp", "icmpv6", "igmp": conditions.append(.transport([word]))
             case "comment": comment = unquoted(rest.popFirst() ?? "")
             case "accept": verdict = .accept
             case "return": verdict = .return
@@ -142,7 +144,7 @@ extension FirewallRule {
                 verdict = .drop
                 rest = rest.drop { $0 != "comment" }
             case "iif", "iifname", "oif", "oifname", "saddr", "daddr", "state", "status", "mark",
-                "nfproto", "l4proto", "protocol", "dport":
+                "nfproto", "l4proto", "protocol", "nexthdr", "dport":
                 let isNegated = rest.first == "!="
                 if isNegated { _ = rest.popFirst() }
                 conditions.append(Condition(word, rest.popFirst() ?? "", isNegated: isNegated))
@@ -154,7 +156,7 @@ extension FirewallRule {
     private static let iptablesFields: [String: String] = [
         "-i": "iifname", "-o": "oifname", "-s": "saddr", "-d": "daddr", "-p": "protocol",
         "--dport": "dport", "--dports": "dport", "--ctstate": "state", "--state": "state",
-        "--mark": "mark",
+        "--mark": "mark", "--dst-type": "dst-type",
     ]
 
     fileprivate init(iptables words: [String], deletion: [String]) {

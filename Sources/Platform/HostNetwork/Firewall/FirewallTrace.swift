@@ -28,6 +28,16 @@ struct FirewallTrace {
         if !trace(base.name, isCertain: true) { isDropped = base.dropsByDefault }
     }
 
+    /// The zone of firewalld that the whole flow enters. Its chain is `filter_IN_ZONE` in nftables and
+    /// `IN_ZONE` in iptables, and the names of its other chains are longer.
+    var firewalldZone: String? {
+        let zones = (visited[true] ?? []).compactMap { name in
+            ["filter_IN_", "IN_"].first(where: name.hasPrefix).map { name.dropFirst($0.count) }
+        }
+        return zones.filter { !$0.hasPrefix("policy_") && !$0.hasPrefix("allow-host-ipv6") }.min()
+            .map(String.init)
+    }
+
     /// Returns whether the chain decided about the rest of the flow.
     ///
     /// - Parameter isCertain: whether the whole flow enters the chain.

@@ -1,4 +1,6 @@
 import ClusterPlan
+import DNS
+import LinuxIO
 import NetAddress
 
 /// Which chains of another program's firewall get a rule that accepts a flow.
@@ -43,6 +45,25 @@ package struct Flow: Hashable, Sendable {
         Flow(
             transport: "udp", port: port,
             opening: Opening("udp-\(port)", [.transport(["udp"]), .port([port])]), policy: .anyDrop)
+    }
+
+    /// What neighbors send to the groups of multicast DNS (RFC 6762 section 3), which no router
+    /// forwards. There is one flow for each family in which the link has an address.
+    static func multicastDNS(on link: NetworkInterface, mesh: String) -> [Flow] {
+        prefixes("224.0.0.251 ff02::fb").compactMap { group in
+            guard let subnet = link.addresses.map(\.prefix).only(group.family).first else {
+                return nil
+            }
+            let conditions: [Condition] = [
+                .destination([group]), .transport(["udp"]), .port([MulticastDNS.port]),
+            ]
+            // IPv6 neighbors send from link-local or other addresses.
+            return Flow(
+                family: group.family, input: link.name,
+                source: group.family == .ipv4 ? subnet : nil, destination: group, transport: "udp",
+                port: MulticastDNS.port,
+                opening: Opening(Opening.multicastDNSPrefix + mesh, conditions), policy: .anyDrop)
+        }
     }
 
     static func dnsQueries(from mesh: String, _ family: IPFamily) -> [Flow] {

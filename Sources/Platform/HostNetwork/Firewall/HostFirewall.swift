@@ -51,7 +51,8 @@ package struct HostFirewall: Sendable {
     /// The opening for a chain, limited to the flow's family.
     private func opening(for flow: Flow, in chain: FirewallChain) -> Opening {
         var opening = flow.opening
-        if let family = flow.family, chain.family == nil {
+        // nft does not list a family that an address implies, so the rule would not be recognized.
+        if let family = flow.family, chain.family == nil, !opening.isForMulticastDNS {
             opening.conditions.insert(.family(family), at: 0)
         }
         return opening
@@ -102,7 +103,8 @@ package struct HostFirewall: Sendable {
         where claims.contains(Journal.firewalldClaim(name))
             && !flows.contains(where: { $0.opening.name == name })
         {
-            if name == names.first, tables.keys.contains(where: isFirewalld) {
+            let isInFirewalld = name == names.first || name.hasPrefix(Opening.multicastDNSPrefix)
+            if isInFirewalld, tables.keys.contains(where: isFirewalld) {
                 changes.append(.close(Opening.firewalld("remove", name: name)))
             }
             changes.append(.release(Journal.firewalldClaim(name)))
@@ -120,6 +122,27 @@ package struct HostFirewall: Sendable {
         var seen: Set<String> = []
         return (dropping.isEmpty ? traces.filter(\.trace.isPartlyDropped) : dropping)
             .map { remedy(for: flow, in: $0.chain) }.filter { seen.insert($0).inserted }
+    }
+
+    /// An input chain that drops multicast DNS.
+    struct Drop {
+        /// `false` if an earlier rule may accept the packets.
+        let isCertain: Bool
+        let commands: [String]
+        let areCommandsPermanent: Bool
+    }
+
+    func inputDrops(ofMulticastDNS flow: Flow) -> [Drop] {
+        traces(of: flow).filter { $0.chain.hook == "input" && $0.trace.isDropped }.map {
+            chain, trace in
+            let zone = trace.firewalldZone.map { " --zone=\($0)" } ?? ""
+            return Drop(
+                isCertain: !trace.isPartlyAccepted,
+                commands: isFirewalld(chain.table)
+                    ? ["", " --permanent"].map { "firewall-cmd\($0)\(zone) --add-service=mdns" }
+                    : [remedy(for: flow, in: chain)],
+                areCommandsPermanent: isFirewalld(chain.table) || isUFW(chain.table))
+        }
     }
 
     private func remedy(for flow: Flow, in chain: FirewallChain) -> String {

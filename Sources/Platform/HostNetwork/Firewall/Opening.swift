@@ -10,12 +10,18 @@ struct Opening: Hashable, Sendable {
     }
 
     static let commentPrefix: String = "edgevpn-swift "
+    /// No interface name contains a colon.
+    static let multicastDNSPrefix: String = "mdns:"
+
+    var isForMulticastDNS: Bool { name.hasPrefix(Self.multicastDNSPrefix) }
 
     /// The names of all openings that may belong to an intent.
     static func names(for intent: HostIntent) -> [String] {
-        ["", "forwarded-", "answers-", "outbound-", "names-udp-", "names-tcp-", "pods-"].map {
-            $0 + intent.interface
-        }
+        let prefixes = [
+            "", "forwarded-", "answers-", "outbound-", "names-udp-", "names-tcp-", "pods-",
+            multicastDNSPrefix,
+        ]
+        return prefixes.map { $0 + intent.interface }
     }
 
     /// The command that inserts the rule at the top of a chain.
@@ -42,12 +48,15 @@ struct Opening: Hashable, Sendable {
     func ufw(isForwarded: Bool) -> String {
         var words = isForwarded ? ["ufw route allow"] : ["ufw allow"]
         var transport = ""
+        var destination = "any"
         for condition in conditions {
             switch condition {
             case .input(let names): words += names.map { "in on \($0)" }
             case .output(let names): words += names.map { "out on \($0)" }
             case .transport(let names): transport = names.joined()
-            case .port(let ports): words += ports.map { "to any port \($0) proto \(transport)" }
+            case .destination(let networks): destination = networks.map { "\($0)" }.joined()
+            case .port(let ports):
+                words += ports.map { "to \(destination) port \($0) proto \(transport)" }
             default: continue
             }
         }
@@ -55,8 +64,12 @@ struct Opening: Hashable, Sendable {
     }
 
     /// The arguments with which firewalld adds or removes the opening of this name, if it is for an
-    /// interface or a port. They never take an interface out of another zone.
+    /// interface, a port or multicast DNS. They never take an interface out of another zone, nor
+    /// remove a port or a service that the operator has added.
     static func firewalld(_ action: String, name: String) -> [String] {
+        if name.hasPrefix(multicastDNSPrefix) {
+            return ["firewall-cmd", "--\(action)-rich-rule=rule service name=\"mdns\" accept"]
+        }
         guard name.hasPrefix("udp-"), let port = UInt16(name.dropFirst(4)) else {
             return ["firewall-cmd", "--zone=trusted", "--\(action)-interface=\(name)"]
         }

@@ -51,6 +51,11 @@ package struct DesiredState: Sendable {
         if intent.opensInput != .never {
             flows.append(.input(from: intent.interface, policy: intent.opensInput))
         }
+        if intent.opensMulticastDNS {
+            for link in topology.multicastLinks {
+                flows += Flow.multicastDNS(on: link, mesh: intent.interface)
+            }
+        }
         if let port = intent.openPort { flows.append(.input(toUDPPort: port)) }
     }
 

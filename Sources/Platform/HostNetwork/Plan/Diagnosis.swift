@@ -29,7 +29,8 @@ extension DesiredState {
         status.isInterfaceDeleted = intent.isRunning && topology.mesh == nil
         status.hasOpenings =
             host.firewall?.hasOpenings(named: Opening.names(for: intent)) == true
-            || host.journal.claims.contains(Journal.firewalldClaim(intent.interface))
+            || !host.journal.claims.isDisjoint(
+                with: Opening.names(for: intent).map(Journal.firewalldClaim))
         let isConfined = isConfined(on: host)
         for family in IPFamily.allCases {
             if !topology.uplinks(family).isEmpty { status.internet.insert(family.option) }

@@ -54,6 +54,14 @@ struct HostTopology {
 
     var bridges: Set<String> { Set(links.filter { $0.kind == "bridge" }.map(\.name)) }
 
+    /// The external interfaces on which multicast DNS can discover peers.
+    var multicastLinks: [NetworkInterface] {
+        links.filter {
+            external.contains($0.name) && $0.isUp && $0.canMulticast && !$0.isPointToPoint
+                && !$0.addresses.isEmpty
+        }
+    }
+
     /// Rules for the forward hook, which br_netfilter also calls for traffic within a bridge.
     func acceptingBridgedFrames(on interfaces: Set<String>) -> Rules {
         bridges.intersection(interfaces).sorted().map { [.from([$0]), .to([$0]), .accept] }
