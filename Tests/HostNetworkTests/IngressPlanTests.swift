@@ -89,6 +89,61 @@ import Testing
         }
     }
 
+    @Test(
+        "A server in the mesh's range is routed outside the tunnel until the mesh uses its address",
+        arguments: [
+            ("10.1.0.53", "", "eth0"), ("fd01::53", "", "eth0"),
+            ("10.1.0.53", "10.0.0.0/8 via 192.168.7.9 dev eth1", "eth1"),
+            ("10.1.0.53", "10.1.0.0/24 via 192.168.7.9 dev eth1 proto dhcp", "eth1"),
+        ])
+    func outsideServer(address: String, route: String, link: String) throws {
+        let server = OutsideServer(try prefix(address).address, ports: [53])
+        var host = try HostState.home(routes: route)
+        let status = try host.converge(to: node { $0.outsideServers = [server] }).status
+        #expect(status.outsideServers == [server.address])
+        #expect(try interface(towards: address, on: host) == link)
+        for neighbor in ["10.1.0.54", "fd01::54"] {
+            #expect(try interface(towards: neighbor, on: host) == "evpn")
+        }
+        try host.converge(to: node())
+        #expect(try interface(towards: address, on: host) == "evpn")
+    }
+
+    @Test("Only requests to a server's ports and its replies pass the guard")
+    func outsideServerRules() throws {
+        let host = try HostState.home()
+        let intent = try node {
+            $0.outsideServers = [OutsideServer(try prefix("10.1.0.53").address, ports: [53])]
+        }
+        for (chain, match) in [
+            ("addresses", "saddr { 10.1.0.53/32 } udp sport { 53 } ct state"),
+            ("output", "daddr { 10.1.0.53/32 } udp dport { 53 } accept"),
+            ("forward", "daddr { 10.1.0.53/32 } udp dport { 53 } accept"),
+        ] {
+            let rules = host.rules(chain, "inet", for: intent)
+            #expect(rules.prefix(2).contains { $0.contains(match) }, "\(rules)")
+            #expect(Array(rules.dropFirst(2)) == host.rules(chain, "inet", for: try node()))
+        }
+    }
+
+    @Test("A server keeps its route through another VPN, and gets none if the host has none")
+    func outsideServerRoute() throws {
+        let intent = try node {
+            $0.outsideServers = [OutsideServer(try prefix("10.1.0.53").address, ports: [53])]
+        }
+        var host = try HostState.home(routes: "0.0.0.0/0 dev wg0 table 51820")
+        host.rules = [
+            KernelRule(isIPv4: true, priority: 32_765, table: 51_820, mark: 1, isInverted: true)
+        ]
+        try host.converge(to: intent)
+        #expect(host.routes.last?.destination == (try prefix("10.1.0.53")))
+        #expect(try interface(towards: "10.1.0.53", on: host) == "wg0")
+
+        host = try HostState(links: "eth0 - 192.168.1.20/24\nevpn tun", routes: "")
+        #expect(try host.converge(to: intent).status.outsideServers == [])
+        #expect(rules(intent, on: host) == rules(try node(), on: host))
+    }
+
     @Test("A container's own uplink is guarded even without an address")
     func uplinkWithoutAddress() throws {
         let host = try HostState(links: "eth1 veth\nveth0a1b2c3d veth\nevpn tun", routes: "")

@@ -78,3 +78,14 @@ func probesCandidateOutsideMesh() throws {
     let other = SocketAddress(ip: .v4(0x0A2A_0200), port: 41_641)
     #expect(targets(stage.feed(.candidates([other]))).contains(other))
 }
+
+@Test("A mesh address counts as unused only if no machine has it")
+func unusedMeshAddresses() throws {
+    let world = Simulation(options: SimulationOptions(seed: 5, machines: 2))
+    try #require(world.run(until: world.now + .seconds(60)) { $0.isFullyConnected })
+    let nodes = try [0, 1].map { try #require(world.node(of: $0)) }
+    let used: [IPAddress] = try nodes.flatMap { [try #require($0.ipv4), $0.ipv6] }
+    let unused = Set(nodes[0].machines.meshPrefixes.map(\.address))
+    let outside = IPAddress.v4(0xC000_0235)
+    #expect(nodes[0].unusedMeshAddresses(among: unused.union(used + [outside])) == unused)
+}

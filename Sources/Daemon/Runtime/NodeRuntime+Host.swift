@@ -11,7 +11,7 @@ extension NodeRuntime {
     /// Passes the options and the node's addresses and routes to the reconciler. The packet threads
     /// know them by now.
     func updateHost() {
-        host?.update { $0.update(from: options, node) }
+        host?.update { $0.update(from: options, node, dependencies) }
         if node.configuration.exitNode != nil { updateExitUpstreams() }
     }
 
@@ -28,6 +28,12 @@ extension NodeRuntime {
     func hostChanged() {
         guard let status = host?.status, stopAt == nil else { return }
         if status.isInterfaceDeleted { hasFailed = "another process deleted the interface" }
+        if status.outsideServers != outsideServers {
+            outsideServers = status.outsideServers
+            // The policy rule for their routes causes no event.
+            refreshNetwork(isNew: false)
+            retryOutsideServers()
+        }
         step(.internet(status.internet))
         step(.forwardable(status.forwardable))
         publish()

@@ -11,6 +11,9 @@ extension NodeRuntime {
     ///
     /// - Parameter unresolved: the peers without an address, as `HOST:PORT`.
     func resolved(_ addresses: [SocketAddress], unresolved: [String]) {
+        dependencies.peers = addresses
+        dependencies.proxies = socketBridge.proxyRoutes.servers
+        updateHost()
         step(.candidates(paths(to: addresses)))
         publish()
         guard unresolved != unresolvedPeers else { return }
@@ -20,6 +23,8 @@ extension NodeRuntime {
 
     /// Handles the result of resolving the DHT bootstrap nodes.
     func resolvedDHTBootstrap(_ addresses: [SocketAddress]) {
+        dependencies.dhtNodes = addresses
+        updateHost()
         step(.dhtBootstrap(paths(to: addresses)))
         publish()
     }

@@ -50,6 +50,9 @@ package actor NodeRuntime {
     package nonisolated let privileges: any NodePrivileges
     /// Whether the reconciler's last status had no problem.
     var wasHostWorking: Bool = false
+    var dependencies: HostDependencies
+    /// The dependencies that the reconciler has taken out of the tunnel.
+    var outsideServers: [IPAddress] = []
     private let executor: any HostCommandExecutor
     nonisolated let socketBridge: SocketBridge
     private let proxy: MeshProxy?
@@ -124,6 +127,7 @@ package actor NodeRuntime {
         privileges = parts.privileges
         executor = parts.executor
         socketBridge = parts.socketBridge
+        dependencies = HostDependencies(proxies: parts.socketBridge.proxyRoutes.servers)
         proxy = parts.proxy
         gatewaySockets = parts.gatewaySockets
         logger = parts.logger
@@ -251,7 +255,7 @@ package actor NodeRuntime {
 
     /// - Parameter isNew: whether links or addresses changed. A link that went down and came back
     ///   is otherwise indistinguishable.
-    private func refreshNetwork(isNew: Bool = true) {
+    func refreshNetwork(isNew: Bool = true) {
         guard
             let found = try? NetworkSnapshot(
                 Netlink(), overlay: interface?.name, podNetworks: podNetworks)
@@ -274,6 +278,7 @@ package actor NodeRuntime {
             step(.interfaces(found.networks))
             updateHost()
         }
+        if former?.networks.overlay != found.networks.overlay { retryOutsideServers() }
         setGateway(found.gateway)
         if let former, former.defaultRoutes != found.defaultRoutes {
             lookups.nat64.refresh()

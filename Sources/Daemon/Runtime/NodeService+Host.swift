@@ -29,7 +29,7 @@ extension NodeService {
         var intent = HostIntent(interface: device.name)
         intent.isRunning = true
         intent.retiredAddresses = Set(device.inheritedAddresses)
-        intent.update(from: config, node)
+        intent.update(from: config, node, HostDependencies())
         intent.forwarding?.pods = node.configuration.pods.networks
         return intent
     }
@@ -70,7 +70,9 @@ extension NodeService {
 extension HostIntent {
     /// Sets everything that follows from the options and the node's state. Pod networks and firewall
     /// openings come from observing the host, and stay.
-    mutating func update(from options: DaemonOptions, _ node: Node) {
+    mutating func update(
+        from options: DaemonOptions, _ node: Node, _ dependencies: HostDependencies
+    ) {
         var forwarding = forwarding ?? ForwardingIntent()
         forwarding.subnets = options.offeredNetworks.map {
             PrefixMapping(lan: options.mappedNetworks[$0] ?? $0, advertised: $0)
@@ -81,6 +83,7 @@ extension HostIntent {
         forwarding.managesPods = options.clusterKind.needsPodNetwork && node.podPlugin == nil
         self.forwarding = forwarding
         ingress = IngressIntent(options, node)
+        ingress?.outsideServers = dependencies.outsideServers(options, node)
         addresses = interfaceAddresses(of: node)
         routes = node.routedSubnets
         opensMulticastDNS = options.opensFirewall && options.usesLocalDiscovery

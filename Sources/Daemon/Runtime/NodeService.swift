@@ -272,6 +272,7 @@ package final class NodeService: Service {
                 group.addTask { [self] in await resolveAdvertisedEndpoints() }
                 group.addTask { [self] in await discoverNAT64() }
                 group.addTask { [self] in try await resolveDHTBootstrap() }
+                group.addTask { await runtime.watchResolvers() }
                 let failure: String? = try await withCheckedThrowingContinuation { done in
                     do throws(SystemCallError) {
                         try WorkerThread(name: "evpn-control") {

@@ -62,6 +62,8 @@ package struct IngressIntent: Codable, Hashable, Sendable {
     package var ranges: [IPPrefix]
     /// The machine's own subnets that lie within ``ranges``.
     package var overlap: RangeOverlap = RangeOverlap()
+    /// The servers whose addresses lie within ``ranges``, but are not in use in the mesh. Sorted.
+    package var outsideServers: [OutsideServer] = []
     /// The networks that the operator has exempted.
     package var trusted: [IPPrefix] = []
     /// The networks that may query the DNS server.
@@ -76,6 +78,21 @@ package struct IngressIntent: Codable, Hashable, Sendable {
     package var serviceRange: IPPrefix?
 
     package init(ranges: [IPPrefix]) { self.ranges = ranges }
+}
+
+/// A DNS server, a proxy or a peer that the machine must reach without the tunnel.
+///
+/// A DHCP server can choose the address of the first, and through it those of the others. Only
+/// connections from this machine to these ports are therefore exempt.
+package struct OutsideServer: Codable, Hashable, Sendable {
+    package var address: IPAddress
+    /// For UDP and TCP.
+    package var ports: Set<UInt16>
+
+    package init(_ address: IPAddress, ports: Set<UInt16>) {
+        self.address = address
+        self.ports = ports
+    }
 }
 
 /// What a node forwards between the mesh and other networks.

@@ -1,4 +1,5 @@
 import MeshNode
+import NetAddress
 
 /// What the reconciler observed at the end of a pass.
 package struct HostStatus: Codable, Hashable, Sendable {
@@ -11,6 +12,8 @@ package struct HostStatus: Codable, Hashable, Sendable {
     package var forwardable: InternetFamilies = []
     /// Whether another program's firewall has an opening of ours.
     package var hasOpenings: Bool = false
+    /// The addresses in the mesh's ranges that are routed outside the tunnel.
+    package var outsideServers: [IPAddress] = []
     package var isInterfaceDeleted: Bool = false
 
     package init() {}

@@ -35,6 +35,13 @@ package final class ProxyRoutes: Sendable {
         isInvalid = url != nil && proxy == nil
     }
 
+    /// The proxy's addresses. A hostname is resolved only if a configured peer needs the proxy.
+    package var servers: [SocketAddress] {
+        guard let proxy else { return [] }
+        return IPAddress(proxy.host).map { [SocketAddress(ip: $0, port: proxy.port)] }
+            ?? state.withLock { $0.proxyAddresses }
+    }
+
     /// Why the proxy is not working; `nil` if it works or is not needed.
     package var failure: String? {
         guard !isInvalid else {

@@ -15,7 +15,7 @@ package struct UpstreamFile {
     private var nextPoll = BootInstant.zero
     package private(set) var servers: [SocketAddress] = []
 
-    static let interval: Duration = .seconds(2)
+    package static let interval: Duration = .seconds(2)
 
     package init(_ paths: [String]) {
         self.paths = paths

@@ -57,6 +57,39 @@ extension MeshTests {
                 #expect(try await delivered() == [true, true])
             }
         }
+
+        @Test(
+            "A peer and a DNS server in the mesh's range stay outside the tunnel, unlike a member")
+        func serversInRange() async throws {
+            try await withMesh { mesh in
+                let lab = try await InternetLab(mesh)
+                let (anna, bert) = (
+                    try await lab.machine("anna", 1), try await lab.machine("bert", 2)
+                )
+                try await anna.host.shell("sysctl -w net.ipv4.conf.all.rp_filter=1")
+                try await lab.world.run([
+                    "nft",
+                    "table ip nat { chain in { type nat hook prerouting priority -100; "
+                        + "ip daddr 10.1.0.77 dnat to \(InternetLab.address(2)); }; }",
+                ])
+                _ = try await bert.up(["--listen", "7001", "--address", "10.1.0.2"])
+                let file = try mesh.lab.file("resolv.conf", "")
+                let mounting = [
+                    "unshare", "-m", "sh", "-c",
+                    "mount --bind \(file) /etc/resolv.conf && exec \"$@\"", "sh",
+                ]
+                let options = ["--peer", "10.1.0.77:7001", "--address", "10.1.0.1"]
+                try await anna.answers(try anna.host.start(mounting + anna.upCommand + options))
+                try await anna.reaches(bert)
+
+                try await anna.host.shell(
+                    "printf 'nameserver 10.1.0.2\\nnameserver 10.1.0.53\\n' >\(file)")
+                try await eventually("the DNS server is routed outside the tunnel") {
+                    try await anna.host.shell("ip route get 10.1.0.53").contains("dev wan1")
+                }
+                #expect(try await anna.host.shell("ip route get 10.1.0.2").contains("dev edgevpn0"))
+            }
+        }
     }
 }
 

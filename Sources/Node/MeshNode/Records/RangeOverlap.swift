@@ -24,15 +24,31 @@ extension Node {
             .compacted
         let shared = subnets + trusted.filter(ipv4Range.covers)
         guard ipv4 != nil, !shared.isEmpty else { return RangeOverlap() }
+        return RangeOverlap(
+            subnets: subnets,
+            addressesInUse: addressesInUse.filter { shared.cover(IPPrefix(host: $0)) }.sorted())
+    }
+
+    /// Returns those of `addresses` that lie in the mesh's ranges, but belong to no known machine,
+    /// guest or Service. A machine that is offline keeps its addresses.
+    package func unusedMeshAddresses(among addresses: Set<IPAddress>) -> Set<IPAddress> {
+        let ranges = machines.meshPrefixes
+        // Most resolvers list this machine, which must not cost a walk through all members.
+        let inside = addresses.filter {
+            $0 != ipv4 && $0 != ipv6 && ranges.cover(IPPrefix(host: $0))
+        }
+        return inside.isEmpty ? [] : inside.subtracting(addressesInUse)
+    }
+
+    private var addressesInUse: Set<IPAddress> {
         let directory = AccessDirectory(machines, routes, services, guests, cluster)
         var used = machines.reservedIPv4s.union(directory.guests.flatMap(\.addresses))
+        used.formUnion(directory.local.addresses + directory.peers.flatMap(\.addresses))
         used.formUnion(directory.services.map(\.prefix.address))
         // The last address of a subnet is a common choice for its gateway.
         if cluster.serviceAddress(in: ipv4Range) == nil {
             used = used.filter { $0 != Cluster.serviceAddress(in: ipv4Range) }
         }
-        return RangeOverlap(
-            subnets: subnets,
-            addressesInUse: used.filter { shared.cover(IPPrefix(host: $0)) }.sorted())
+        return used
     }
 }

@@ -18,6 +18,8 @@ package struct DesiredState: Sendable {
     var forwardingSysctls: [Sysctl] = []
     /// Traffic that other firewalls must let pass.
     var flows: [Flow] = []
+    /// The addresses in the mesh's ranges that ``routes`` take out of the tunnel.
+    var outsideServers: [IPAddress] = []
     /// Problems that no change of ours can fix.
     var findings: [HostFinding] = []
     let topology: HostTopology

@@ -27,6 +27,7 @@ extension DesiredState {
     {
         var status = HostStatus()
         status.isInterfaceDeleted = intent.isRunning && topology.mesh == nil
+        status.outsideServers = outsideServers
         status.hasOpenings =
             host.firewall?.hasOpenings(named: Opening.names(for: intent)) == true
             || !host.journal.claims.isDisjoint(

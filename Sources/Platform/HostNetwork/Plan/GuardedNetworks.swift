@@ -16,6 +16,8 @@ struct GuardedNetworks {
     /// The parts of ``ranges`` that stay with the LAN, except for the addresses in ``reserved``.
     let shared: [IPPrefix]
     let reserved: [IPPrefix]
+    /// The servers in ``ranges`` that the host could reach without the mesh, and their next hops.
+    let servers: [(server: OutsideServer, hops: [KernelRoute.Hop])]
     /// The pod networks of this machine and of the others, if their traffic uses the mesh.
     let localPods: [IPPrefix]
     let remotePods: [IPPrefix]
@@ -61,5 +63,12 @@ struct GuardedNetworks {
         let trusted = wanted.trusted.filter(ranges.cover)
         shared = wanted.overlap.subnets.filter(ranges.cover) + trusted
         reserved = wanted.overlap.addressesInUse.map { IPPrefix(host: $0) }.filter(ranges.cover)
+        servers = wanted.outsideServers.compactMap { server in
+            let address = IPPrefix(host: server.address)
+            guard ranges.cover(address), !wanted.overlap.subnets.cover(address),
+                let route = topology.route(to: address, rules: host.rules), route.kind == .unicast
+            else { return nil }
+            return (server, route.hops)
+        }
     }
 }

@@ -113,6 +113,26 @@ struct HostTopology {
             .filter { $0.kind == .unicast }
     }
 
+    /// The route that an unmarked packet would take without the mesh.
+    ///
+    /// Rules are known only by their marks, and a plain one may apply to one source address. Its
+    /// table's default route therefore does not count, unlike that of another VPN's full tunnel.
+    func route(to address: IPPrefix, rules: [KernelRule]) -> KernelRoute? {
+        let isIPv4 = address.address.isIPv4
+        let main = KernelRule(isIPv4: isIPv4, priority: .max, table: KernelRoute.mainTable)
+        let covering = routes.filter { $0.destination.covers(address) }
+        for rule in rules + [main]
+        where rule.isIPv4 == isIPv4 && (rule.mark != 0) == rule.isInverted {
+            let best = covering.filter { $0.table == rule.table }.max {
+                ($0.destination.length, $1.metric) < ($1.destination.length, $0.metric)
+            }
+            let usesDefault =
+                !rule.ignoresDefaultRoute && (rule.isInverted || rule.table == main.table)
+            if let best, best.destination.length > 0 || usesDefault { return best }
+        }
+        return nil
+    }
+
     func interfaces(of routes: [KernelRoute]) -> Set<String> {
         Set(routes.flatMap(\.hops).compactMap { names[$0.interface] })
     }

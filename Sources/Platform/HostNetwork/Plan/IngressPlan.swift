@@ -129,13 +129,32 @@ struct IngressPlan {
         let cases: [(guarded: [IPPrefix], exempt: [IPPrefix])] = [
             (networks.ranges, networks.shared), (networks.reserved, []), (pods, wanted.trusted),
         ]
-        return cases.map {
+        let drops: Rules = cases.map {
             [
                 .interface(side, links, isNegated: false),
                 .address(side, $0.guarded, isNegated: false),
                 .address(side, $0.exempt, isNegated: true), .drop,
             ]
         }
+        return acceptingServers(side, on: links) + drops
+    }
+
+    /// Accepts requests to an ``OutsideServer`` and its replies. It cannot open a connection, which
+    /// would seem to come from a member.
+    private func acceptingServers(_ side: NFRule.Side, on links: Set<String>) -> Rules {
+        let state: [NFRule.Statement] = side == .source ? [.connection(.establishedOrRelated)] : []
+        var rules: Rules = []
+        for (server, _) in networks.servers {
+            for transport in NFRule.Transport.allCases {
+                let match: [NFRule.Statement] = [
+                    .interface(side, links, isNegated: false),
+                    .address(side, [IPPrefix(host: server.address)], isNegated: false),
+                    .port(transport, side, server.ports),
+                ]
+                rules.append(match + state + [.accept])
+            }
+        }
+        return rules
     }
 
     private func exemptions(on links: Set<String>) -> Rules {

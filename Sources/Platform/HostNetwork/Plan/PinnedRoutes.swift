@@ -7,7 +7,8 @@ import NetAddress
 ///
 /// A policy rule selects a table of ours ahead of the main table. Accepted subnets are always in it.
 /// The mesh's ranges and pods are added only during a conflict, so that most hosts need no rule;
-/// ``IngressPlan`` drops their packets until then.
+/// ``IngressPlan`` drops their packets until then. The table also takes each ``OutsideServer`` out of
+/// the tunnel, where a route in the main table would look like a conflict with the mesh's range.
 struct PinnedRoutes {
     /// Each interface has its own table, because a host can be in several meshes.
     static let tables: ClosedRange<UInt32> = 0x2056_0000...0x2056_FFFF
@@ -44,8 +45,12 @@ struct PinnedRoutes {
             exceptions += outside.filter { $0.origin == .kernel && $0.destination.covers(range) }
                 .map { KernelRoute(range, hops: $0.hops) }
         }
+        let servers = networks.servers.map {
+            KernelRoute(IPPrefix(host: $0.server.address), hops: $0.hops, table: table)
+        }
+        state.outsideServers = networks.servers.map(\.server.address)
         let candidates: [KernelRoute] =
-            networks.reserved.compactMap { state.routeToInterface($0, table: table) }
+            networks.reserved.compactMap { state.routeToInterface($0, table: table) } + servers
             + exceptions.sorted { $0.metric < $1.metric }.map {
                 KernelRoute($0.destination, hops: $0.hops, kind: $0.kind, table: table)
             }
