@@ -95,7 +95,7 @@ struct HelpTests {
 
     @Test("--version prints the version and the protocol release")
     func version() throws {
-        #expect(try Program.run(["--version"]).output == "0.4.0 (protocol release 8)\n")
+        #expect(try Program.run(["--version"]).output == "0.5.0 (protocol release 8)\n")
     }
 
     @Test(
@@ -106,7 +106,7 @@ struct HelpTests {
             try #require(installed.code == 0, "\(installed.errors)")
             let page = try String(
                 contentsOfFile: "\(root)/usr/share/man/man1/edgevpn-swift.1", encoding: .utf8)
-            #expect(page.hasPrefix(#".TH EDGEVPN-SWIFT 1 "" "edgevpn-swift 0.4.0""#))
+            #expect(page.hasPrefix(#".TH EDGEVPN-SWIFT 1 "" "edgevpn-swift 0.5.0""#))
             let commands = try CommandHelp.root().paths.map {
                 "EDGEVPN-SWIFT " + $0.joined(separator: " ").uppercased()
             }

@@ -56,7 +56,7 @@ extension NodeAction {
         case .log(let level, _): level == .debug
         case .send, .sendWithTTL, .sendUnfragmented, .sendSegmented, .sendMulticast, .persist,
             .forwardingChanged, .addressesChanged, .namesChanged, .host, .maintenance, .pong,
-            .socket, .gateway, .call,
+            .socket, .gateway, .call, .resolvePeers,
             .record:
             false
         }

@@ -134,7 +134,7 @@ struct StatusOutputTests {
     @Test(
         "wait-for reports what keeps a condition from being met",
         arguments: [
-            ("peers:1", nil), ("peers:2", "1 peer is alive"), ("machine:beta", nil),
+            ("peers:1", nil), ("peers:2", "1 peer is reachable"), ("machine:beta", nil),
             ("machine:gamma", "it is a member, but does not respond"), ("cluster", "no quorum"),
             ("machine:web", "no machine with that name has been discovered"),
         ] as [(String, String?)])

@@ -99,8 +99,8 @@ package struct ConditionWait {
         switch condition {
         case .node, .ledger: return nil
         case .peers(let count):
-            let alive = status.peers.count(where: \.isReachable)
-            return alive >= count ? nil : "\(counted(alive, "peer is", "peers are")) alive"
+            let found = status.peers.count(where: \.isReachable)
+            return found >= count ? nil : "\(counted(found, "peer is", "peers are")) reachable"
         case .machine(let text):
             let name = canonicalMachineName(text, zone: status.mesh?.zone)
             func matches(_ id: String, _ names: String?...) -> Bool {

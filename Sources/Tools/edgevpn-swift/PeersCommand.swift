@@ -9,8 +9,9 @@ struct PeersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "peers", abstract: "List this node's peers and the path to each.",
         discussion: """
-            PATH is direct, relay, tcp or tls. It is idle if no path is needed at the moment, and \
-            probing if the path does not respond. RTT is the newest measurement and its age.
+            PATH is direct, relay, tcp or tls. It is idle if no path is needed at the moment, \
+            probing if the path does not respond, and failed if no packet passes through the \
+            tunnel. RTT is the newest measurement and its age.
 
             Examples:
 

@@ -107,8 +107,8 @@ struct WaitForCommand: AsyncParsableCommand {
             condition is met, or 1 on timeout. Conditions:
 
               node               the local node responds
-              peers:N            at least N peers are alive
-              machine:NAME       the machine NAME is alive
+              peers:N            at least N peers are reachable
+              machine:NAME       the machine NAME is reachable
               cluster            the datastore has responded since it started,
                                  has a quorum, and lists this machine
               ledger:BUCKET/KEY  the ledger entry exists
