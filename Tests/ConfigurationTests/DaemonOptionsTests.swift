@@ -265,6 +265,7 @@ struct DaemonOptionsTests {
             (.relay, "99999999999G"), (.initSystem, "runit"), (.tokenFile, ""),
             (.relayTLS, "some"), (.portMapping, "some"), (.birthdayPunching, "auto"),
             (.openFirewall, "some"), (.site, "a b"), (.site, "a-"),
+            (.transport, "udp"), (.advertiseEndpoint, "192.0.2.1"),
         ])
     func invalidValueReportsOptionName(_ option: NodeOption, _ value: String) {
         let found = problems(flags: [option: [value]])

@@ -80,7 +80,7 @@ struct PathMTUTests {
         #expect(world.probes.count <= 20)
     }
 
-    @Test("The search finds an MTU below the base size", arguments: [746, 747, 972, 1_200, 1_231])
+    @Test("The search finds an MTU below the base size", arguments: [820, 821, 972, 1_200, 1_231])
     func narrowPath(carries: Int) {
         var world = SimulatedPath(carries: carries)
         world.begin()
@@ -89,9 +89,9 @@ struct PathMTUTests {
         #expect(!world.isUnusable)
     }
 
-    @Test("A path on which two fragments cannot hold a packet is unusable")
+    @Test("A path that cannot carry a relayed hello is unusable")
     func unusablePath() {
-        var world = SimulatedPath(carries: 745)
+        var world = SimulatedPath(carries: 819)
         world.begin()
         world.run(for: .seconds(9))
         #expect(world.isUnusable)

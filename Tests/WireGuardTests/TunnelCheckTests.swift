@@ -9,6 +9,7 @@ private struct Silence {
     var check = TunnelCheck(silentSince: start)
     var now: BootInstant = start
     var keepsSending: Bool = false
+    var retransmits: Bool = false
     var awaitsSession: Bool = false
     var received: BootInstant?
 
@@ -18,6 +19,7 @@ private struct Silence {
         for second in 1...seconds {
             now = now + .seconds(1)
             let activity = TunnelCheck.Activity(
+                sent: keepsSending || retransmits ? now : Self.start,
                 urgentSent: keepsSending ? now : Self.start, received: received,
                 awaitsSession: awaitsSession)
             let action = check.poll(activity, grace: grace, at: now)
@@ -59,14 +61,26 @@ struct TunnelCheckTests {
         #expect(actions.filter { $0.key > 6 } == [17: .fail])
     }
 
-    @Test("A new path gets the full time, and any packet ends the check")
+    @Test("Background data leads to pings once it is sent again after 3 s")
+    func backgroundData() {
+        var silence = Silence(retransmits: true)
+        #expect(silence.run(seconds: 4) == [4: .ping(count: 1)])
+    }
+
+    @Test("A new path gets the full time")
     func pathChange() {
         var silence = Silence(keepsSending: true)
         _ = silence.run(seconds: 6)
-        silence.check.pathChanged(at: silence.now)
+        silence.check.restart(at: silence.now)
         #expect(!silence.run(seconds: 5).values.contains(.fail))
+    }
+
+    @Test("Any packet ends the wait, but does not replace a pong", arguments: [1, 2])
+    func unrelatedPacket(after seconds: Int) {
+        var silence = Silence(keepsSending: true)
+        _ = silence.run(seconds: seconds)
         silence.received = silence.now
-        #expect(silence.run(seconds: 1) == [1: .end])
+        #expect(silence.run(seconds: 1) == [1: seconds == 1 ? .end : .ping(count: 3)])
     }
 
     @Test("A failed tunnel without traffic is checked less and less often")

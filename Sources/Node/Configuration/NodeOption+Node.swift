@@ -106,7 +106,7 @@ extension NodeOption {
             + "throttles UDP, tcp uses only TCP or TLS, and tls only TLS on port 443. (default: auto)",
         takes: "auto, tcp or tls", { TransportMode(rawValue: $0) }
     ) { $0.transport = $1 }
-    .settable(by: .localCommand)
+    .settable(by: .remoteCommand)
 
     package static let dht = NodeOption(
         "dht", nil,

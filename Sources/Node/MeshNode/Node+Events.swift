@@ -186,11 +186,14 @@ extension Node {
         case .call:
             calls.receive(body, from: sender, access: machines.machineAccess(of: sender), &context)
         case .ping: membership.send(frame.response(.pong, body), to: sender, &context)
-        case .pathProbe: membership.respond(toProbe: frame, of: sender, on: path, &context)
+        case .pathProbe:
+            membership.respond(toProbe: frame, of: sender, on: path, &context)
+            guard let path else { return }
+            reachability.paths.tunnelProbed(by: sender, on: path, at: context.now.boot)
         case .pathAnswer:
             membership.receivePathAnswer(frame.requestID, from: sender, &context)
             reachability.tunnelResponded(sender, to: frame.requestID, &context)
-        case .pong: membership.receivePong(frame.requestID, &context)
+        case .pong: membership.receivePong(frame.requestID, from: sender, &context)
         }
     }
 }

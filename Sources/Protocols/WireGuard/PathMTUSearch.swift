@@ -21,6 +21,8 @@ package enum PathMTUAction: Hashable, Sendable {
 package struct PathMTUSearch: Sendable {
     /// The UDP payload of the IPv6 minimum link MTU (RFC 8200 section 5). Few paths carry less.
     package static let base = 1280 - 40 - 8
+    /// The size of a relayed hello, without which no tunnel can start.
+    package static let smallest = 820
     /// The search stops within this many bytes, where further probes would gain too little.
     static let precision = 16
     /// Consecutive losses after which a size is considered too large (MAX_PROBES, RFC 8899 section
@@ -69,10 +71,11 @@ package struct PathMTUSearch: Sendable {
         limit = full
     }
 
-    /// The smallest useful size: two fragments of it hold the largest packet.
+    /// The smallest useful size: it also lets two fragments hold the largest packet.
     package var minimum: Int {
         let packet = full - SessionHandle.overhead
-        return min((packet + 1) / 2 + Fragment.headerCount + SessionHandle.overhead, Self.base)
+        let half = (packet + 1) / 2 + Fragment.headerCount + SessionHandle.overhead
+        return min(max(half, Self.smallest), Self.base)
     }
 
     /// Starts a search on a new or changed path.

@@ -1,10 +1,12 @@
 import MeshBase
 
 /// Decides whether a tunnel that has fallen silent is dead. It exists from the first packet that got
-/// no response until anything authenticated arrives.
+/// no response.
 ///
-///     wait  -> more data is sent, or the peer's passive keepalive is overdue: ping inside the tunnel
-///     ping  -> no packet for five seconds: the tunnel has failed; wait, and ping again
+///     wait  -> any packet arrives: the end
+///           -> more data is sent, or the peer's passive keepalive is overdue: ping inside the tunnel
+///     ping  -> the owner receives a pong: the end. Other packets prove only one direction.
+///           -> no pong for five seconds: the tunnel has failed; wait, and ping again
 ///
 /// The peer's keepalive ends most checks, so an idle tunnel is never pinged. A one-way stream costs
 /// one ping every few seconds.
@@ -22,13 +24,19 @@ package struct TunnelCheck: Sendable {
 
     /// The recent use of all sessions with the peer.
     package struct Activity: Sendable {
+        /// When any data was last sent.
+        package var sent: BootInstant?
         /// When data was last sent that an application or an election waits for.
         package var urgentSent: BootInstant?
         package var received: BootInstant?
         /// Whether traffic is waiting for a handshake.
         package var awaitsSession: Bool
 
-        package init(urgentSent: BootInstant?, received: BootInstant?, awaitsSession: Bool) {
+        package init(
+            sent: BootInstant?, urgentSent: BootInstant?, received: BootInstant?,
+            awaitsSession: Bool
+        ) {
+            self.sent = sent
             self.urgentSent = urgentSent
             self.received = received
             self.awaitsSession = awaitsSession
@@ -41,6 +49,8 @@ package struct TunnelCheck: Sendable {
     private static let keepaliveWait: Duration = WireGuardSpecification.keepaliveTimeout + tick * 3
     /// Covers the fast retransmissions of an initiation.
     private static let handshakeWait: Duration = tick * 4
+    /// Background data that is still sent after this long is probably being retransmitted.
+    private static let backgroundWait: Duration = tick * 3
     private static let pingTime: Duration = tick * 5
     /// After the first, pings go in bursts. All 13 fail once in 2,000 checks on a path that loses a
     /// third of its packets in each direction.
@@ -59,15 +69,10 @@ package struct TunnelCheck: Sendable {
         pingAt = time + Self.keepaliveWait
     }
 
-    /// Gives a new path its own pings, at once if the previous path had any.
-    package mutating func pathChanged(at now: BootInstant) {
-        if failedAt != nil { pingAt = now }
+    /// Gives a new path or a first session its own pings, at once if earlier ones were sent.
+    package mutating func restart(at now: BootInstant) {
+        if failedAt != nil || pingingSince != nil { pingAt = now }
         pingingSince = nil
-    }
-
-    /// Whether the peer's last packet has broken the silence.
-    package func hasEnded(received: BootInstant?) -> Bool {
-        received.map { $0 >= silentSince } ?? false
     }
 
     /// Call this once per second.
@@ -75,11 +80,15 @@ package struct TunnelCheck: Sendable {
     /// - Parameter grace: extra time for the pings, because either node may be overloaded.
     package mutating func poll(_ activity: Activity, grace: Duration, at now: BootInstant) -> Action
     {
-        if hasEnded(received: activity.received) { return .end }
         guard let since = pingingSince else {
-            if activity.awaitsSession {
+            if activity.received ?? .zero >= silentSince {
+                guard failedAt != nil else { return .end }
+                pingAt = now
+            } else if activity.awaitsSession {
                 pingAt = min(pingAt, silentSince + Self.handshakeWait)
-            } else if let sent = activity.urgentSent, sent >= silentSince + Self.tick {
+            } else if activity.urgentSent ?? .zero >= silentSince + Self.tick
+                || activity.sent ?? .zero >= silentSince + Self.backgroundWait
+            {
                 pingAt = min(pingAt, now + Self.tick)
             }
             guard pingAt <= now else { return .wait }

@@ -48,7 +48,8 @@ struct NetworkCase: Sendable {
         _ machine: MeshMachine, _ options: [String] = [], peer: String? = hubEndpoint,
         hosts: String? = nil
     ) async throws {
-        var command = try machine.upCommand + ["--no-mdns", "--port-mapping", "off"] + options
+        var command =
+            try machine.upCommand + ["--no-mdns", "--port-mapping", "off", "--dns", "off"] + options
         if let peer { command += ["--peer", peer] }
         let environment = ProcessInfo.processInfo.environment
         if let old = environment["OLD_BINARY"],
@@ -61,6 +62,13 @@ struct NetworkCase: Sendable {
             command = ["unshare", "-m", "sh", "-c", script, "sh"] + command
         }
         try await machine.answers(try machine.host.start(command))
+    }
+
+    /// Writes or rewrites a file for ``start(_:_:peer:hosts:)``, which the node's user can read.
+    func hosts(_ text: String) throws -> String {
+        let path = try lab.file("hosts", text)
+        chmod(path, 0o644)
+        return path
     }
 
     /// Waits for the tunnel, and sends bulk TCP through it in both directions.

@@ -16,6 +16,7 @@ extension MeshTests {
             .dnsRoute: "--dns-route example=192.0.2.1", .dnsClient: "--dns-client none",
             .dnsQueryLog: "--dns-query-log",
             .dnsIntegration: "--dns-integration off", .relay: "--relay off",
+            .transport: "--transport tls", .advertiseEndpoint: "--advertise-endpoint 192.0.2.1:1",
             .birthdayPunching: "--birthday-punching off",
             .metered: "--metered", .trustedNetwork: "--trusted-network 10.1.0.0/16",
             .clusterPorts: "--cluster-ports closed",

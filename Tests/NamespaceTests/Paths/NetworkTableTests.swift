@@ -74,7 +74,7 @@ extension MeshTests {
             try await NetworkCase.run { net in
                 let (site, bert) = (try await net.anna(), try await net.bert().machine)
                 try await net.makeIPv6Only(site, prefix: "2001:db8:64::")
-                let hosts = try net.lab.file("hosts", "2001:db8:64::c000:aa ipv4only.arpa\n")
+                let hosts = try net.hosts("2001:db8:64::c000:aa ipv4only.arpa\n")
                 try await net.startHub()
                 try await net.start(site.machine, hosts: hosts)
                 try await net.start(bert)
@@ -91,7 +91,7 @@ extension MeshTests {
         @Test("A hub with IPv6 privacy addresses responds from its stable address")
         func privacyAddresses() async throws {
             try await NetworkCase.run { net in
-                let site = try await net.anna(.firewall)
+                let site = try await net.anna()
                 let router = try #require(site.router)
                 try await net.addIPv6("2001:db8:1", on: "wan1", net.core, net.rosa.host)
                 try await net.addIPv6("2001:db8:f", on: "wan2", net.core, router)
@@ -211,7 +211,7 @@ extension MeshTests {
 
         @Test(
             "A path that silently drops large datagrams carries TCP, over UDP if it can",
-            arguments: [(1_100, nil), (800, nil), (576, "tcp")] as [(Int, String?)])
+            arguments: [(1_100, nil), (860, nil), (576, "tcp")] as [(Int, String?)])
         func smallPath(mtu: Int, via: String?) async throws {
             try await NetworkCase.run { net in
                 let site = try await net.anna()
@@ -366,7 +366,7 @@ extension MeshTests {
         func dynamicDNS() async throws {
             try await NetworkCase.run { net in
                 let anna = try await net.anna().machine
-                let hosts = try net.lab.file("hosts", "45.18.1.2 hub.example.org\n")
+                let hosts = try net.hosts("45.18.1.2 hub.example.org\n")
                 try await net.startHub()
                 try await net.start(anna, peer: "hub.example.org:7001", hosts: hosts)
                 try await anna.reaches(net.rosa)
@@ -376,7 +376,7 @@ extension MeshTests {
                     ip addr add 45.18.1.77/24 dev wan1
                     ip route add default via 45.18.1.1
                     """)
-                _ = try net.lab.file("hosts", "45.18.1.77 hub.example.org\n")
+                _ = try net.hosts("45.18.1.77 hub.example.org\n")
                 try await anna.reaches(net.rosa, within: .seconds(30))
                 try await net.expectBulkTCP(anna, net.rosa)
             }

@@ -40,7 +40,7 @@ package struct OptionHistory: Codable, Hashable, Sendable {
     /// The options that decide whether machines find each other. None of them admits a host to the
     /// mesh, or redirects the machine's traffic, so falling back is safe.
     package static let connectivityOptions: [NodeOption] = [
-        .peer, .dhtBootstrap, .mdns, .relay, .metered, .birthdayPunching,
+        .peer, .dhtBootstrap, .mdns, .relay, .metered, .birthdayPunching, .transport,
     ]
 
     package init() {}
@@ -148,8 +148,9 @@ package struct OptionHistory: Codable, Hashable, Sendable {
 extension DaemonOptions {
     /// How many of the optional ways to connect are on.
     fileprivate var pathCount: Int {
-        [settings.usesLocalDiscovery, settings.relayBudget != .off, settings.guessesPorts].count {
-            $0
-        }
+        [
+            settings.usesLocalDiscovery, settings.relayBudget != .off, settings.guessesPorts,
+            settings.transport == .auto, settings.transport != .tls,
+        ].count { $0 }
     }
 }

@@ -79,7 +79,8 @@ extension Members {
         send(ControlFrame(kind: .ping, requestID: id, body: []), to: member, &context)
     }
 
-    mutating func receivePong(_ id: UInt32, _ context: inout StepContext) {
+    mutating func receivePong(_ id: UInt32, from member: NodeID, _ context: inout StepContext) {
+        if id == Self.checkPingID { tunnelChecks[member] = nil }
         guard let ping = pings.removeValue(forKey: id) else { return }
         context.act(.pong(id: id, roundTrip: context.now.boot - ping.sentAt))
     }

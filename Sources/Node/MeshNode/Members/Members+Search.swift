@@ -76,9 +76,9 @@ extension Members {
                     absence < Self.longAbsence
                     ? now : now + min(absence / 10, Self.longestSearchPause)
                 context.emit(.memberMissing(member))
-                if found.isPresent, found.endpoint != nil, found.suites != nil {
-                    requestSession(with: member, &context)
-                }
+                guard found.isPresent, found.endpoint != nil else { continue }
+                watchTunnel(to: member, silentSince: now, context)
+                if found.suites != nil { requestSession(with: member, &context) }
             }
         }
     }

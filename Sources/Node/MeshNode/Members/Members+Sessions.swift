@@ -127,6 +127,7 @@ extension Members {
             known[member]?.sessions.append(session)
         case .useSession(let key, let session):
             guard let member = nodesByKey[key] else { return }
+            if known[member]?.sending == nil { tunnelChecks[member]?.restart(at: context.now.boot) }
             known[member]?.sending = session
             while let payload = known[member]?.waiting.popFirst() {
                 sendSealed(payload, to: member, &context)
@@ -235,7 +236,7 @@ extension Members {
         guard known[member]?.endpoint != address else { return }
         known[member]?.endpoint = address
         known[member]?.segmentation.pathChanged()
-        tunnelChecks[member]?.pathChanged(at: context.now.boot)
+        tunnelChecks[member]?.restart(at: context.now.boot)
         searchPathMTU(of: member, &context)
     }
 

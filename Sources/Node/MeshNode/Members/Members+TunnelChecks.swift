@@ -5,8 +5,8 @@ import WireGuard
 /// Watches the tunnels whose packets get no response. Probes outside a tunnel cannot show that it
 /// works, because some networks drop only the datagrams that look like WireGuard.
 extension Members {
-    /// The request ID of the checks' pings. Any packet ends a check, so no response is matched.
-    private static let checkPingID: UInt32 = .max
+    /// The request ID of the checks' pings.
+    static let checkPingID: UInt32 = .max
     /// The extra time for the members of a large site, which may all be starting.
     private static let crowdGrace: Duration = .seconds(20)
 
@@ -21,9 +21,7 @@ extension Members {
 
     /// Whether a member's tunnel has failed, or has not delivered its first packet yet.
     func tunnelCondition(of member: NodeID) -> TunnelCondition {
-        guard let check = tunnelChecks[member], let found = known[member],
-            !check.hasEnded(received: found.activity?.received)
-        else { return .working }
+        guard let check = tunnelChecks[member], let found = known[member] else { return .working }
         if check.failedAt != nil { return .failed }
         return found.traffic.received == 0 ? .unproven : .working
     }
@@ -44,22 +42,26 @@ extension Members {
         guard !isLeaving, let found = known[member], found.state != .dead, found.state != .left
         else { return .end }
         let use = found.activity
+        // A hello is much larger than a probe, and no handshake starts without its response.
+        let awaitsWelcome = found.suites == nil && found.isPresent && wantsSession(with: member)
         let awaitsSession =
             use == nil
-            && (found.hasQueuedPackets || tunnels.isConnecting(found.certificate.staticKey))
+            && (found.hasQueuedPackets || awaitsWelcome
+                || tunnels.isConnecting(found.certificate.staticKey))
         // An idle session expires, but a failure counts until the tunnel works again.
         let hasFailed = tunnelChecks[member]?.failedAt != nil && found.isPresent
         guard use != nil || awaitsSession || hasFailed else { return .end }
         let hasPackets = found.hasQueuedPackets || use?.packetSent != nil
         let grace = swim.lag.grace + (isSmall || hasPackets ? .zero : Self.crowdGrace)
         let activity = TunnelCheck.Activity(
-            urgentSent: isSmall ? use?.sent : use?.packetSent, received: use?.received,
+            sent: isSmall ? use?.anySent : nil, urgentSent: isSmall ? use?.sent : use?.packetSent,
+            received: use?.received,
             awaitsSession: awaitsSession)
         return tunnelChecks[member]?.poll(activity, grace: grace, at: now) ?? .end
     }
 
     private mutating func ping(_ member: NodeID, count: Int, _ context: inout StepContext) {
-        guard let found = known[member], found.endpoint != nil else { return }
+        guard let found = known[member], found.endpoint != nil, found.suites != nil else { return }
         guard found.sending != nil else { return requestSession(with: member, &context) }
         let ping = ControlFrame(kind: .ping, requestID: Self.checkPingID, body: []).encode()
         for _ in 0..<count { sendSealed(ping, to: member, &context) }
@@ -70,10 +72,10 @@ extension Members {
         to member: NodeID, at address: SocketAddress, id: UInt32, _ context: inout StepContext
     ) {
         guard let found = known[member], found.isPresent else { return }
-        let size = found.pathMTU?.minimum ?? PathMTUSearch.base / 2
+        let size = found.pathMTU?.minimum ?? PathMTUSearch.smallest
         if let probe = pathProbe(to: member, size: size, number: id, &context) {
             context.emit(.send(probe.datagram, to: address))
-        } else if found.endpoint == address {
+        } else if found.endpoint == address, found.suites != nil {
             requestSession(with: member, &context)
         }
     }

@@ -9,7 +9,7 @@ extension Records {
     mutating func publishRecord(_ context: inout StepContext) {
         // A machine with many addresses must not run out of room for those that work from outside.
         let forwarded = forwardedEndpoints.prefix(MachineRecord.endpointLimit / 2)
-        let local = localEndpoints.prefix(MachineRecord.endpointLimit - forwarded.count)
+        let local = localEndpoints.prefix(max(MachineRecord.endpointLimit - forwarded.count, 0))
         let record = MachineRecord(
             hostname: hostname, ipv4: address.ipv4, priority: address.priority,
             endpoints: Array(local) + forwarded.filter { !local.contains($0) })

@@ -137,6 +137,7 @@ extension PathFinder {
                 address == selected || selected?.isDirect == false
             else { continue }
             if usesPreferredUplink(address) { uplinks.pathBroke(to: address) }
+            checkStreamsIfIdle(at: now)
             punching.pathBroke(to: node)
             relayClient.retryNow(for: node)
             // This node's external address may have changed, and idle paths would report that late.

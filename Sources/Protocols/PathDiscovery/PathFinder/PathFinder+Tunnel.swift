@@ -33,6 +33,13 @@ extension PathFinder {
         }
     }
 
+    /// Handles a member's probe inside the tunnel.
+    package mutating func tunnelProbed(
+        by node: NodeID, on address: SocketAddress, at now: BootInstant
+    ) {
+        peers[node]?.requestProof(of: address, at: now)
+    }
+
     /// Handles the response to a ``PathAction/probeTunnel(_:at:id:)``. Unknown IDs are ignored.
     package mutating func tunnelResponded(
         _ node: NodeID, to id: UInt32, at now: BootInstant, into actions: inout [PathAction]

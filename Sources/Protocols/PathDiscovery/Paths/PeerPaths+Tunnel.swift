@@ -126,14 +126,18 @@ extension PeerPaths {
         let interval = min(max((now - failedAt) / 4, .seconds(1)), Self.idleInterval)
         let isOver = selected?.isDirect == true && selected.map { isLive($0, at: now) } == true
         return pathsToProve.map { address in
-            guard let path = paths[address], let sentAt = path.pendingProof?.sentAt else {
-                return (address, start)
-            }
-            // A peer that has just proven the path needs this node to respond to its probes again.
-            let isInUse = path.lastReceived ?? .zero > sentAt && lastSource == address
-            let pause = isOver ? Self.relapseTime : isInUse ? min(interval, .seconds(5)) : interval
-            return (address, max(start, sentAt + pause))
+            guard let sentAt = paths[address]?.pendingProof?.sentAt else { return (address, start) }
+            return (address, max(start, sentAt + (isOver ? Self.relapseTime : interval)))
         }
+    }
+
+    /// Makes a proof due, because the peer's has arrived. The peer is about to use that path.
+    mutating func requestProof(of address: SocketAddress, at now: BootInstant) {
+        guard let sentAt = paths[address]?.pendingProof?.sentAt, now - sentAt >= .seconds(1) else {
+            return
+        }
+        paths[address]?.pendingProof?.sentAt = nil
+        check(by: now)
     }
 
     /// Handles the response to a probe inside the tunnel.

@@ -12,8 +12,8 @@ const ownConfig = new Resource("/v1/config", 10);
  * @type {[string, RegExp][]}
  */
 const groups = [["Node", /./],
-  ["Discovery and paths", /^(peer|advertise|transport|dht|mdns|relay|birthday|metered)/], ["Routing", /route|exit|network/],
-  ["DNS", /^dns/]];
+  ["Discovery and paths", /^(peer|advertise|transport|dht|mdns|relay|birthday|metered)/],
+  ["Routing", /route|exit|network/], ["DNS", /^dns/]];
 const [booleans, switches] = [["true", "false"], ["on", "off"]];
 /** @type {Record<string, string[] | undefined>} options without an entry take any text */
 const choices = {
