@@ -91,7 +91,7 @@ extension Simulation {
                 after(delay) { [source] in $0.arrived(bytes, at: receiver, from: source) }
             } else {
                 after(delay) { [source] in
-                    $0.receive(bytes, at: receiver, extraPort: port, from: source)
+                    $0.receive(bytes, at: receiver, extraPort: port, from: source.routed)
                 }
             }
         }

@@ -126,7 +126,7 @@ extension PathFinder {
         extraSockets.recordProbe(id, for: owner)
         guard let datagram = seal(PathMessage.ping(id: id).encode(), for: node, random: &random)
         else { return }
-        actions.append(.socket(.send(datagram, socket: socket, to: address, hops: hops)))
+        actions.append(.socket(.send(datagram, socket: socket, to: address.routed, hops: hops)))
     }
 
     /// Records the external address of the extra socket for `owner`, who must learn it and open its
