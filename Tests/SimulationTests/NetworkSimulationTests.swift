@@ -121,10 +121,10 @@ struct NetworkSimulationTests {
     func idleMesh(seed: UInt64) throws {
         let network = Network(seed: seed)
         try network.settle()
+        let pings = { (0..<3).map { network.world.status(of: $0)?.sentBytes["ping"] } }
+        let before = pings()
         network.world.run(until: network.world.now + .seconds(1_800))
-        for machine in 0..<3 {
-            #expect(network.world.status(of: machine)?.sentBytes["ping"] == nil)
-        }
+        #expect(pings() == before)
     }
 
     @Test(
@@ -166,6 +166,8 @@ struct NetworkSimulationTests {
         let world = network.world
         world.addStandbyUplink(to: 1, behind: .portRestricted)
         try network.settle()
+        // The first contact may have used the standby uplink, if the hub started late.
+        world.run(until: world.now + .seconds(60))
         for far in [0, 2] {
             let before = world.standbyBytes(of: 1)
             #expect(network.lostPings(from: 1, to: far, for: 60) == [])

@@ -74,6 +74,8 @@ extension MeshTests {
                 ])
                 _ = try await bert.up(["--listen", "7001", "--address", "10.1.0.2"])
                 let file = try mesh.lab.file("resolv.conf", "")
+                // The node reads it as an unprivileged user.
+                try await anna.host.run(["chmod", "644", file])
                 let mounting = [
                     "unshare", "-m", "sh", "-c",
                     "mount --bind \(file) /etc/resolv.conf && exec \"$@\"", "sh",

@@ -186,9 +186,6 @@ struct ExtraSockets {
 
     func remote(of address: SocketAddress) -> SocketAddress? { flows[address]?.remote }
 
-    /// The remote IP addresses of all flows.
-    var remoteHosts: Set<IPAddress> { Set(flows.values.map(\.remote.ip)) }
-
     /// The socket to which a virtual address belongs.
     func socket(of address: SocketAddress) -> UInt32? { flows[address]?.socket }
 

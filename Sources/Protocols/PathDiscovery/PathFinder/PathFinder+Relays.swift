@@ -134,7 +134,8 @@ extension PathFinder {
         guard configuration.capabilities & PathCapability.relays != 0, node != other,
             !address.isRelayed, unrelayedAddress(of: node) != nil,
             let otherAddress = unrelayedAddress(of: other),
-            peers[other]?.paths[otherAddress]?.hasReceived == true,
+            let path = peers[other]?.paths[otherAddress], path.hasReceived,
+            !path.isBroken || otherAddress == peers[other]?.selected,
             let channel = relayServer.open(node, other, at: now, random: &random)
         else {
             send(.relayRefused(to: other), to: node, random: &random, into: &actions)
@@ -161,7 +162,9 @@ extension PathFinder {
         guard let channel = RelayFrame.channel(of: datagram).flatMap({ relayServer.channels[$0] })
         else { return }
         for end in [channel.first, channel.second]
-        where unrelayedAddress(of: end) != source && peers[end]?.isLive(source, at: now) == true {
+        where unrelayedAddress(of: end) != source
+            && peers[end]?.paths[source]?.probeState(at: now) == .live
+        {
             peers[end]?.relaySource = source
             selectUnrelayedPath(to: end, into: &actions)
         }

@@ -122,9 +122,11 @@ extension PathFinder {
     }
 
     private func hostsReachedByUDP(at now: BootInstant) -> Set<IPAddress> {
-        let sources = extraSockets.remoteHosts.union(
+        let sources = Set(
             peers.values.flatMap { peer in
-                peer.provenAddresses.filter { peer.isUsable($0, at: now) }.map(\.ip)
+                peer.paths.filter { $0.isDirect && $1.isUsable(at: now) }.map {
+                    remote(of: $0.key).ip
+                }
             })
         return sources.union(responseSources.filter { sources.contains($1.ip) }.map(\.key.ip))
     }

@@ -248,7 +248,9 @@ struct PeerPaths {
     private var bestUnrelayedPath: SocketAddress? {
         if let relaySource, paths[relaySource]?.isBroken == false { return relaySource }
         guard selected?.isRelayed == true else { return selected }
+        // A peer that ignores probes to leave a filtered path still relays on it.
         return lastToRespond { !$0.isRelayed && !$1.isBroken }
+            ?? unrelayedPath.flatMap { $0.isVirtual || paths[$0] == nil ? nil : $0 }
     }
 
     /// Returns the matching path that has the most recent response.
