@@ -179,7 +179,7 @@ extension PathFinder {
     mutating func selectPath(
         to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
-        markDetours(of: node)
+        markDetours(of: node, at: now)
         guard let best = peers[node]?.bestPath(at: now) else {
             return selectUnrelayedPath(to: node, into: &actions)
         }

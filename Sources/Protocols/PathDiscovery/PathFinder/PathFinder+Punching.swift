@@ -72,7 +72,6 @@ extension PathFinder {
                 }
                 probe(node, at: target, hops: hops, now: now, random: &random, into: &actions)
                 for path in failoverPaths(to: target, at: now) {
-                    markFailover(to: node, at: path, now: now)
                     probe(node, at: path, hops: hops, now: now, random: &random, into: &actions)
                 }
                 guard target.ip.isIPv4, !target.ip.isInternal, extraSockets.isReady(for: node),

@@ -131,9 +131,6 @@ extension PathFinder {
         if configured.contains(target) {
             responseSources[target] = source.routed == target ? nil : source.routed
         }
-        if source.usesStandbyUplink, target.local == nil {
-            markFailover(to: node, at: source, now: now)
-        }
         let roundTrip = firstContact.finish(target, at: now)
         apply(
             welcome, of: credential, from: source, roundTrip: roundTrip, at: now, random: &random,

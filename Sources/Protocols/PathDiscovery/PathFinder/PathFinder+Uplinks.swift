@@ -10,10 +10,19 @@ extension PathFinder {
         otherTunnels = tunnels
     }
 
-    /// Brings ``Path/isDetour`` up to date for a member's paths.
-    mutating func markDetours(of node: NodeID) {
-        let changed = peers[node]?.paths.compactMap { $1.isDetour == isDetour($0) ? nil : $0 }
-        for address in changed ?? [] { peers[node]?.paths[address]?.isDetour.toggle() }
+    /// Brings ``Path/isDetour`` and ``Path/isFailover`` up to date for a member's paths.
+    mutating func markDetours(of node: NodeID, at now: BootInstant) {
+        let outdated = peers[node]?.paths.compactMap { address, path in
+            path.isDetour == isDetour(address) && path.isFailover == uplinks.isFailover(address)
+                ? nil : address
+        }
+        for address in outdated ?? [] {
+            let (isDetour, isFailover) = (isDetour(address), uplinks.isFailover(address))
+            peers[node]?.paths[address]?.isDetour = isDetour
+            peers[node]?.paths[address]?.isFailover = isFailover
+            // Its probes show when the preferred uplink works again.
+            if isFailover { peers[node]?.addPath(address.routed, at: now) }
+        }
     }
 
     func isDetour(_ address: SocketAddress) -> Bool {
@@ -27,8 +36,8 @@ extension PathFinder {
     }
 
     /// Returns the paths to try in addition to `address`, because its uplink may be down.
-    func failoverPaths(to address: SocketAddress, at now: BootInstant) -> [SocketAddress] {
-        usesPreferredUplink(address) ? uplinks.failoverPaths(to: address, at: now) : []
+    mutating func failoverPaths(to address: SocketAddress, at now: BootInstant) -> [SocketAddress] {
+        usesPreferredUplink(address) ? uplinks.failOver(address, at: now) : []
     }
 
     /// Handles a response on any path. The first after an outage starts the return from the standby
@@ -41,13 +50,5 @@ extension PathFinder {
             punching.forgetFailures(with: node)
             peers[node]?.check(by: now)
         }
-    }
-
-    /// Records that this node, and not the member, has chosen a path through a standby uplink.
-    mutating func markFailover(to node: NodeID, at address: SocketAddress, now: BootInstant) {
-        peers[node]?.addPath(address, at: now)
-        peers[node]?.paths[address]?.isFailover = true
-        // Its probes show when the preferred uplink works again.
-        peers[node]?.addPath(address.routed, at: now)
     }
 }

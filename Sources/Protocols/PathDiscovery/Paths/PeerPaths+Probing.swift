@@ -57,9 +57,10 @@ extension PeerPaths {
         let isDirect: Bool
         /// The selected path is a relay, a stream or a detour.
         let hasBetterKind: Bool
-        /// The direct path that responded last. It recovers after an outage if both NATs still have
-        /// its mappings, which avoids the long backoff of hole punching.
-        let formerDirect: SocketAddress?
+        /// The direct path that responded last, and the selected address through the preferred uplink.
+        /// They recover after an outage if the NATs still have their mappings, which avoids the long
+        /// backoff of hole punching.
+        let betterPaths: [SocketAddress]
 
         init(of peer: PeerPaths, hasExtraSocket: Bool, at now: BootInstant) {
             let path = peer.selected.flatMap { peer.paths[$0] }
@@ -68,11 +69,9 @@ extension PeerPaths {
             isLosingProbes = isActive && (path?.consecutiveLosses ?? 0) > 0
             isDirect = peer.selected?.isDirect == true && path?.state(at: now) == .live
             hasBetterKind = peer.selected?.isDirect == false || path?.isDetour == true
-            if path?.isFailover == true {
-                formerDirect = peer.selected?.routed
-            } else {
-                formerDirect = hasBetterKind ? peer.lastDirectPath(hasExtraSocket) : nil
-            }
+            let last = hasBetterKind ? peer.lastDirectPath(hasExtraSocket) : nil
+            let preferred = path?.isFailover == true ? peer.selected?.routed : nil
+            betterPaths = [last, preferred].compactMap { $0 }
         }
     }
 
@@ -121,7 +120,7 @@ extension PeerPaths {
         case .unvalidated, .stale, .broken:
             // A stream that is still open has survived the outage, or closes if it has not.
             if address.isStream, !use.isDirect { return Self.returnInterval }
-            guard let former = use.formerDirect, address == former else { return nil }
+            guard use.betterPaths.contains(address) else { return nil }
             let isRecent = now - (path.lastResponse ?? .zero) < Self.outage
             return isRecent ? Self.returnInterval : Self.lateReturnInterval
         }

@@ -118,7 +118,9 @@ struct PeerPaths {
 
     /// Removes the dozens of paths that failed hole punching leaves, which would slow every check.
     mutating func removeSilentPaths() {
-        paths = paths.filter { $1.hasReceived || $0.isVirtual || $0 == selected }
+        paths = paths.filter {
+            $1.hasReceived || $0.isVirtual || $0 == selected || $0 == selected?.routed
+        }
     }
 
     /// Adds an unvalidated path, evicting an unusable one if the table is full.

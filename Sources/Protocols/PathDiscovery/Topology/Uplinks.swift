@@ -9,20 +9,42 @@ struct Uplinks {
     /// The last response through the preferred uplink of each family, unless a path has broken since.
     private var lastResponses: [IPFamily: BootInstant] = [:]
 
+    /// The hosts that this node has contacted through a standby uplink during the last outage.
+    private var contactedHosts: Set<IPAddress> = []
+    private var recoveredAt: BootInstant = .zero
+
+    /// Every peer has left the standby uplink by then.
+    private static let returnTime: Duration = .seconds(600)
+    /// Several addresses of each peer in a large mesh.
+    private static let hostLimit: Int = 1_024
+
     /// Records a response through the preferred uplink.
     ///
-    /// - Returns: whether the uplink was considered down while a standby uplink was available.
+    /// - Returns: whether the uplink was considered down.
     mutating func recordResponse(from address: SocketAddress, at now: BootInstant) -> Bool {
-        defer { lastResponses[IPFamily(address.ip)] = now }
-        return !failoverPaths(to: address, at: now).isEmpty
+        let wasDown = isDown(towards: address, at: now)
+        lastResponses[IPFamily(address.ip)] = now
+        if wasDown { recoveredAt = now }
+        if now - recoveredAt >= Self.returnTime { contactedHosts = [] }
+        return wasDown
     }
 
     mutating func pathBroke(to address: SocketAddress) { lastResponses[IPFamily(address.ip)] = nil }
 
+    private func isDown(towards address: SocketAddress, at now: BootInstant) -> Bool {
+        lastResponses[IPFamily(address.ip)].map { now - $0 >= Path.validity } ?? true
+    }
+
     /// Returns the paths to try in addition to `address`; none while the preferred uplink works.
-    func failoverPaths(to address: SocketAddress, at now: BootInstant) -> [SocketAddress] {
-        if let last = lastResponses[IPFamily(address.ip)], now - last < Path.validity { return [] }
+    mutating func failOver(_ address: SocketAddress, at now: BootInstant) -> [SocketAddress] {
+        guard isDown(towards: address, at: now) else { return [] }
+        if contactedHosts.count < Self.hostLimit { contactedHosts.insert(address.ip) }
         return standbys.filter { $0.ip.isIPv4 == address.ip.isIPv4 }.map(address.via)
+    }
+
+    /// Whether this node, and not the peer, has chosen a path through a standby uplink.
+    func isFailover(_ path: SocketAddress) -> Bool {
+        path.usesStandbyUplink && contactedHosts.contains(path.ip)
     }
 }
 
