@@ -266,6 +266,7 @@ struct DaemonOptionsTests {
             (.relayTLS, "some"), (.portMapping, "some"), (.birthdayPunching, "auto"),
             (.openFirewall, "some"), (.site, "a b"), (.site, "a-"),
             (.transport, "udp"), (.advertiseEndpoint, "192.0.2.1"),
+            (.advertiseEndpoint, "0.0.0.0:5555"),
         ])
     func invalidValueReportsOptionName(_ option: NodeOption, _ value: String) {
         let found = problems(flags: [option: [value]])

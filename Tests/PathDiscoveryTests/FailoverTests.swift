@@ -94,3 +94,25 @@ struct FailoverTests {
         #expect(network.hasSelectedRelay == hasQueuedPackets)
     }
 }
+
+/// The test network's members lack the capability to read a report, like release 0.4.0.
+@Test("An earlier release leaves a filtered path because its probes are ignored, and returns")
+func earlierReleaseLeavesFilteredPath() throws {
+    var network = TestNetwork(onOneLink: false)
+    for near in [0, 1] {
+        for far in [1 - near, 2] { network.keepAlive(far, by: near, for: .seconds(9_000)) }
+    }
+    network.run(.seconds(30))
+    network.finders[0].tunnelFailed(to: network.node(1), at: network.now)
+    network.run(.seconds(40))
+    let paths = { (network: TestNetwork) in
+        [0, 1].map { network.finders[$0].address(of: network.node(1 - $0))?.isRelayed }
+    }
+    #expect(paths(network) == [true, true])
+
+    var actions: [PathAction] = []
+    let proof = try #require(network.lastTunnelProbe)
+    network.finders[0].tunnelResponded(network.node(1), to: proof, at: network.now, into: &actions)
+    network.run(.seconds(10))
+    #expect(paths(network) == [false, false])
+}

@@ -114,6 +114,7 @@ func coding() throws {
     let node = NodeID(Bytes32(word0: 1, word1: 2, word2: 3, word3: 4))
     let messages: [PathMessage] = [
         .ping(id: 7), .pong(id: 7, observed: world), .pong(id: 8, observed: sixth),
+        .pong(id: 9, observed: world, isFiltered: true),
         .punchRequest(
             .init(isAnswer: true, hasOpened: true, portStep: -3, candidates: [home, world, sixth])),
         .punchRequest(.init(isAnswer: false, hasOpened: false, portStep: 0, candidates: [])),

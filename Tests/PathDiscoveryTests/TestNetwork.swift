@@ -41,6 +41,9 @@ struct TestNetwork {
     /// The destinations of all TCP connection attempts.
     private(set) var connections: [SocketAddress] = []
 
+    /// The ID of the last probe that a member has requested inside a tunnel.
+    private(set) var lastTunnelProbe: UInt32?
+
     init(_ count: UInt32 = 3, onOneLink: Bool = true, hasSecondNetwork: Bool = false) {
         addresses = (1...count).map {
             SocketAddress(ip: .v4(0x2D12_0001 + ($0 << (onOneLink ? 0 : 8))), port: 700)
@@ -122,6 +125,7 @@ struct TestNetwork {
     private mutating func execute(_ actions: [PathAction], of sender: Int) {
         for action in actions {
             if case .selected(_, let address) = action { selections.append((sender, address)) }
+            if case .probeTunnel(_, _, let id) = action { lastTunnelProbe = id }
             if case .socket(.connect(let address, _)) = action { connections.append(address) }
             guard case .send(let datagram, let target) = action,
                 let (bytes, hop) = finders[sender].route(datagram, to: target),

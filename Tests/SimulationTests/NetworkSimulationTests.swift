@@ -91,6 +91,27 @@ struct NetworkSimulationTests {
         }
     }
 
+    @Test("Traffic continues on a network that drops only handshakes", arguments: [0, 2], seeds)
+    func filteredHandshakes(far: Int, seed: UInt64) throws {
+        let network = Network(seed: seed)
+        try network.settle()
+        network.world.setFilter(RouterFilter(types: [1, 2, 5, 6]), of: 1)
+        let lost = network.lostPings(from: 1, to: far, for: 900)
+        #expect(lost.count <= 3, "lost \(lost): \(network.world.traceTail())")
+    }
+
+    @Test("Without TCP, machines relay for each other on their filtered paths", arguments: seeds)
+    func relaysOnFilteredPaths(seed: UInt64) throws {
+        let network = Network(seed: seed, hasTCP: false)
+        try network.settle()
+        network.world.setFilter(RouterFilter(types: RouterFilter.wireGuardTypes), of: 1)
+        for far in [2, 0] {
+            let lost = network.lostPings(from: 1, to: far, for: 300)
+            #expect(
+                lost.allSatisfy { $0 < 15 }, "to \(far) lost \(lost): \(network.world.traceTail())")
+        }
+    }
+
     @Test("A tunnel without any working path is reported until packets pass", arguments: seeds)
     func deadTunnel(seed: UInt64) throws {
         let network = Network(seed: seed, hasTCP: false)

@@ -30,12 +30,24 @@ extension NodeRuntime {
     }
 
     /// Handles the result of resolving this node's advertised endpoints.
-    func resolvedAdvertised(_ addresses: [SocketAddress]) {
+    func resolvedAdvertised(_ addresses: [SocketAddress], unresolved: [String]) {
         step(.advertised(addresses))
         publish()
+        guard unresolved != unresolvedEndpoints else { return }
+        unresolvedEndpoints = unresolved
+        for warning in endpointWarnings { logger.warning("\(warning.text)") }
     }
 
     package nonisolated var httpProxyFailure: String? { socketBridge.proxyRoutes.failure }
+
+    var endpointWarnings: [Diagnostic] {
+        unresolvedEndpoints.map {
+            Diagnostic(
+                .endpointUnresolved, .problem,
+                "cannot resolve the advertised endpoint \($0): DNS returned no address",
+                fix: "correct the hostname with `edgevpn-swift set --advertise-endpoint HOST:PORT`")
+        }
+    }
 
     var peerWarnings: [Diagnostic] {
         unresolvedPeers.map { peer in

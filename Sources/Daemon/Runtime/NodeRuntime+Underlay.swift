@@ -10,6 +10,8 @@ struct UnderlayState {
     /// The mark that the sockets have; `nil` while it is that of the startup options.
     var firewallMark: UInt32?
     var discoveredPrefix: NAT64Prefix?
+    /// Whether a configured peer has ever failed to respond. An IPv4 default route may lead nowhere.
+    var hasMissedPeer: Bool = false
 }
 
 /// Keeps the sockets' view of the routes, the uplinks and NAT64 current.
@@ -17,7 +19,8 @@ extension NodeRuntime {
     func updateUnderlay() {
         let families = Set(network?.defaultRoutes.map(\.isIPv4) ?? [])
         let isIPv6Only = families == [false]
-        if lookups.needsNAT64.exchange(isIPv6Only, ordering: .relaxed) != isIPv6Only {
+        let mayNeedNAT64 = isIPv6Only || families.contains(false) && underlay.hasMissedPeer
+        if lookups.needsNAT64.exchange(mayNeedNAT64, ordering: .relaxed) != mayNeedNAT64 {
             lookups.nat64.refresh()
         }
         // A resolver without DNS64 reveals no prefix, but most gateways use the well-known one.
@@ -26,6 +29,14 @@ extension NodeRuntime {
             to: Underlay(standbyUplinks: network?.networks.standbyUplinks ?? [], nat64: prefix),
             firewallMark: underlay.firewallMark ?? options.firewallMark)
         forwardingIsDirty = true
+    }
+
+    /// Looks for other addresses of the configured peers, because one does not respond.
+    func resolvePeersEarly() {
+        lookups.peers.refreshHostnames()
+        guard !underlay.hasMissedPeer else { return }
+        underlay.hasMissedPeer = true
+        updateUnderlay()
     }
 
     /// Handles the result of resolving ``NAT64Prefix/discoveryName``.
@@ -41,8 +52,17 @@ extension NodeRuntime {
         publish()
     }
 
-    /// Replaces each address that DNS64 has synthesized with the IPv4 address, as the sockets do.
+    /// Returns the paths to configured hosts. Without an IPv4 route, the sockets translate an IPv4
+    /// address themselves. With one, its NAT64 form is a second address.
     func paths(to addresses: [SocketAddress]) -> [SocketAddress] {
-        addresses.map { socketBridge.underlay.path(from: $0) }
+        let translated = addresses.filter { !$0.ip.isInternal && !$0.ip.isPlaceholder }.compactMap {
+            address in
+            underlay.discoveredPrefix?.embed(address.ip).map {
+                SocketAddress(ip: $0, port: address.port)
+            }
+        }
+        var seen: Set<SocketAddress> = []
+        return (addresses + translated).map { socketBridge.underlay.path(from: $0) }
+            .filter { seen.insert($0).inserted }
     }
 }

@@ -95,6 +95,8 @@ package actor NodeRuntime {
     var nextClusterCheck: BootInstant = .zero
     /// Configured peers whose hostnames do not resolve, as `HOST:PORT`.
     var unresolvedPeers: [String] = []
+    /// The same for this node's advertised endpoints.
+    var unresolvedEndpoints: [String] = []
     /// Whether a failed write has been logged and has not recovered yet.
     var hasLoggedDiskFull = false
     /// Whether the writer will report when the admin log is saved.
@@ -310,7 +312,7 @@ package actor NodeRuntime {
             case .gateway(let action):
                 executeGatewayAction(action)
             case .resolvePeers:
-                lookups.peers.refreshHostnames()
+                resolvePeersEarly()
             case .sendMulticast(let bytes, let target):
                 multicast?.send(bytes, to: target)
             case .persist(.ledgerEntry(let bytes)):

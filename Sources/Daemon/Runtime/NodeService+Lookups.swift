@@ -24,12 +24,12 @@ extension NodeService {
             targets: { config.advertisedEndpoints }, lookUp: lookUp
         ) {
             addresses, unresolved in
-            await runtime.resolvedAdvertised(addresses)
+            await runtime.resolvedAdvertised(addresses, unresolved: unresolved.map(\.description))
             return .seconds(unresolved.isEmpty ? 60 : 10)
         }
     }
 
-    /// Finds the NAT64 prefix while the machine has no route to the IPv4 Internet (RFC 7050).
+    /// Finds the NAT64 prefix while the machine may need it (RFC 7050).
     func discoverNAT64() async {
         let lookups = runtime.lookups
         let name = HostAndPort(host: NAT64Prefix.discoveryName, port: 1)

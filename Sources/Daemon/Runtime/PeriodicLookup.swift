@@ -77,6 +77,6 @@ final class Lookups: Sendable {
     let dht: PeriodicLookup = PeriodicLookup()
     let advertised: PeriodicLookup = PeriodicLookup()
     let nat64: PeriodicLookup = PeriodicLookup()
-    /// Whether the machine has a default route only for IPv6.
+    /// Whether the machine has an IPv6 default route, and IPv4 may not work.
     let needsNAT64: Atomic<Bool> = Atomic(false)
 }

@@ -118,6 +118,13 @@ func hostAndPort(_ text: String) -> HostAndPort? {
     return HostAndPort(host: name, port: port)
 }
 
+/// Parses `HOST:PORT`, unless the host is an address that no other machine could send to.
+func reachableEndpoint(_ text: String) -> HostAndPort? {
+    guard let endpoint = hostAndPort(text) else { return nil }
+    guard let ip = IPAddress(endpoint.host) else { return endpoint }
+    return ip.isUnspecified || ip.isLoopback || ip.isMulticast ? nil : endpoint
+}
+
 /// Parses a mesh IPv4 address with an optional prefix length for the address range.
 func overlayAddress(_ text: String) -> (address: IPAddress, length: Int?)? {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false)

@@ -183,8 +183,10 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
-    /// Whether an initiation to the peer is waiting for its response.
-    package func isConnecting(_ key: StaticPublicKey) -> Bool { peers[key]?.attempt != nil }
+    /// Since when initiations to the peer have got no response; `nil` if none is waiting.
+    package func connectingSince(_ key: StaticPublicKey) -> BootInstant? {
+        peers[key]?.attempt?.startedAt
+    }
 
     /// Returns the peer that owns `localIndex`.
     package func peer(ofIndex localIndex: UInt32) -> StaticPublicKey? { indices[localIndex] }

@@ -341,6 +341,21 @@ extension MeshTests {
             }
         }
 
+        @Test("NAT64 reaches the hub beside an IPv4 default route that leads nowhere")
+        func nat64WithDeadIPv4() async throws {
+            try await NetworkCase.run { net in
+                let site = try await net.anna()
+                try await net.makeIPv6Only(site, prefix: "2001:db8:64::")
+                try await site.machine.host.shell(
+                    "ip addr add 192.168.2.2/24 dev lan2; ip route add default via 192.168.2.1")
+                try await net.filter(site.router, "ip saddr 192.168.2.2 drop")
+                let hosts = try net.hosts("2001:db8:64::c000:aa ipv4only.arpa\n")
+                try await net.startHub()
+                try await net.start(site.machine, hosts: hosts)
+                try await net.expectBulkTCP(site.machine, net.rosa)
+            }
+        }
+
         @Test("A machine with a CLAT reaches an IPv4 hub")
         func clat() async throws {
             try await NetworkCase.run { net in

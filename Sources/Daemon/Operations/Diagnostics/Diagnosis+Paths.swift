@@ -10,7 +10,7 @@ extension Diagnosis {
         var findings = [nat()]
         if let gateway = gateway() { findings.append(gateway) }
         let alive = status.peers.filter { $0.state == .alive }
-        findings += contactFindings(alive) + udpFindings(alive) + tunnelFindings(alive)
+        findings += udpFindings(alive) + contactFindings(alive) + tunnelFindings(alive)
         if let failure = details?.httpProxyFailure {
             findings.append(
                 Diagnostic(
@@ -97,12 +97,21 @@ extension Diagnosis {
         let streams = alive.filter { $0.via != nil }
         let direct = alive.filter { $0.path == .direct && $0.via == nil && $0.pathState != .idle }
         if let transport = details?.transport, transport != .auto {
+            let peerFix =
+                transport == .tls
+                ? "run `edgevpn-swift set --relay-tls on` on a public peer and restart it"
+                : "allow TCP to the port of a public peer that relays"
+            let undo = Remedy.Action.manual("run `edgevpn-swift set --transport auto`")
             return [
                 Diagnostic(
                     .udpDisabled, .note,
-                    "UDP to peers outside the LAN is turned off (transport: \(transport.rawValue))",
-                    fix: "to use direct connections again, run `edgevpn-swift set --transport auto`"
-                )
+                    "UDP to peers outside the LAN is turned off (transport: \(transport.rawValue))"
+                        + (streams.isEmpty
+                            ? ", and no peer is connected over \(transport.rawValue.uppercased())"
+                            : ""),
+                    remedy: streams.isEmpty
+                        ? Remedy(.manual(peerFix)).or(undo, "if UDP works on this network")
+                        : Remedy(undo, "if UDP works well again"))
             ]
         }
         guard direct.isEmpty, streams.contains(where: { $0.udpFiltered != true }) else { return [] }

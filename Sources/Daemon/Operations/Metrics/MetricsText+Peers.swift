@@ -19,8 +19,8 @@ extension MetricsText {
             begin("edgevpn_peer_\(name)", kind, help)
             for peer in peers { add(value(peer), ["peer": peer.displayName]) }
         }
-        family("up", .gauge, "1 if the peer is alive or suspect, and its tunnel has not failed.") {
-            $0.isOnline && $0.tunnelFailed != true ? 1 : 0
+        family("up", .gauge, "1 if the peer is alive or suspect, and its path is idle or works.") {
+            $0.isOnline && $0.pathState != .probing ? 1 : 0
         }
         family("last_seen_age_seconds", .gauge, "Time since a packet arrived from the peer.") {
             $0.lastSeenSeconds

@@ -46,6 +46,8 @@ package struct Member: Sendable {
     var hasQueuedPackets = false
     /// When a long-absent neighbor is next searched for.
     var nextSearch = BootInstant.zero
+    /// When a rekey was last reported for getting no response.
+    var rekeyFailedAt: BootInstant = .zero
     /// Whether ``pathMTU`` has searched the current path.
     var isPathMeasured = false
     /// The time of the latest sent data that a poll has noticed.

@@ -90,6 +90,7 @@ extension Members {
         for member in connected.sorted() {
             guard let activity = known[member]?.activity else { continue }
             scheduleTrafficPoll(at: context.now.boot)
+            checkRekey(with: member, &context)
             if let sent = activity.anySent, sent > activity.received ?? .zero {
                 watchTunnel(to: member, silentSince: sent, context)
             }

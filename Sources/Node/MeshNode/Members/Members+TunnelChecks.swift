@@ -10,6 +10,9 @@ extension Members {
     /// The extra time for the members of a large site, which may all be starting.
     private static let crowdGrace: Duration = .seconds(20)
 
+    /// Six initiations, and half of the time for which the old session still works.
+    private static let rekeyTime: Duration = .seconds(30)
+
     /// Starts a check, unless one is running.
     mutating func watchTunnel(
         to member: NodeID, silentSince time: BootInstant, _ context: StepContext
@@ -17,6 +20,16 @@ extension Members {
         guard tunnelChecks[member] == nil else { return }
         tunnelChecks[member] = TunnelCheck(silentSince: time)
         scheduleTrafficPoll(at: context.now.boot)
+    }
+
+    /// Leaves a path that drops only handshakes, before the session expires and the traffic stops.
+    mutating func checkRekey(with member: NodeID, _ context: inout StepContext) {
+        guard let found = known[member], found.state == .alive,
+            let since = tunnels.connectingSince(found.certificate.staticKey),
+            context.now.boot - max(since, found.rekeyFailedAt) >= Self.rekeyTime + swim.lag.grace
+        else { return }
+        known[member]?.rekeyFailedAt = context.now.boot
+        context.emit(.tunnelFailed(member))
     }
 
     /// Whether a member's tunnel has failed, or has not delivered its first packet yet.
@@ -47,7 +60,7 @@ extension Members {
         let awaitsSession =
             use == nil
             && (found.hasQueuedPackets || awaitsWelcome
-                || tunnels.isConnecting(found.certificate.staticKey))
+                || tunnels.connectingSince(found.certificate.staticKey) != nil)
         // An idle session expires, but a failure counts until the tunnel works again.
         let hasFailed = tunnelChecks[member]?.failedAt != nil && found.isPresent
         guard use != nil || awaitsSession || hasFailed else { return .end }
@@ -72,6 +85,9 @@ extension Members {
         to member: NodeID, at address: SocketAddress, id: UInt32, _ context: inout StepContext
     ) {
         guard let found = known[member], found.isPresent else { return }
+        // A path that drops only handshakes would pass, before the rekey has taken another.
+        let rekeyStart = tunnels.connectingSince(found.certificate.staticKey)
+        if let rekeyStart, rekeyStart < found.rekeyFailedAt { return }
         let size = found.pathMTU?.minimum ?? PathMTUSearch.smallest
         if let probe = pathProbe(to: member, size: size, number: id, &context) {
             context.emit(.send(probe.datagram, to: address))

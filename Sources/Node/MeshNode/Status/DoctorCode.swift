@@ -23,6 +23,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case notJoined = "not-joined"
     case differentMesh = "different-mesh"
     case peerUnresolved = "peer-unresolved"
+    case endpointUnresolved = "endpoint-unresolved"
     case stateNotSaved = "state-not-saved"
     case ledgerQuarantine = "ledger-quarantine"
     case reloadFailed = "reload-failed"
@@ -183,7 +184,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
             .configIgnored, .addressIgnored, .nodeWarning, .notJoined, .optionFallback,
-            .optionAuthorRevoked, .policySettingIgnored, .capacityLow:
+            .optionAuthorRevoked, .policySettingIgnored, .capacityLow, .endpointUnresolved:
             "node"
         case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
             .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,

@@ -229,8 +229,10 @@ extension PathFinder {
         _ id: UInt64, to node: NodeID, at address: SocketAddress, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
+        let isFiltered = peers[node]?.reportsFilter(on: address) == true
         send(
-            .pong(id: id, observed: address), to: node, at: address, random: &random,
+            .pong(id: id, observed: address, isFiltered: isFiltered), to: node, at: address,
+            random: &random,
             into: &actions)
     }
 
@@ -248,7 +250,7 @@ extension PathFinder {
     private func isFreshResponse(
         _ message: PathMessage?, of node: NodeID, at source: SocketAddress, now: BootInstant
     ) -> Bool {
-        guard case .pong(let id, _)? = message else { return false }
+        guard case .pong(let id, _, _)? = message else { return false }
         return messages.isChallenge(id, of: node)
             || peers[node]?.paths[source]?.awaits(id, at: now) == true
     }
@@ -262,9 +264,10 @@ extension PathFinder {
             guard responds(to: node, at: source, now: now) else { return }
             sendPong(id, to: node, at: source, random: &random, into: &actions)
             handleKeepalive(of: node, at: source, now: now, random: &random, into: &actions)
-        case .pong(let id, let observed):
+        case .pong(let id, let observed, let isFiltered):
             handlePong(
-                id, observed, of: node, from: source, at: now, random: &random, into: &actions)
+                id, observed, isFiltered: isFiltered, of: node, from: source, at: now,
+                random: &random, into: &actions)
         case .punchRequest(let request):
             handle(request, of: node, from: source, at: now, random: &random, into: &actions)
         case .openRelay(let other):
@@ -283,11 +286,13 @@ extension PathFinder {
 
     /// Dispatches a pong to the component that sent the ping with this ID.
     private mutating func handlePong(
-        _ id: UInt64, _ observed: SocketAddress, of node: NodeID, from source: SocketAddress,
+        _ id: UInt64, _ observed: SocketAddress, isFiltered: Bool, of node: NodeID,
+        from source: SocketAddress,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         if peers[node]?.paths[source]?.recordResponse(to: id, at: now) == true {
-            confirmTunnelFailure(to: node, on: source, at: now, into: &actions)
+            confirmTunnelFailure(
+                to: node, on: source, isReported: isFiltered, at: now, into: &actions)
         } else if source.isExtraSocket, let owner = extraSockets.recordResponse(to: id) {
             if owner == node {
                 validatePath(to: node, at: source, now: now, into: &actions)

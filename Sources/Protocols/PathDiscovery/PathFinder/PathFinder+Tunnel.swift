@@ -10,10 +10,13 @@ extension PathFinder {
     }
 
     /// Handles the response to a probe, which shows whether the path or only the tunnel has failed.
+    ///
+    /// - Parameter isReported: whether the member has found the path filtered.
     mutating func confirmTunnelFailure(
-        to node: NodeID, on address: SocketAddress, at now: BootInstant,
+        to node: NodeID, on address: SocketAddress, isReported: Bool, at now: BootInstant,
         into actions: inout [PathAction]
     ) {
+        if isReported { peers[node]?.handleFilterReport(on: address, at: now) }
         guard peers[node]?.confirmTunnelFailure(on: address, at: now) == true else { return }
         actions.append(.pathFiltered(node, address))
         relayClient.retryNow(for: node)
@@ -52,6 +55,9 @@ extension PathFinder {
     /// Whether to respond to a member's probe or hello from `source`.
     func responds(to node: NodeID, at source: SocketAddress, now: BootInstant) -> Bool {
         // A response would make another peer's temporary socket look like a path to this node.
-        extraSockets.accepts(node, from: source) && peers[node]?.declines(source, at: now) != true
+        guard extraSockets.accepts(node, from: source) else { return false }
+        guard let peer = peers[node], peer.declines(source, at: now) else { return true }
+        // The member would stop relaying on a path that it considers broken.
+        return peer.unrelayedPath == source && selectedRelays.contains(node)
     }
 }

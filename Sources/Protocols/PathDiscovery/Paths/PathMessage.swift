@@ -13,12 +13,13 @@ import NetAddress
 ///     0x84  relay opened   32 node ID of the peer, 4 channel
 ///     0x85  relay refused  32 node ID of the peer
 ///     0x86  port guessing  1 step (0 offer, 1 accept, 2 ready), 7 address of the sender
+///     0x87  pong           the same as 0x81, on a path that the sender has found filtered
 ///
 /// A pong is at most 18 bytes larger than its ping, and goes only to a member that proved its key
 /// with a message that was not a replay.
 package enum PathMessage: Hashable {
     case ping(id: UInt64)
-    case pong(id: UInt64, observed: SocketAddress)
+    case pong(id: UInt64, observed: SocketAddress, isFiltered: Bool = false)
     case punchRequest(PunchRequest)
     case openRelay(to: NodeID)
     case relayOpened(to: NodeID, channel: UInt32)
@@ -27,7 +28,7 @@ package enum PathMessage: Hashable {
 
     private enum Kind: UInt8 {
         case ping = 0x80
-        case pong, punchRequest, openRelay, relayOpened, relayRefused, portGuessing
+        case pong, punchRequest, openRelay, relayOpened, relayRefused, portGuessing, filteredPong
     }
 
     /// The handshake steps of ``PortGuessing``.
@@ -66,7 +67,7 @@ package enum PathMessage: Hashable {
     static func name(of body: [UInt8]) -> String {
         switch body.first.flatMap(Kind.init) {
         case .ping: "path probe"
-        case .pong: "path answer"
+        case .pong, .filteredPong: "path answer"
         case .punchRequest: "call"
         case .openRelay, .relayOpened, .relayRefused: "relay request"
         case .portGuessing: "birthday"
@@ -80,8 +81,8 @@ package enum PathMessage: Hashable {
         case .ping(let id):
             writer.write(Kind.ping.rawValue)
             writer.write(id)
-        case .pong(let id, let observed):
-            writer.write(Kind.pong.rawValue)
+        case .pong(let id, let observed, let isFiltered):
+            writer.write((isFiltered ? Kind.filteredPong : .pong).rawValue)
             writer.write(id)
             observed.encode(into: &writer)
         case .punchRequest(let request):
@@ -111,12 +112,14 @@ package enum PathMessage: Hashable {
     /// Ignores flags and fields added by later releases.
     package init(decoding body: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(body)
-        switch Kind(rawValue: try reader.readByte()) {
+        let kind = Kind(rawValue: try reader.readByte())
+        switch kind {
         case .ping:
             self = .ping(id: try reader.readUInt64())
-        case .pong:
+        case .pong, .filteredPong:
             self = .pong(
-                id: try reader.readUInt64(), observed: try SocketAddress(from: &reader))
+                id: try reader.readUInt64(), observed: try SocketAddress(from: &reader),
+                isFiltered: kind == .filteredPong)
         case .punchRequest:
             let flags = try reader.readByte()
             let step = Int8(bitPattern: try reader.readByte())

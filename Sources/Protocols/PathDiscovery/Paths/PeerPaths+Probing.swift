@@ -114,7 +114,8 @@ extension PeerPaths {
             return path.recheckInterval(at: now)
         case .filtered:
             // The peer may still serve as a relay on it.
-            return address == selected ? Self.idleInterval : nil
+            guard address == selected || address == unrelayedPath else { return nil }
+            return path.probeState(at: now) == .doubtful ? path.retryInterval : Self.idleInterval
         case .live, .doubtful:
             return alternativeInterval(of: path, at: address, use)
         case .unvalidated, .stale, .broken:

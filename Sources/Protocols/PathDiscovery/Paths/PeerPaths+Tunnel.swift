@@ -6,7 +6,8 @@ import NetAddress
 /// 1. The failed path becomes ``PathState/filtered``. If it is direct, so does every other direct
 ///    path, because a filter for WireGuard's packets would cost seconds on each of them.
 /// 2. The usual search for a relay or a stream follows.
-/// 3. This node ignores the peer's probes on those paths, which makes every release leave them too.
+/// 3. The responses to the peer's probes on those paths make it leave them too. Releases up to 0.4.0
+///    get no response instead. Either node can still relay for the other on such a path.
 /// 4. A path is used again once it has carried a probe inside the tunnel: its ``TunnelProof``.
 struct TunnelFailure {
     /// Whether new direct paths need a proof.
@@ -37,6 +38,8 @@ extension PeerPaths {
     private static let suspicionTime: Duration = .seconds(2)
     /// A restarted peer has lost its sessions, which silences the tunnel on every path.
     private static let restartTime: Duration = .seconds(20)
+    /// The peer proves a path just after this node has.
+    private static let reportDelay: Duration = .seconds(3)
     /// A failure this soon after a proof is a relapse.
     private static let relapseTime: Duration = .seconds(600)
     /// Without another path, probes are ignored for this long at a time: long enough for the peer to
@@ -60,6 +63,29 @@ extension PeerPaths {
             tunnelFailure.suspectedUntil = now + Self.suspicionTime
             paths[selected]?.requestProbe()
             nextCheck = now
+        }
+    }
+
+    /// Whether a pong tells the peer that the path to `address` is filtered.
+    func reportsFilter(on address: SocketAddress) -> Bool { readsReports && isFiltered(address) }
+
+    private var readsReports: Bool { capabilities & PathCapability.leavesFilteredPaths != 0 }
+
+    private func isFiltered(_ address: SocketAddress) -> Bool {
+        paths[address].map { $0.pendingProof != nil }
+            ?? (address.isDirect && tunnelFailure.affectsUDP)
+    }
+
+    /// Handles the peer's report that a path is filtered. For the selected path, that is a failure.
+    mutating func handleFilterReport(on address: SocketAddress, at now: BootInstant) {
+        guard !isFiltered(address),
+            tunnelFailure.provenAt.map({ now - $0 >= Self.reportDelay }) ?? true
+        else { return }
+        if address == selected {
+            tunnelFailure.suspectedUntil = now + Self.suspicionTime
+        } else {
+            paths[address]?.pendingProof = TunnelProof()
+            tunnelFailure.failedAt = tunnelFailure.failedAt ?? now
         }
     }
 
@@ -87,12 +113,9 @@ extension PeerPaths {
 
     /// Whether to ignore the peer's probes and hellos from `address`, so that it leaves that path.
     func declines(_ address: SocketAddress, at now: BootInstant) -> Bool {
-        guard let path = paths[address] else {
-            return address.isDirect && tunnelFailure.affectsUDP && ignoresFilteredPaths(at: now)
-        }
-        if path.pendingProof != nil { return ignoresFilteredPaths(at: now) }
+        if isFiltered(address) { return !readsReports && ignoresFilteredPaths(at: now) }
         // The peer cannot know that a standby uplink may be metered.
-        guard path.isFailover, let selected else { return false }
+        guard paths[address]?.isFailover == true, let selected else { return false }
         return selected.isDirect && paths[selected]?.isDetour == false && isLive(selected, at: now)
     }
 

@@ -277,4 +277,6 @@ package enum PathCapability {
     package static let sendsClaims: UInt32 = 1 << 6
     /// Pays for its traffic. It sends the keepalives that it needs, and expects none in return.
     package static let isMetered: UInt32 = 1 << 13
+    /// Leaves a path when a pong reports that it is filtered.
+    package static let leavesFilteredPaths: UInt32 = 1 << 15
 }
