@@ -19,6 +19,28 @@ private let cluster = ClusterIdentity(
             proof: .zero)
     }
 
+    @Test("A restore does not wait for a server that was admitted but has no data")
+    func serverWithoutData() {
+        let configuration = ClusterConfiguration(
+            kind: .etcd, role: .server, node: node(2), staticPublicKey: StaticPublicKey(.zero),
+            serverLimit: 3, hostname: "n2", zone: "mesh.internal")
+        var joining = ClusterCoordinator(configuration: configuration).view
+        joining.phase = .joining
+        var view = MaintenanceView(node: node(2), cluster: joining, at: .zero)
+        view.entries[RestoreKey.order] = [node(1): order(5, .stop).encoded]
+
+        var coordinator = RestoreCoordinator()
+        var actions: [MaintenanceAction] = []
+        // The coordinator inspects the machine at its start, and again for the request.
+        for _ in 0..<2 {
+            coordinator.advance(view, into: &actions)
+            coordinator.finishTask(.inspected(RestoreInspection()), into: &actions)
+        }
+        coordinator.advance(view, into: &actions)
+        let stopped = ClusterRestoreResponse(restorer: node(1), number: 5, state: .stopped)
+        #expect(actions.last == .publish(key: RestoreKey.answer, value: stopped.encoded))
+    }
+
     private func note(
         _ number: UInt32, _ stage: RestoreCheckpoint.Stage, of restorer: UInt64 = 1
     ) -> RestoreCheckpoint {

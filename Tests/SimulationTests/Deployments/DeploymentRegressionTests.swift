@@ -147,12 +147,17 @@ struct DeploymentRegressionTests {
     @Test("An agent that is being promoted is not reported as failing")
     func promotionAfterFaults() { expectPasses(.promotionAfterFaults, through: .calm) }
 
-    @Test("A restore does not wait for a server that was admitted but has no data")
-    func restoreWithUnstartedServer() {
-        let run = DeploymentRun(.underBootFaults(seed: 1), through: .boot) {
-            $0.startsWithStoredKeys = true
+    /// Any change of timing changes which seeds lose their quorum, so this takes the first that does.
+    @Test("A restore recovers a cluster that lost its quorum while it formed")
+    func restoreDuringBoot() {
+        let restoring = (UInt64(1)...40).first { seed in
+            let run = DeploymentRun(.underBootFaults(seed: seed), through: .boot) {
+                $0.startsWithStoredKeys = true
+            }
+            #expect(run.failure == nil, "\(run.report)")
+            return run.remedies.contains { $0.loss != nil }
         }
-        #expect(run.failure == nil && run.remedies.contains { $0.loss != nil }, "\(run.report)")
+        #expect(restoring != nil)
     }
 
     @Test("Ordinary packet loss does not move traffic between relays")
