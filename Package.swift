@@ -158,7 +158,8 @@ let package = Package(
 
         // Node: the node as a value, its options and its simulator, without I/O
         module("Node/MeshNode", values + cores),
-        module("Node/Simulator", values + cores + ["MeshNode"]),
+        module("Node/RecoveryPlanning", values + cores + ["MeshNode"]),
+        module("Node/Simulator", values + cores + ["MeshNode", "RecoveryPlanning"]),
         module("Node/YAML", ["CYaml", "MeshBase"]),
         module(
             "Node/Configuration",
@@ -219,8 +220,8 @@ let package = Package(
             "Daemon/Operations",
             values + cores + [
                 "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
-                "PolicyFile", "PortForwarding", "ProcessSupport", "Runtime", "Transport", "WebPage",
-                logging,
+                "PolicyFile", "PortForwarding", "ProcessSupport", "RecoveryPlanning", "Runtime",
+                "Transport", "WebPage", logging,
             ]),
         module(
             "Daemon/Daemon",
@@ -269,6 +270,7 @@ let package = Package(
                 "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
                 "AccessPolicy", "ClusterHost", "ClusterPlan", "LinuxIO", "NetAddress", "PolicyFile",
                 "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
+                "RecoveryPlanning",
             ]),
         module(
             "Tools/Enrollment",
@@ -296,7 +298,7 @@ let package = Package(
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "Administration", "PolicyFile",
+                "Administration", "PolicyFile", "RecoveryPlanning",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
@@ -329,6 +331,7 @@ let package = Package(
         tests("MeshBaseTests", ["MeshBase", "StateComparison"], exclude: ["StateComparison"]),
         tests("NetAddressTests", ["NetAddress", "MeshBase"]),
         tests("MeshNodeTests", values + cores + ["MeshNode", "Simulator", "StateComparison"]),
+        tests("RecoveryPlanningTests", values + cores + ["MeshNode", "RecoveryPlanning"]),
         tests("KademliaTests", values + ["Kademlia", "StateComparison"]),
         tests("PathDiscoveryTests", values + ["PathDiscovery", "StateComparison"]),
         tests("WireGuardTests", values + ["WireGuard", "StateComparison"]),

@@ -112,8 +112,9 @@ extension Node {
             records.publish(bucket: LedgerBucket.cluster, key: key, value: value, &context)
             if key == ClusterFactKey.members { cluster.recordServers(records, &context) }
         case .foundingChosen:
-            cluster.readDecisions(
-                in: records.ledger.entries(bucket: LedgerBucket.cluster), &context)
+            let entries = records.ledger.entries(bucket: LedgerBucket.cluster)
+            if cluster.founding.readyCAHash == nil { cluster.rereadOrders(in: entries, &context) }
+            cluster.readDecisions(in: entries, &context)
         case .voterRoleGained:
             guard let renewed = trust.voterCertificate(for: configuration, &context) else { return }
             configuration.certificate = renewed
@@ -151,6 +152,7 @@ extension Node {
             membership.keyProven(by: member, at: reachability.paths.address(of: member), &context)
         case .restarted(let member): membership.forgetHandshakeTimestamp(of: member)
         case .helloRejected(let hello):
+            acceptAdmission(in: hello)
             greetIfIsolated(hello)
             guard let (notice, request) = joins.receive(hello, trust, members, &context) else {
                 return
@@ -158,6 +160,7 @@ extension Node {
             if let request, trust.sponsor(request, key: joins.key, &context) { return }
             reachability.send(notice, for: hello, &context)
         case .welcomeRejected(let welcome):
+            acceptAdmission(in: welcome)
             guard restricted.open(welcome, trust.rules, membership, &context) else { return }
             membership.connectRestrictedTunnel(welcome, &context)
         case .joinNotice(let notice): joins.receive(notice, &context)

@@ -94,6 +94,7 @@ extension Node {
         access.logPolicy(&context)
         configuration.logUnusedInvitation(&context)
         updateFounders()
+        updateAdmissions()
         for alarm in trust.alarms { context.log(.error, "alarm: \(alarm.text)") }
         reachability.addCached(restored.peerCache ?? [], at: context.now.boot)
 

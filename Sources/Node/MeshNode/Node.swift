@@ -87,7 +87,8 @@ package struct Node {
         MachineDirectory(
             id: id, settings: settings, ipv4: ipv4, ipv6: ipv6, ownFacts: records.facts,
             members: members, ipv4Range: ipv4Range, meshID: configuration.token.meshID,
-            meshName: configuration.token.name, rules: trust.rules, evaluator: access.evaluator)
+            meshName: configuration.token.name, rules: trust.rules, evaluator: access.evaluator,
+            appointedFounder: access.appointedFounder)
     }
 
     // MARK: - Input

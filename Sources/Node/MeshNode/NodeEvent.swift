@@ -62,7 +62,7 @@ enum NodeEvent: Sendable {
     case entryErased(LedgerKey)
     /// Publish a value in the ledger's `cluster` bucket.
     case clusterFact(key: String, value: [UInt8])
-    /// An operator resolved a split brain by choosing a cluster.
+    /// The owner chose a cluster or appointed a machine, so entries that were rejected may count now.
     case foundingChosen
     case voterRoleGained
     /// The datastore that this machine bootstrapped is healthy.

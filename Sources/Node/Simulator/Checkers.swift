@@ -52,13 +52,16 @@ extension Simulation {
 
     /// I1, I5: all nodes that know a founder agree on it.
     private func checkFounderAgreement() {
-        guard !mayBootstrapAgain else { return }
         var founders: [UInt32: Set<NodeID>] = [:]
         for machine in machines {
             guard let view = machine.withNode({ $0.cluster.founding.view }) else { continue }
-            if view.phase == .ready, let owner = view.owner {
-                founders[datastores.era(of: view.generation), default: []].insert(owner)
+            if let ready = view.ready,
+                !datastores.mayHaveRival(
+                    ClusterIdentity(generation: view.generation, caHash: ready.caHash))
+            {
+                founders[datastores.era(of: view.generation), default: []].insert(ready.owner)
             }
+            if view.hasSplitBrain, datastores.expectsSplitBrain { continue }
             if let alarm = view.alarm, !options.expectsAlarm, view.policyRivals.isEmpty {
                 report("\(machine.name) raises an alarm: \(alarm)")
             }
@@ -82,7 +85,7 @@ extension Simulation {
                 .server(let cluster) where datastores.isSuperseded(cluster),
                 .agent(let cluster) where datastores.isSuperseded(cluster):
                 continue
-            case .agent(let cluster) where mayBootstrapAgain && datastores.lost.contains(cluster):
+            case .agent(let cluster) where datastores.unreachable.contains(cluster):
                 continue
             case .none, .retired, .foreign:
                 report("\(machine.name) runs a datastore without data")

@@ -62,7 +62,14 @@ package struct SimulatedDatastores {
     }
 
     /// The generations whose founder the operator has appointed.
-    var appointedGenerations: [UInt32] = []
+    private var appointedGenerations: [UInt32] = []
+    /// The generations of the rebuilds that the operator has only tried out.
+    private var drills: Set<UInt32> = []
+    /// Whether an order has been signed out of the reach of a cluster that may be running.
+    private var hasUninformedOrder: Bool = false
+    /// The lost clusters whose survivors the reinstalled voters cannot meet. To those voters the
+    /// mesh looks new, so no protocol can keep them from bootstrapping again.
+    var unreachable: Set<ClusterIdentity> = []
     /// The CA in the operator's backup.
     var backupCA: Bytes32?
     /// The clusters whose servers have all lost their disks.
@@ -74,6 +81,26 @@ package struct SimulatedDatastores {
     mutating func forgetHistory() {
         lost = Set(clusters.keys)
         (forgotten, appointedGenerations) = (lost, [])
+    }
+
+    mutating func noteAppointment(_ generation: UInt32, isDrill: Bool) {
+        if isDrill { drills.insert(generation) } else { appointedGenerations.append(generation) }
+        let hasServers =
+            released.isEmpty && clusters.contains { $1.isReleased && !lost.contains($0) }
+        if isDrill || hasServers { hasUninformedOrder = true }
+    }
+
+    /// Whether the nodes of this cluster may disagree with others on the founder.
+    func mayHaveRival(_ cluster: ClusterIdentity) -> Bool {
+        unreachable.contains(cluster) || drills.contains(cluster.generation)
+    }
+
+    var expectsSplitBrain: Bool { hasUninformedOrder || !unreachable.isEmpty }
+
+    /// Call it once the deployment has converged.
+    mutating func endSplitBrain() {
+        hasUninformedOrder = false
+        unreachable = []
     }
 
     /// The operator resolves a split brain.
@@ -89,6 +116,7 @@ package struct SimulatedDatastores {
 
     func isSuperseded(_ cluster: ClusterIdentity) -> Bool {
         era(of: cluster.generation) != era(of: .max) || forgotten.contains(cluster)
+            || drills.contains(cluster.generation)
     }
 
     /// The clusters released by a certified outcome since the last appointment. More than one is a split brain.

@@ -51,8 +51,6 @@ package final class Simulation {
     var lostIdentities: Set<NodeID> = []
     /// Whether a machine that held or requested the bootstrap claim has lost its disk.
     var lostClaim = false
-    /// Whether a quorum of new machines may bootstrap before it meets a survivor of the lost cluster.
-    var mayBootstrapAgain: Bool = false
     var faultsAreOver = false
     var addressesGiven: UInt32 = 0
     /// The admin key, which signs revocations.

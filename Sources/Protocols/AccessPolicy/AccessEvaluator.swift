@@ -52,10 +52,16 @@ package final class AccessEvaluator: @unchecked Sendable {
     private let clusterRule: Int
     private var dnsRule: Int { clusterRule + 1 }
 
-    /// - Parameter content: The content of a `policy` entry.
-    package convenience init(content: [UInt8]) {
+    /// - Parameters:
+    ///   - content: The content of a `policy` entry.
+    ///   - founder: A machine that is a server although the policy may not list it.
+    package convenience init(content: [UInt8], founder: NodeID? = nil) {
         do {
-            self.init(try ResolvedPolicy(decoding: content), failure: nil)
+            var policy = try ResolvedPolicy(decoding: content)
+            if let founder, !policy.servers.contains(.machine(founder)) {
+                policy.servers.append(.machine(founder))
+            }
+            self.init(policy, failure: nil)
         } catch {
             self.init(ResolvedPolicy(), failure: error)
         }

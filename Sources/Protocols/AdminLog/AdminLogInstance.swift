@@ -87,6 +87,24 @@ package struct AdminLogInstance: Sendable {
         apply(entries, secret: nil, at: now, into: &actions)
     }
 
+    /// Merges the log of a backup that `owner` could decrypt.
+    ///
+    /// The operator has proved to hold that key, so its transfer needs no signature of the previous
+    /// owner, unless this node already follows a key that the backup does not know.
+    package mutating func restore(
+        _ entries: [AdminEntry], owner: NodeID, secret: SecretBytes?, at now: BootInstant,
+        into actions: inout [AdminLogAction]
+    ) -> AdminImport {
+        let isLaterOwner = entries.contains {
+            guard $0.signer == owner, let transfer = $0.transfer else { return false }
+            return pinnedOwners.count == 1 || transfer.previous == state.owner
+        }
+        let lacksConsent = entries.contains { $0.transfer.map { $0.consent == nil } == true }
+        replica.restoredOwner = isLaterOwner && lacksConsent ? owner : nil
+        defer { replica.restoredOwner = nil }
+        return apply(entries, secret: secret, at: now, into: &actions)
+    }
+
     /// Decides on a request to join, and stores and publishes the `join` entry if it is granted.
     ///
     /// - Parameters:

@@ -19,6 +19,9 @@ struct AdminReplica: Sendable {
     /// Whether the file exists and ends with a complete record.
     private var canAppend = false
 
+    /// Overrules the pin while a backup is restored.
+    var restoredOwner: NodeID?
+
     init(_ configuration: AdminLogConfiguration, file: AdminLogFile?) {
         self.configuration = configuration
         pins = [configuration.root] + (file?.pins ?? [])
@@ -36,7 +39,7 @@ struct AdminReplica: Sendable {
     /// revocation, and discard the entries that the transfer is going to list.
     var awaitedOwner: NodeID? {
         let key = configuration.owner ?? (pins.count == 1 ? configuration.invitationOwner : nil)
-        return key.flatMap { pins.contains($0) ? nil : $0 }
+        return [key, restoredOwner].compactMap(\.self).first { !pins.contains($0) }
     }
 
     /// What peers may pull, ordered so that no entry depends on a later one.

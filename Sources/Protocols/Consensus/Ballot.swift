@@ -85,7 +85,7 @@ package enum RegisterValue: Hashable, Sendable {
     package var isReady: Bool { ready != nil }
 
     /// The contents of a `ready` outcome.
-    var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {
+    package var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {
         guard case .outcome(.ready(let owner, let caHash, let facts)) = self else { return nil }
         return (owner, caHash, facts)
     }

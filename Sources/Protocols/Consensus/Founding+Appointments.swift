@@ -36,9 +36,6 @@ extension Founding {
             return "the state directory is not on persistent storage"
         }
         if record.hasLostVotes { return "this machine's bootstrap record is damaged" }
-        if !isAllowedFounder(node) {
-            return "the access policy does not list this machine under cluster.servers"
-        }
         return recordProblem
     }
 
@@ -51,8 +48,7 @@ extension Founding {
         case .leaseVoter: leaseAppointment = order
         case .endorsement: endorsement = order
         case .bootstrap, .rebuild, .adopt:
-            guard !isRival(order.generation, into: &actions) else { return }
-            begin(order.generation, at: now, into: &actions) { $0.appointment = order }
+            return receive(HeldOrder(content: .appointment(order), since: now), into: &actions)
         }
         actions.append(.appointed(order))
         fenceIfDue(at: now, into: &actions)
@@ -69,30 +65,4 @@ extension Founding {
     }
 
     private var leaseGeneration: UInt32 { leaseAppointment?.generation ?? 0 }
-
-    /// Returns whether an authentic order for `generation` is a second one. The owner can sign two,
-    /// in two parts of the mesh. Both clusters may have the same CA, so only a later order can
-    /// separate them.
-    mutating func isRival(_ generation: UInt32, into actions: inout [FoundingAction]) -> Bool {
-        guard generation == record.generation else { return false }
-        hasRivalOrder = true
-        noteContradiction("two orders begin generation \(generation)", into: &actions)
-        return true
-    }
-
-    /// Voids every earlier decision.
-    ///
-    /// - Parameter store: adds the order to the record.
-    mutating func begin(
-        _ generation: UInt32, at now: BootInstant, into actions: inout [FoundingAction],
-        store: (inout FoundingRecord) -> Void
-    ) {
-        if start != nil { stopDatastore(reason: "the bootstrap was reset", into: &actions) }
-        enter(generation: generation, proof: nil, at: now)
-        store(&record)
-        // An order is the operator intervention that a contradiction requires.
-        (record.hasContradiction, hasRivalOrder) = (false, false)
-        tally.removeAll(before: record.generation)
-        save(into: &actions)
-    }
 }

@@ -60,7 +60,7 @@ extension Founding {
     }
 
     private func reasonToIgnore(_ statement: VoteStatement) -> FoundingDropReason? {
-        if isFromDiscardedCluster(statement) { return .stale }
+        if isFromDiscardedCluster(statement) || isSuperseded(statement) { return .stale }
         switch statement.value {
         case .claim:
             if statement.generation > record.generation, rules.requiresAbandonment {
@@ -100,6 +100,7 @@ extension Founding {
                 enter(generation: statement.generation, proof: nil, at: now)
             }
             record.outcome.certificate = certificate
+            record.awaitsSuccessor = false
             // The datastore keeps running; from now on it needs no deadline.
             start = nil
         case .outcome(.abandoned):
@@ -127,6 +128,8 @@ extension Founding {
         record.outcome = WriteOnceRegister()
         record.abandonment = proof
         (record.reset, record.appointment) = (nil, nil)
+        record.awaitsSuccessor = false
+        heldOrders.removeAll { $0.id.generation <= generation }
         proposal = nil
         proposalDue = nil
         hold = nil

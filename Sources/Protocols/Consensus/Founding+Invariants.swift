@@ -13,7 +13,7 @@ extension Founding {
             return "I3: the certified founder does not hold the claim"
         }
         if record.generation > 1, !isReady, record.reset?.generation != record.generation,
-            record.appointment == nil,
+            record.appointment == nil, !record.awaitsSuccessor,
             record.abandonment?.statement.generation != record.generation - 1
         {
             return "I4: generation \(record.generation) has no reason to exist"

@@ -81,6 +81,7 @@ extension Founding {
     ) {
         let statement = certificate.statement
         guard configuration.hasLocalPolicy, recordProblem == nil, statement.value.isReady,
+            !isSuperseded(statement),
             statement.generation >= record.generation + (record.appointment == nil ? 0 : 1),
             record.outcome.value != statement.value
         else { return }

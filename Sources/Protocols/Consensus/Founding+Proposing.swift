@@ -9,7 +9,10 @@ struct ActiveProposal: Hashable, Sendable {
 }
 
 extension Founding {
-    func isAllowedFounder(_ node: NodeID) -> Bool { allowedFounders?.contains(node) ?? true }
+    /// An appointment overrides the access policy.
+    func isAllowedFounder(_ node: NodeID) -> Bool {
+        record.appointment?.node == node || allowedFounders?.contains(node) ?? true
+    }
 
     /// Why this node cannot be the founder, regardless of other nodes.
     var foundingProblem: String? {
@@ -37,7 +40,9 @@ extension Founding {
 
     /// Why this node does not propose itself now; `nil` when it should.
     func claimObstacle(at now: BootInstant) -> String? {
-        if let problem = votingProblem ?? foundingProblem ?? alarm { return problem }
+        if let problem = votingProblem ?? foundingProblem ?? (isContested ? nil : alarm) {
+            return problem
+        }
         // An appointed founder has no other voter to wait for.
         guard let policy, record.appointment == nil else { return nil }
         if !policy.foundsFromTokenAlone, !operatorWantsInit {

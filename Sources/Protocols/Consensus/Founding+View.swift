@@ -14,7 +14,7 @@ extension Founding {
             alarm: alarm, takeoverDue: takeoverDue,
             takeoverProblem: policy == nil ? nil : takeoverProblem, votingProblem: votingProblem,
             timeSinceOwnerSeen: claimOwner.flatMap { $0 == node ? nil : latest - ownerLastSeenAt },
-            policyRivals: policyRivals, hasSplitBrain: record.hasContradiction,
+            policyRivals: policyRivals, hasSplitBrain: record.hasContradiction || isContested,
             witnesses: voterSelection.witnesses.union(isWitness ? [node] : []),
             isInitRequested: operatorWantsInit)
     }
@@ -56,6 +56,7 @@ extension Founding {
         {
             return votingProblem
         }
+        if isContested { return Self.contestText }
         return policyRivals.first.map {
             "node \($0.short) uses a different bootstrap policy"
         }
@@ -69,7 +70,8 @@ extension Founding {
         if policy == nil, !configuration.mayFound {
             return (.none, "this node is configured not to bootstrap a cluster")
         }
-        if let alarm { return (.alarm, alarm) }
+        // A contested founder finishes, so that the operator can keep either cluster.
+        if let alarm, !isContested || !isOwner || !canVote { return (.alarm, alarm) }
         if policy == nil { return (.refused, votingProblem ?? "") }
         if let owner = claimOwner {
             return owner == node ? ownerPhaseAndReason : (.starting, followerReason(owner))
@@ -184,6 +186,10 @@ extension Founding {
         for order in [leaseAppointment, endorsement].compactMap(\.self) {
             fingerprint.mix(order.encoded)
         }
+        if let supersession { fingerprint.mix(supersession.encoded) }
+        for order in heldOrders { fingerprint.mix(Int(order.id.generation)) }
+        if let reviewDue { fingerprint.mix(reviewDue) }
+        if let contest { fingerprint.mix(contest.alarmAt) }
         if lacksAddress { fingerprint.mix(lacksAddress) }
         if let allowedFounders {
             fingerprint.mix(allowedFounders.count)

@@ -52,8 +52,17 @@ package struct Founding: Sendable {
     /// The newest appointments of these duties, which are also reloaded from the ledger.
     package internal(set) var leaseAppointment: Appointment?
     package internal(set) var endorsement: Appointment?
-    /// Whether the ledger has a second order for this generation.
-    package internal(set) var hasRivalOrder: Bool = false
+    package internal(set) var supersession: Supersession?
+
+    // Orders that this node has not followed; see Founding+HeldOrders. The ledger restores them.
+    /// Highest generation first.
+    var heldOrders: [HeldOrder] = []
+    /// The second orders for this generation.
+    var rivalOrders: [BootstrapID] = []
+    /// One for each member at most.
+    var objections: [NodeID: Objection] = [:]
+    var reviewDue: BootInstant?
+    var contest: (alarmAt: BootInstant, isAlarmRaised: Bool)?
 
     // Voting
     /// This voter rejects `abandoned` until then, because it granted a hold.
@@ -206,7 +215,12 @@ package struct Founding: Sendable {
         if record.hasContradiction {
             return "split brain: two groups of machines bootstrapped a cluster each"
         }
-        if let choice, !isReady, isChosen {
+        if isContested, !heldOrders.isEmpty { return Self.contestText }
+        if record.awaitsSuccessor {
+            return
+                "an operator chose to keep another cluster; waiting for its bootstrap certificate"
+        }
+        if let choice, !isReady, choice.generation == record.generation {
             return "an operator chose to keep the cluster of \(choice.founder.short); waiting for "
                 + "its bootstrap certificate"
         }
@@ -264,8 +278,8 @@ package struct Founding: Sendable {
     package var deadline: BootInstant? {
         guard policy != nil else { return nil }
         if !hasSaved || (hasDataToFence && !fenceRequested) { return latest }
-        if isReady { return nil }
-        var next = rules.obeysDeadline ? start?.deadline : nil
+        if isReady { return reviewDeadline }
+        var next = earlier(rules.obeysDeadline ? start?.deadline : nil, reviewDeadline)
         if !reachable.isEmpty { next = earlier(next, nextProbe) }
         next = earlier(next, hold.map { min($0.resendAt, $0.endsAt) })
         next = earlier(next, proposal.map { min($0.resendAt, $0.endsAt) })
@@ -307,6 +321,7 @@ package struct Founding: Sendable {
             }
         }
         adoptForeignOutcomeIfProven(at: now, into: &actions)
+        updateContest(at: now, into: &actions)
         fenceIfDue(at: now, into: &actions)
         guard !isReady else { return }
         becomeVoterIfDue(at: now, into: &actions)

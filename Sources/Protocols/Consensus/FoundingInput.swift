@@ -5,8 +5,12 @@ package enum FoundingInput: Hashable, Sendable {
     case message([UInt8], from: NodeID)
     /// A certificate that was found in the ledger.
     case certificate([UInt8])
-    /// A reset, a choice or an appointment that was found in the ledger.
-    case reset([UInt8])
+    /// An order that was found in the ledger.
+    case order(FoundingOrder)
+    /// What a server has published; `nil` if it has no objection.
+    case objection(Objection?, from: NodeID)
+    /// The response to ``Founding/needsActivity``.
+    case activity(ClusterActivity)
     case voterSeen(NodeID)
     /// The voter's promises include its list of known voters.
     case namesVoters(NodeID)
@@ -25,7 +29,7 @@ package enum FoundingInput: Hashable, Sendable {
     case owner(NodeID?, keeping: [Bytes32])
     case operatorInit
     case operatorTakeover
-    case operatorReset([UInt8])
+    case operatorOrder(FoundingOrder)
     case timeout
 }
 
@@ -40,7 +44,13 @@ extension Founding {
             receive(bytes, from: peer, at: now, random: &random, into: &actions)
         case .certificate(let bytes):
             certificateFound(bytes, at: now, random: &random, into: &actions)
-        case .reset(let bytes): resetFound(bytes, at: now, random: &random, into: &actions)
+        case .order(let order): orderFound(order, at: now, random: &random, into: &actions)
+        case .objection(let objection, let server):
+            receive(objection, from: server, at: now)
+            timeout(at: now, random: &random, into: &actions)
+        case .activity(let activity):
+            reviewOrders(activity, at: now, into: &actions)
+            timeout(at: now, random: &random, into: &actions)
         case .voterSeen(let voter): voterSeen(voter, at: now, random: &random, into: &actions)
         case .namesVoters(let voter): noteVoterListSupport(voter)
         case .reachable(let nodes):
@@ -61,8 +71,8 @@ extension Founding {
             (configuration.root, configuration.keptOrders) = (owner, Set(kept))
         case .operatorInit: try operatorInit(at: now, random: &random, into: &actions)
         case .operatorTakeover: try operatorTakeover(at: now, random: &random, into: &actions)
-        case .operatorReset(let bytes):
-            try operatorReset(bytes, at: now, random: &random, into: &actions)
+        case .operatorOrder(let order):
+            try operatorOrder(order, at: now, random: &random, into: &actions)
         case .timeout: timeout(at: now, random: &random, into: &actions)
         }
     }

@@ -6,12 +6,13 @@ import MeshBase
 /// (``FoundingConfiguration/hasLostVotes``): a voter that lost its votes must not vote again.
 ///
 ///     size       field
-///     1          layout version, 2; 1 had no reset; 3 until an appointed founder is certified
+///     1          layout version, 2; 1 had no reset; 3 until an appointed founder is certified;
+///                4 with flag 8
 ///     1 + n      mesh ID
 ///     32         node
 ///     32         policy hash
 ///     4          generation
-///     1          flags: 1 votes lost, 2 contradiction seen, 4 appointed; others are reserved
+///     1          flags: 1 votes lost, 2 contradiction seen, 4 appointed, 8 awaits a successor
 ///     4          generation whose datastore was started here, 0 = none
 ///     n          claim register, then outcome register
 ///     2 + n      certificate of the previous generation's `abandoned`
@@ -32,6 +33,8 @@ package struct FoundingRecord: Hashable, Sendable {
     /// Whether two certificates or votes conflicted, which means that a safety assumption is
     /// violated.
     var hasContradiction = false
+    /// Whether the owner has chosen a cluster of this generation whose certificate has not arrived.
+    var awaitsSuccessor = false
     /// The generation in which this node started the datastore, whose data is on disk.
     var startedGeneration: UInt32 = 0
     package internal(set) var claim = WriteOnceRegister()
@@ -50,7 +53,7 @@ package struct FoundingRecord: Hashable, Sendable {
     private var unknownFields: [UInt8] = []
 
     /// Whether a later release wrote the record, in which case this release must not vote.
-    static func isOfLaterRelease(_ bytes: [UInt8]) -> Bool { bytes.first ?? 0 > appointedLayout }
+    static func isOfLaterRelease(_ bytes: [UInt8]) -> Bool { bytes.first ?? 0 > awaitingLayout }
 
     /// T + f + 1 for the largest policy.
     static let voterLimit = 129
@@ -58,9 +61,11 @@ package struct FoundingRecord: Hashable, Sendable {
     /// Keeps an earlier release from electing a second founder. After `ready` it has nothing to
     /// decide, and can run the cluster.
     private static let appointedLayout: UInt8 = 3
+    /// Keeps an earlier release from voting in a generation that is already decided.
+    private static let awaitingLayout: UInt8 = 4
 
     /// Whether the owner key began this generation, which voids all earlier decisions.
-    var beganByOrder: Bool { reset != nil || appointment != nil }
+    var beganByOrder: Bool { reset != nil || appointment != nil || awaitsSuccessor }
 
     init(meshID: [UInt8], node: NodeID, policyHash: Bytes32) {
         self.meshID = meshID
@@ -76,14 +81,15 @@ package struct FoundingRecord: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 1_024)
         let isDeciding = appointment != nil && outcome.certificate == nil
-        writer.write(isDeciding ? Self.appointedLayout : Self.layoutVersion)
+        let layout = isDeciding ? Self.appointedLayout : Self.layoutVersion
+        writer.write(awaitsSuccessor ? Self.awaitingLayout : layout)
         writer.write(short: meshID)
         writer.write(node)
         writer.write(policyHash)
         writer.write(generation)
-        writer.write(
-            unknownFlags | (hasLostVotes ? 1 : 0) | (hasContradiction ? 2 : 0)
-                | (appointment == nil ? 0 : 4))
+        let faults: UInt8 = (hasLostVotes ? 1 : 0) | (hasContradiction ? 2 : 0)
+        let orders: UInt8 = (appointment == nil ? 0 : 4) | (awaitsSuccessor ? 8 : 0)
+        writer.write(unknownFlags | faults | orders)
         writer.write(startedGeneration)
         claim.encode(into: &writer)
         outcome.encode(into: &writer)
@@ -99,7 +105,7 @@ package struct FoundingRecord: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         let version = try reader.readByte()
-        guard (1...Self.appointedLayout).contains(version) else { throw .field("layout version") }
+        guard (1...Self.awaitingLayout).contains(version) else { throw .field("layout version") }
         meshID = try reader.readShortBytes()
         node = try reader.readNodeID()
         policyHash = try reader.readBytes32()
@@ -108,7 +114,8 @@ package struct FoundingRecord: Hashable, Sendable {
             throw .field("generation")
         }
         let flags = try reader.readByte()
-        unknownFlags = flags & ~7
+        unknownFlags = flags & ~15
+        awaitsSuccessor = flags & 8 != 0
         hasLostVotes = flags & 1 != 0
         hasContradiction = flags & 2 != 0
         startedGeneration = try reader.readUInt32()

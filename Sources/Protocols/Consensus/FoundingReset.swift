@@ -1,24 +1,4 @@
-import Cryptography
 import MeshBase
-
-/// A reset, a choice or an appointment: a statement about the bootstrap that is signed with the admin key.
-protocol AdminOrder {
-    static var label: String { get }
-    /// The encoding without the signature.
-    var fields: [UInt8] { get }
-    var signature: [UInt8] { get }
-    var encoded: [UInt8] { get }
-}
-
-extension AdminOrder {
-    func signedBytes(meshID: [UInt8], policyHash: Bytes32) -> [UInt8] {
-        var writer = ByteWriter()
-        writer.write(shortText: Self.label)
-        writer.write(short: meshID)
-        writer.write(policyHash)
-        return writer.bytes + fields
-    }
-}
 
 /// A statement, signed with the admin key, that voids all generations before `generation`. An
 /// operator uses it after losing too many voters, or to recreate the cluster.
@@ -74,81 +54,6 @@ package struct FoundingReset: AdminOrder, Hashable, Sendable {
 }
 
 extension Founding {
-    /// Applies a reset, a choice or an appointment from the ledger.
-    package mutating func resetFound(
-        _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [FoundingAction]
-    ) {
-        guard policy != nil else {
-            actions.append(.dropped(.noPolicy))
-            return
-        }
-        do throws(DecodingFailure) {
-            if encoded.count == SplitBrainChoice.encodedCount {
-                receiveChoice(try SplitBrainChoice(decoding: encoded), at: now, into: &actions)
-            } else if Appointment.encodedRange.contains(encoded.count) {
-                receiveAppointment(try Appointment(decoding: encoded), at: now, into: &actions)
-            } else {
-                receiveReset(try FoundingReset(decoding: encoded), at: now, into: &actions)
-            }
-        } catch {
-            actions.append(.dropped(.malformed(error)))
-            return
-        }
-        advance(at: now, random: &random, into: &actions)
-    }
-
-    /// Applies an operator's reset, choice or appointment, or throws an error that explains why it was rejected.
-    package mutating func operatorReset(
-        _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [FoundingAction]
-    ) throws(FoundingCommandError) {
-        if policy == nil {
-            throw FoundingCommandError(votingProblem ?? "the token has no bootstrap policy")
-        }
-        if let recordProblem { throw FoundingCommandError(recordProblem) }
-        if let choice = try? SplitBrainChoice(decoding: encoded) {
-            guard !hasRivalOrder, record.appointment == nil else {
-                throw FoundingCommandError(
-                    "a choice cannot end a generation that has an appointed founder")
-            }
-            guard isValid(choice) else {
-                throw FoundingCommandError(
-                    "the choice is not signed with this mesh's admin key, or is for another "
-                        + "generation"
-                )
-            }
-            receiveChoice(choice, at: now, into: &actions)
-            advance(at: now, random: &random, into: &actions)
-            return
-        }
-        if let order = try? Appointment(decoding: encoded) {
-            guard isSignedByAdminKey(order) else {
-                throw FoundingCommandError(
-                    "the appointment is not signed with this mesh's owner key")
-            }
-            guard !order.duty.isFounder || order.generation > record.generation else {
-                throw FoundingCommandError("generation \(order.generation) has already started")
-            }
-            receiveAppointment(order, at: now, into: &actions)
-            advance(at: now, random: &random, into: &actions)
-            return
-        }
-        guard let reset = try? FoundingReset(decoding: encoded) else {
-            throw FoundingCommandError("the request is not a valid reset")
-        }
-        guard reset.generation > record.generation else {
-            throw FoundingCommandError(
-                "generation \(reset.generation) has already started; this node is in generation "
-                    + "\(record.generation)")
-        }
-        guard isSignedByAdminKey(reset) else {
-            throw FoundingCommandError("the reset is not signed with this mesh's admin key")
-        }
-        receiveReset(reset, at: now, into: &actions)
-        advance(at: now, random: &random, into: &actions)
-    }
-
     /// Whether `encoded` is a reset that `owner` signed and that this node is already past.
     package func isPastReset(_ encoded: [UInt8], signedBy owner: NodeID) -> Bool {
         guard let reset = try? FoundingReset(decoding: encoded),
@@ -157,34 +62,16 @@ extension Founding {
         return isSigned(reset, by: owner)
     }
 
-    func isSignedByAdminKey(_ order: some AdminOrder) -> Bool {
-        if configuration.keptOrders.contains(sha256(order.encoded)) { return true }
-        guard let root = configuration.root else { return false }
-        return isSigned(order, by: root)
-    }
-
-    private func isSigned(_ order: some AdminOrder, by key: NodeID) -> Bool {
-        let bytes = order.signedBytes(
-            meshID: configuration.meshID, policyHash: order is Appointment ? .zero : policyHash)
-        return signer.verify(order.signature, bytes, by: key)
-    }
-
     mutating func receiveReset(
         _ reset: FoundingReset, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
-        let mayBeRival = reset.generation == record.generation && record.appointment != nil
-        guard reset.generation > record.generation || mayBeRival else {
-            actions.append(.dropped(.stale))
-            return
+        let mayBeginThis =
+            record.appointment != nil || record.awaitsSuccessor && record.reset == nil
+        guard reset.generation >= record.generation + (mayBeginThis ? 0 : 1) else {
+            return actions.append(.dropped(.stale))
         }
-        guard isSignedByAdminKey(reset) else {
-            actions.append(.dropped(.badVote))
-            return
-        }
-        guard !isRival(reset.generation, into: &actions) else { return }
-        begin(reset.generation, at: now, into: &actions) { $0.reset = reset }
-        actions.append(.reset(reset))
-        fenceIfDue(at: now, into: &actions)
+        guard isSignedByAdminKey(reset) else { return actions.append(.dropped(.badVote)) }
+        receive(HeldOrder(content: .reset(reset), since: now), into: &actions)
     }
 
     /// After a reset, a voter rejects claims until this time. The previous founder may still be

@@ -23,6 +23,8 @@ package struct FoundingConfiguration: Sendable {
     package var mayWitness: Bool = false
     /// The machine has `role: server`, so it precedes the other possible founders.
     package var mustServe: Bool = false
+    /// The caller reports the ``ClusterActivity``. Otherwise every order is followed at once.
+    package var holdsOrders: Bool = false
     /// The state directory survives a power cut.
     package var isDurable: Bool
     /// A datastore is configured, and the role allows this node to bootstrap it.
@@ -142,6 +144,11 @@ package enum FoundingAction: Hashable, Sendable {
     case choice(SplitBrainChoice)
     /// The owner made an appointment; publish it and read the published certificates again.
     case appointed(Appointment)
+    /// The owner listed the clusters that another replaces; publish that and read the published
+    /// orders and certificates again.
+    case superseded(Supersession)
+    /// Publish this server's objection, or that it has none.
+    case objection(Objection?)
     /// A vote comes from a node whose membership certificate is unknown. Look it up and call
     /// ``Founding/voterSeen(_:at:random:into:)``.
     case voterUnknown(NodeID)

@@ -54,8 +54,8 @@ extension Founding {
     /// The founder whose cluster an operator chose after a split brain.
     package var keptFounder: NodeID? { choice?.founder }
 
-    /// Whether the operator chose between two clusters of this generation.
-    package var isChosen: Bool { choice?.generation == record.generation }
+    /// Whether the operator chose this generation's cluster over another.
+    package var isChosen: Bool { choice?.generation == record.generation || isSuccessor }
 
     /// Whether a statement belongs to the cluster that the operator discarded.
     func isFromDiscardedCluster(_ statement: VoteStatement) -> Bool {

@@ -36,8 +36,27 @@ extension LedgerState {
         return .accepted
     }
 
+    /// Stores the valid ones among other owners' entries from a backup. Peers learn of them by
+    /// comparing digests.
+    package mutating func merge(
+        _ entries: [LedgerEntry], at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [LedgerAction]
+    ) {
+        for entry in entries where entry.owner != local {
+            _ = restore(entry, at: now, into: &actions)
+        }
+        scheduleDigests(except: local, at: now, random: &random)
+    }
+
     /// Loads an entry from disk, without rate limiting or gossip.
     mutating func restore(_ entry: LedgerEntry) -> AcceptResult {
+        var unused: [LedgerAction] = []
+        return restore(entry, at: lastChange, into: &unused)
+    }
+
+    private mutating func restore(
+        _ entry: LedgerEntry, at now: BootInstant, into actions: inout [LedgerAction]
+    ) -> AcceptResult {
         let stored = StoredEntry(entry)
         if let current = held(entry.id), !stored.supersedes(current) { return .stale }
         if let reason = objection(to: stored) { return .rejected(reason) }
@@ -45,8 +64,7 @@ extension LedgerState {
         guard !surplus.contains(where: { $0.hash == stored.hash }) else {
             return .rejected(.ownerFull)
         }
-        var unused: [LedgerAction] = []
-        apply(stored, evicting: surplus, at: lastChange, into: &unused)
+        apply(stored, evicting: surplus, at: now, into: &actions)
         return .accepted
     }
 

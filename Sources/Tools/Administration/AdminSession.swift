@@ -22,6 +22,8 @@ package struct AdminSession {
     let prompt: Prompt
     /// The key's file, unless the operator specified it.
     var storedPath: String?
+    /// The key's file, if the operator specified it.
+    var givenPath: String?
     let mesh: MeshState
 
     /// The valid entries, oldest first.
@@ -48,6 +50,7 @@ package struct AdminSession {
         {
             try given.require(meshID: trust.meshID)
             session = try AdminSession(client, trust: trust, log: log, key: given, prompt: prompt)
+            session.givenPath = keyFile
         } else {
             let stored = try AdminKeyStore.current.find(
                 meshID: trust.meshBytes, accepted: [trust.owner] + trust.admins)
@@ -111,7 +114,7 @@ package struct AdminSession {
         let wasAsked = try prompt.approve(plan.lines, risks: risks, question: request.question)
         if wasAsked { try await requireUnchanged(plan, request, at: now) }
 
-        if let hash = handover?.hash { try await client.endorse(hash, signedWith: key) }
+        if let plan = handover?.endorsement { try await client.submit(plan, signedWith: key) }
         if let checkpoint {
             // The command may be an urgent revocation, which must not depend on this.
             _ = try? await client.ask(SubmitAdminEntries(AdminCommand(entries: [checkpoint])))

@@ -1,3 +1,4 @@
+import AdminLog
 import Glibc
 import ProcessSupport
 
@@ -29,6 +30,9 @@ package struct Prompt {
             read: { isatty(STDIN_FILENO) == 1 ? readLine() : nil })
         usesTerminal = true
     }
+
+    /// Whether a person can respond.
+    var hasOperator: Bool { !usesTerminal || isatty(STDIN_FILENO) == 1 }
 
     /// Whether the command may ask which machines or entries it applies to.
     var isInteractive: Bool { !isAssumed && !isDryRun }

@@ -1,7 +1,9 @@
 import Consensus
 import HTTPAPI
+import LinuxIO
 import MeshBase
 import MeshNode
+import RecoveryPlanning
 
 /// Applies an operator's decision to the cluster bootstrap, for cases that no quorum can decide.
 /// Responds with the immediate result.
@@ -18,7 +20,7 @@ package struct CommandFounding: NodeOperation, Codable {
     }
 
     let order: Order
-    /// A reset, choice or appointment signed with the admin key, in standard base64.
+    /// A reset, choice, appointment or supersession signed with the admin key, in standard base64.
     let resetBase64: String?
 
     package init(_ order: Order) {
@@ -26,15 +28,21 @@ package struct CommandFounding: NodeOperation, Codable {
         resetBase64 = nil
     }
 
-    package init(signedReset: [UInt8]) {
+    package init(_ signed: FoundingOrder) {
         order = .reset
-        resetBase64 = signedReset.base64
+        resetBase64 = signed.encoded.base64
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
         let command = try operatorCommand()
-        if case .reset(let bytes) = command, bytes.count == FoundingReset.encodedCount {
-            try await ShowDuties().perform(on: node).requirePossibleFounder()
+        if case .order(.reset) = command {
+            let now = SystemClock.boot()
+            let duties = await node.runtime.read { $0.dutyReport(at: now) }
+            do throws(RecoveryRefusal) {
+                try RecoveryPlan.requirePossibleFounder(duties)
+            } catch {
+                throw APIError(.refused, error.text, fix: error.fix)
+            }
         }
         do throws(FoundingCommandError) {
             try await node.runtime.perform { state throws(FoundingCommandError) in
@@ -57,7 +65,12 @@ package struct CommandFounding: NodeOperation, Codable {
                     .invalid, "resetBase64 is missing or invalid",
                     fix: "send the signed reset in resetBase64")
             }
-            return .reset(bytes)
+            guard let signed = try? FoundingOrder(decoding: bytes) else {
+                throw APIError(
+                    .refused, "the request is not a valid reset",
+                    fix: "use `edgevpn-swift cluster reset`")
+            }
+            return .order(signed)
         }
     }
 }

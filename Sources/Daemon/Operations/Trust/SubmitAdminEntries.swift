@@ -80,7 +80,7 @@ package struct AdminImportModel: Codable, Hashable, Sendable {
 
     package init() {}
 
-    fileprivate init(_ result: AdminImport) {
+    init(_ result: AdminImport) {
         added = result.added.map { "\($0)" }
         let retired = result.rejected.filter { $1 == .retired }.keys.sorted()
         known = (result.known + retired).map { "\($0)" }
@@ -90,7 +90,7 @@ package struct AdminImportModel: Codable, Hashable, Sendable {
     }
 }
 
-private func decodeEntries(_ text: String) throws(APIError) -> [AdminEntry] {
+func decodeEntries(_ text: String) throws(APIError) -> [AdminEntry] {
     guard let bytes = decodeBase64(text), let entries = try? AdminEntry.decode(batch: bytes) else {
         throw APIError(
             .invalid, "entriesBase64 is not a list of admin log entries in base64",

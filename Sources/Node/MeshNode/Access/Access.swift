@@ -18,24 +18,39 @@ struct Access: Sendable {
     private(set) var evaluator: AccessEvaluator?
     /// The allowed founders that were last passed to the bootstrap.
     var founders: Set<NodeID>?
+    /// The founder that the owner key has appointed, which is a server under any policy.
+    private(set) var appointedFounder: NodeID?
     var denials = DenialLog()
 
     static let emptyPolicy = AccessEvaluator(ResolvedPolicy())
 
     init(_ entry: SignedPolicy?) {
         self.entry = entry
+        evaluate()
+    }
+
+    private mutating func evaluate() {
         // An entry without content removes the policy.
         evaluator = entry.flatMap {
-            $0.content.isEmpty ? nil : AccessEvaluator(content: $0.content)
+            $0.content.isEmpty
+                ? nil : AccessEvaluator(content: $0.content, founder: appointedFounder)
         }
+    }
+
+    mutating func setAppointedFounder(_ founder: NodeID?, _ context: inout StepContext) {
+        guard founder != appointedFounder else { return }
+        appointedFounder = founder
+        evaluate()
+        context.revisions.rules &+= 1
     }
 
     /// Adopts the log's policy.
     mutating func adoptPolicy(_ latest: SignedPolicy?, _ context: inout StepContext) {
         guard latest?.hash != entry?.hash else { return }
         let former = self
-        self = Access(latest)
-        founders = former.founders
+        entry = latest
+        denials = DenialLog()
+        evaluate()
         if evaluator == nil, former.evaluator != nil {
             context.log(.warning, "no access policy is in force any more: all traffic is allowed")
         }

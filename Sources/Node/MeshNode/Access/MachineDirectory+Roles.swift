@@ -48,8 +48,8 @@ extension MachineDirectory {
     /// All machines, with the cluster roles that they may have.
     func clusterPeers(_ records: Records) -> [ClusterPeer] {
         var peers = records.clusterPeers(among: members, own: rules.own)
-        guard evaluator != nil else { return peers }
         for (index, peer) in peers.enumerated() {
+            if peer.id == appointedFounder { peers[index].mayServe = true }
             var denied: Set<DatastoreRole> = []
             if !isListed(peer.id, in: \.servers) { denied.insert(.server) }
             if !isListed(peer.id, in: \.agents) { denied.insert(.agent) }

@@ -42,6 +42,10 @@ extension Cluster {
             publish(choice, &context)
         case .appointed(let appointment):
             publish(appointment, &context)
+        case .superseded(let statement):
+            publish(statement, &context)
+        case .objection(let objection):
+            publish(objection, &context)
         case .becomeVoter:
             context.emit(.voterRoleGained)
         case .voterUnknown(let node):
@@ -92,11 +96,9 @@ extension Cluster {
 /// Publishes bootstrap certificates in the ledger, so that they also reach nodes that are not
 /// connected to a voter.
 extension Cluster {
-    /// Sorts before the decisions, so that it is read first at startup.
-    private static let choicePrefix = "choice/"
-    private static let resetPrefix = "reset/"
-    private static let appointmentPrefix = "appointment/"
     private static let decisionPrefix = "decision/"
+
+    static func isDecision(_ entry: LedgerEntry) -> Bool { entry.key.hasPrefix(decisionPrefix) }
 
     private func publish(_ certificate: DecisionCertificate, _ context: inout StepContext) {
         let statement = certificate.statement
@@ -108,48 +110,12 @@ extension Cluster {
         context.emit(.clusterFact(key: key, value: certificate.encoded))
     }
 
-    private func publish(_ reset: FoundingReset, _ context: inout StepContext) {
-        context.log(
-            .warning,
-            "the bootstrap was reset with the admin key; starting generation \(reset.generation)")
-        let key = "\(Cluster.resetPrefix)\(reset.generation)"
-        context.emit(.clusterFact(key: key, value: reset.encoded))
-    }
-
-    private func publish(_ choice: SplitBrainChoice, _ context: inout StepContext) {
-        context.log(
-            .warning,
-            "an operator chose to keep the cluster that \(choice.founder.short) bootstrapped")
-        let key = "\(Cluster.choicePrefix)\(choice.generation)"
-        context.emit(.clusterFact(key: key, value: choice.encoded))
-        // A certificate that was rejected as conflicting may be valid now.
-        context.emit(.foundingChosen)
-    }
-
-    private func publish(_ appointment: Appointment, _ context: inout StepContext) {
-        let (node, generation) = (appointment.node.short, appointment.generation)
-        let event =
-            switch appointment.duty {
-            case .bootstrap: "appointed \(node) to bootstrap a new cluster"
-            case .rebuild: "appointed \(node) to rebuild the cluster from a backup"
-            case .adopt: "appointed \(node) to adopt its K3s"
-            case .leaseVoter: "appointed \(node) as the first of new lease voters"
-            case .endorsement: "endorsed the cluster's bootstrap"
-            }
-        context.log(.notice, "the owner key \(event) (generation \(generation))")
-        // A node keeps only the newest of each kind.
-        let kind = appointment.duty.isFounder ? "founder" : "\(appointment.duty.rawValue)"
-        context.emit(
-            .clusterFact(key: Cluster.appointmentPrefix + kind, value: appointment.encoded))
-        context.emit(.foundingChosen)
-    }
-
     /// Registers the signers of the cluster's certificate that this node cannot verify itself. See
     /// docs/development/decisions/0007-votes-of-withdrawn-voters.md.
     mutating func registerFormerVoters(
         in entry: LedgerEntry, among members: [NodeID: Member], _ context: inout StepContext
     ) {
-        guard founding.readyCAHash == nil, entry.key.hasPrefix(Cluster.decisionPrefix),
+        guard founding.readyCAHash == nil, Cluster.isDecision(entry),
             let certificate = try? DecisionCertificate(decoding: entry.value),
             certificate.statement.value.isReady
         else { return }
@@ -166,49 +132,27 @@ extension Cluster {
 
     /// Rereads the published decision certificates.
     mutating func readDecisions(in entries: [LedgerEntry], _ context: inout StepContext) {
-        for entry in entries where entry.key.hasPrefix(Cluster.decisionPrefix) {
+        for entry in entries where Cluster.isDecision(entry) {
             context.emit(.entry(entry))
         }
     }
 
-    private static func isOrder(_ entry: LedgerEntry) -> Bool {
-        [resetPrefix, choicePrefix, appointmentPrefix].contains(where: entry.key.hasPrefix)
-    }
-
-    /// Accepts orders only from the current owner, and rereads the published ones. A
-    /// node that awaits its configured owner no longer trusts the pinned one.
-    mutating func adoptOwner(
-        _ rules: MembershipRules, rereading entries: [LedgerEntry], _ context: inout StepContext
-    ) {
-        guard rules.isAwaitingOwner || rules.keptObjects != nil else { return }
-        let owner = rules.isAwaitingOwner ? nil : rules.state.owner
-        stepFounding(.owner(owner, keeping: rules.keptObjects?.sorted() ?? []), &context)
-        for entry in entries where Cluster.isOrder(entry) {
-            context.emit(.entry(entry))
-        }
-    }
-
-    /// The orders in effect. Any member can publish others, and a transfer that listed
-    /// those would give them the owner's authority.
-    func appliedOrders(in entries: [LedgerEntry], owner: NodeID) -> [[UInt8]] {
-        let orders = entries.filter(Cluster.isOrder)
-        return orders.filter { $0.owner == node }.map(\.value)
-            + Set(orders.map(\.value)).filter { founding.isPastReset($0, signedBy: owner) }
-    }
-
-    /// Handles an entry of the `cluster` bucket: a bootstrap certificate or a datastore fact.
+    /// Handles an entry of the `cluster` bucket.
     mutating func entryChanged(_ entry: LedgerEntry, _ context: inout StepContext) {
-        let isDecision = entry.key.hasPrefix(Cluster.decisionPrefix)
-        guard isDecision || Cluster.isOrder(entry) else {
+        if Cluster.isOrder(entry) {
+            readOrder(entry, &context)
+        } else if entry.key == Cluster.objectionKey {
+            stepFounding(
+                .objection(try? Objection(decoding: entry.value), from: entry.owner), &context)
+        } else if Cluster.isDecision(entry) {
+            // The record has this node's own decisions.
+            guard !entry.isTombstone, entry.owner != node else { return }
+            stepFounding(.certificate(entry.value), &context)
+        } else {
             maintenance.entryChanged(key: entry.key)
             let value = entry.isTombstone ? nil : entry.value
             stepCoordinator(.fact(owner: entry.owner, key: entry.key, value: value), &context)
-            return
         }
-        // The record has this node's own decisions, but not all of its appointments.
-        let isRecorded = entry.owner == node && !entry.key.hasPrefix(Cluster.appointmentPrefix)
-        guard !entry.isTombstone, !isRecorded else { return }
-        stepFounding(isDecision ? .certificate(entry.value) : .reset(entry.value), &context)
     }
 }
 
@@ -230,6 +174,7 @@ extension FoundingConfiguration {
         mayWitness =
             hasLocalPolicy && !isParticipating && !isBystander && configuration.token.grantsVoters
         mustServe = configuration.clusterRole == .server
+        holdsOrders = true
     }
 }
 

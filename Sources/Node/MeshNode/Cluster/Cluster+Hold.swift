@@ -27,12 +27,13 @@ extension Cluster {
     mutating func deferIfHeld(_ input: FoundingInput) -> Bool {
         guard holdsFounding else { return false }
         switch input {
-        case .owner, .operatorInit, .operatorTakeover, .operatorReset:
+        case .owner, .operatorInit, .operatorTakeover, .operatorOrder, .activity:
             return false
         case .message, .timeout:
             // Senders retransmit their messages.
             break
-        case .certificate, .reset, .voterSeen, .namesVoters, .reachable, .datastoreReady,
+        case .certificate, .order, .objection, .voterSeen, .namesVoters, .reachable,
+            .datastoreReady,
             .datastoreFailed, .datastoreFenced, .addressable, .founders:
             hold?.foundingInputs?.append(input)
         }

@@ -8,8 +8,8 @@ package enum OperatorCommand: Hashable, Sendable {
     case found
     /// `cluster takeover`: abandon the current owner of the claim.
     case takeOver
-    /// `cluster reset`: an encoded ``FoundingReset`` signed with the admin key.
-    case reset([UInt8])
+    /// The result of `cluster restore`, `adopt`, `appoint`, `reset` or `keep`.
+    case order(FoundingOrder)
 }
 
 /// Cluster requests from the API. A request that throws has changed nothing.
@@ -21,7 +21,7 @@ extension Cluster {
             switch command {
             case .found: .operatorInit
             case .takeOver: .operatorTakeover
-            case .reset(let bytes): .operatorReset(bytes)
+            case .order(let order): .operatorOrder(order)
             }
         if let refusal = stepFounding(input, &context) { throw refusal }
     }

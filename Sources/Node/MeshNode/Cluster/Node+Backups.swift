@@ -22,23 +22,31 @@ extension Node {
             }
     }
 
-    /// Returns a backup's header and its mesh section, or `nil` if no cluster is ready.
-    package func backupStart(fileKey: SecretBytes, created: UInt64, at now: BootInstant) -> [UInt8]?
-    {
-        guard let caHash = cluster.founding.readyCAHash,
-            let header = BackupHeader(
-                meshID: configuration.token.meshID, owner: adminLog.state.owner, fileKey: fileKey,
-                createdUnixSeconds: created, signer: configuration.identity.signingKey)
-        else { return nil }
+    /// Returns `nil` if no cluster is ready.
+    package func backupManifest(at now: BootInstant) -> BackupManifest? {
+        guard let caHash = cluster.founding.readyCAHash else { return nil }
         let duties = dutyReport(at: now)
-        let manifest = BackupManifest(
+        return BackupManifest(
             datastore: settings.clusterKind.choice, generation: duties.generation, caHash: caHash,
             facts: duties.facts, hostname: settings.hostname,
             certificate: configuration.certificate.encode())
-        let log = AdminEntry.encode(batch: adminLog.exportedEntries)
+    }
+
+    /// Returns a backup's header and its mesh section, or `nil` if no cluster is ready.
+    package func backupStart(fileKey: SecretBytes, created: UInt64, at now: BootInstant) -> [UInt8]?
+    {
+        let mesh = meshBackup
+        guard let manifest = backupManifest(at: now),
+            let header = BackupHeader(
+                meshID: configuration.token.meshID, owner: mesh.owner, fileKey: fileKey,
+                createdUnixSeconds: created, signer: configuration.identity.signingKey)
+        else { return nil }
         let writer = BackupSectionWriter(.mesh, fileKey: fileKey)
-        return header.encoded + writer.append(manifest.encoded, to: BackupEntry.manifest)
-            + writer.append(log, to: BackupEntry.adminLog) + writer.finish()
+        var bytes = header.encoded + writer.append(manifest.encoded, to: BackupEntry.manifest)
+        for (name, entry) in mesh.encoded.sorted(by: { $0.key < $1.key }) {
+            bytes += writer.append(entry, to: name)
+        }
+        return bytes + writer.finish()
     }
 
     /// - Parameter now: seconds since 1970.

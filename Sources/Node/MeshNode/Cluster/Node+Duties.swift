@@ -3,27 +3,44 @@ import Consensus
 import Cryptography
 import MeshBase
 
-/// What the owner needs to know to appoint a founder or a lease voter through this node.
+/// What the owner needs to know to sign an order through this node.
 package struct DutyReport: Hashable, Sendable {
-    /// The highest generation of the bootstrap and the leases. A new one must be higher.
-    package let generation: UInt32
+    /// This machine's value of `--cluster`.
+    package var datastore: String
+    /// This node's cluster, or the bootstrap that it follows.
+    package var cluster: KnownCluster
+    /// The other sides of a split brain.
+    package var rivals: [KnownCluster] = []
+    /// Whether only a ``Supersession`` can choose between them.
+    package var needsSupersession: Bool = false
+    package var supersession: Supersession?
+    /// What resets are bound to; `nil` without a bootstrap policy.
+    package var policyHash: Bytes32?
+    /// The highest generation of the bootstrap, its rivals and the leases. A new one must be higher.
+    package var generation: UInt32
     /// The facts that a new cluster takes over from the present one.
-    package let facts: GenesisFacts
+    package var facts: GenesisFacts = GenesisFacts()
     /// The hash of the `ready` value, if new machines need voters or an endorsement to verify it.
-    package let unendorsedHash: Bytes32?
+    package var unendorsedHash: Bytes32?
     /// The voters that are still members.
-    package let voters: [NodeID]
-    package let hasLeaseQuorum: Bool
+    package var voters: [NodeID] = []
+    package var hasLeaseQuorum: Bool = true
     /// Whether most lease names or changes of voters are used up. New voters start with none used.
-    package let areLeasesNearlyFull: Bool
+    package var areLeasesNearlyFull: Bool = false
     /// See ``BootstrapAdvice/hasPossibleFounder``.
-    package let hasPossibleFounder: Bool
+    package var hasPossibleFounder: Bool = true
     /// Why this machine cannot be appointed as the founder.
-    package let founderProblem: String?
+    package var founderProblem: String?
     /// The online machines that have the cluster's data.
-    package let onlineServers: [NodeID]
+    package var onlineServers: [NodeID] = []
     /// The online machines that could be servers.
-    package let possibleServers: [NodeID]
+    package var possibleServers: [NodeID] = []
+
+    package init(datastore: String, cluster: KnownCluster) {
+        self.datastore = datastore
+        self.cluster = cluster
+        generation = cluster.id.generation
+    }
 }
 
 extension Node {
@@ -41,22 +58,39 @@ extension Node {
         }
         facts.servers = facts.servers ?? cluster.wantedServers ?? usual
         (facts.settings, facts.isAdopted) = (nil, false)
-        return DutyReport(
-            generation: max(founding.generation, cluster.leases.generation), facts: facts,
-            unendorsedHash: unendorsedCertificate?.statement.value.hash, voters: remainingVoters,
-            hasLeaseQuorum: health.leaseVoters.count { online[$0] != nil } * 2
-                > health.leaseVoters.count,
-            areLeasesNearlyFull: areLeasesNearlyFull,
-            hasPossibleFounder: BootstrapAdvice(self).hasPossibleFounder,
-            founderProblem: founderProblem,
-            onlineServers: online.filter { $1.role == .server }.keys.sorted(),
-            possibleServers: health.configuredMachines.willing.filter(mayBeServer))
+
+        // A member that this node has not heard from yet also counts as online at first.
+        let servers = online.filter { $1.role == .server && members[$0]?.isPresent != false }.keys
+        var report = DutyReport(
+            datastore: settings.clusterKind.choice,
+            cluster: KnownCluster(
+                id: founding.bootstrapID, founder: founding.owner ?? founding.appointment?.node,
+                caHash: founding.readyCAHash, server: servers.min()))
+        report.rivals = rivalClusters
+        report.needsSupersession =
+            founding.appointment != nil || !founding.unfollowedOrders.isEmpty
+            || report.rivals.contains { $0.id.generation != founding.generation }
+            || configuration.token.hasLocalPolicy && !founding.beganByOrder
+        report.supersession = founding.supersession
+        report.policyHash = founding.policy?.hash
+        report.generation = (report.rivals.map(\.id) + founding.unfollowedOrders).map(\.generation)
+            .reduce(max(founding.generation, cluster.leases.generation), max)
+        report.facts = facts
+        report.unendorsedHash = unendorsedCertificate?.statement.value.hash
+        report.voters = remainingVoters
+        report.hasLeaseQuorum =
+            health.leaseVoters.count { online[$0] != nil } * 2 > health.leaseVoters.count
+        report.areLeasesNearlyFull = areLeasesNearlyFull
+        report.hasPossibleFounder = BootstrapAdvice(self).hasPossibleFounder
+        report.founderProblem = founderProblem
+        report.onlineServers = servers.sorted()
+        report.possibleServers = health.configuredMachines.willing.filter(mayBeServer)
+        return report
     }
 
     private var founderProblem: String? {
-        if let problem = cluster.founding.appointmentProblem { return problem }
-        if cluster.coordinator.view.phase == .none { return "this machine has left the cluster" }
-        return mayBeServer(id) ? nil : "only voters can become servers in this mesh"
+        cluster.founding.appointmentProblem
+            ?? (cluster.coordinator.view.phase == .none ? "this machine has left the cluster" : nil)
     }
 
     /// Whether the token and the access policy allow a machine to be a server.

@@ -22,6 +22,8 @@ package struct MachineDirectory: Sendable {
     let rules: MembershipRules
     /// `nil` without an access policy.
     let evaluator: AccessEvaluator?
+    /// See ``Access/appointedFounder``.
+    let appointedFounder: NodeID?
 
     /// The mesh's own IPv4 and IPv6 prefixes.
     package var meshPrefixes: [IPPrefix] { [ipv4Range, MeshAddressing.prefix(meshID: meshID)] }

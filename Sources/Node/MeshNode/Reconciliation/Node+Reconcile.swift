@@ -25,6 +25,8 @@ extension Node {
             }
         },
         { $0.reachability.applyRules($0.trust.rules, &$0.context) },
+        { $0.updateAdmissions() },
+        { $0.cluster.dropObjections(besides: $0.members, &$0.context) },
         { $0.records.applyRules($0.trust.rules, &$0.context) },
         { $0.restricted.admitPeers(under: $0.trust.rules, &$0.context) },
         { $0.closeFinishedRestrictedSessions() },
@@ -135,7 +137,14 @@ extension Node {
             }
             membership.election = cluster.election(as: configuration.certificate)
             cluster.beginLeases(&context)
+            access.setAppointedFounder(cluster.founding.appointment?.node, &context)
+            if cluster.founding.needsActivity {
+                cluster.stepFounding(.activity(clusterActivity(at: now)), &context)
+            }
         case .datastoreResult:
+            if cluster.firstQuorumAt == nil, cluster.coordinator.isReadyServer {
+                cluster.firstQuorumAt = now
+            }
             records.raiseClaimPriority(cluster, &context)
             cluster.updateAPIServers(in: records.plans.current)
             cluster.updateElectorate(among: members, &context)

@@ -124,6 +124,9 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let closesLAN = ProtocolRelease(rawValue: 7)
     /// Follows the founders and lease voters that the owner key appoints, and serves backups.
     package static let followsAppointments = ProtocolRelease(rawValue: 8)
+    /// Objects to an order that does not list its running cluster, lets an appointed founder be a
+    /// server under any policy, and accepts an admission in a hello.
+    package static let protectsRunningCluster = ProtocolRelease(rawValue: 9)
 
     /// Serves API calls of other nodes, and routes Kubernetes Services.
     package static let servesCalls = closesLAN
@@ -131,7 +134,7 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let readsCheckpoints = followsAppointments
 
     /// The version of this build.
-    package static let current = followsAppointments
+    package static let current = protectsRunningCluster
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {
         first.rawValue < second.rawValue

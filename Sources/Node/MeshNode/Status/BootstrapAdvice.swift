@@ -80,22 +80,36 @@ struct BootstrapAdvice {
     // MARK: - With a founder
 
     private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
-        // `cluster keep` selects a cluster by its founder, and copies of one disk have the same ID.
-        // It also needs an admin key, while an appointment can derive one from an edgevpn token.
         let condition = "once you have a backup of the data that you need"
-        guard node.hasAdminKey, node.cluster.founding.appointment == nil,
-            !node.cluster.founding.hasRivalOrder
-        else { return replacement(condition) }
-        guard let owner = founding.owner, node.cluster.founding.policy?.mode != .designated(owner)
-        else { return Remedy(.run(.clusterReset(evenIfReady: true), on: .admin), condition) }
-        let keep = Remedy.Action.run(.clusterKeep(founder: argument(owner)), on: .admin)
-        let other = Remedy.Action.manual(
-            "run `edgevpn-swift doctor` on a machine of the other cluster")
-        guard isOnline(owner) else {
-            return Remedy(other, "if this cluster's servers are lost or were reinstalled")
-                .or(keep, "if they still exist and you want this cluster")
+        let (rivals, generation) = (node.rivalClusters, founding.generation)
+        // `cluster keep` selects a cluster by its founder, and copies of one disk have the same ID.
+        if let owner = founding.owner, rivals.allSatisfy({ $0.founder == owner }),
+            node.cluster.founding.appointment == nil, policy.mode == .designated(owner)
+        {
+            return Remedy(.run(.clusterReset(evenIfReady: true), on: .admin), condition)
         }
-        return Remedy(keep, "if you want this machine's cluster").or(other)
+        // No machine could tell which of these two clusters its data belongs to.
+        let caHash = node.cluster.founding.readyCAHash
+        if rivals.contains(where: { $0.id.generation == generation && $0.caHash == caHash }) {
+            return replacement(condition)
+        }
+        let keepOthers = rivals.filter { $0.caHash != nil }.compactMap(\.founder).map {
+            Remedy(keep($0), "if you want the cluster that \(named($0).name) bootstrapped")
+        }
+        let other = keepOthers.reduce(Remedy()) { $0.or($1) }
+        guard let owner = founding.owner, caHash != nil else {
+            return other.steps.isEmpty ? replacement(condition) : other
+        }
+        guard isOnline(owner) || node.cluster.coordinator.readyServers.contains(where: isOnline)
+        else {
+            return other.or(
+                keep(owner), "if this cluster's servers still exist and you want this cluster")
+        }
+        return Remedy(keep(owner), "if you want this machine's cluster").or(other)
+    }
+
+    private func keep(_ founder: NodeID) -> Remedy.Action {
+        .run(.clusterKeep(founder: argument(founder)), on: .admin)
     }
 
     private func remedy(forFounder founder: NodeID, _ policy: GenesisPolicy) -> Remedy {
@@ -135,7 +149,9 @@ struct BootstrapAdvice {
 
     /// Appoints another founder, with a backup or without.
     private func replacement(_ condition: String) -> Remedy {
-        let candidates = online.filter { mayServe($0) && node.mayBeServer($0) }
+        let allowed = online.filter { mayServe($0) && node.mayBeServer($0) }
+        // The appointment makes the machine on which the command runs a server.
+        let candidates = allowed.isEmpty ? online.filter(mayServe) : allowed
         guard let first = candidates.first else { return Remedy(startOver, condition) }
         let reset = Remedy.Command.clusterReset(
             evenIfReady: founding.phase == .ready, founder: argument(first))

@@ -26,6 +26,8 @@ package struct Trust: Sendable {
     private var newWithdrawals = RevocationList()
     var rejected = RejectedNodes()
     var firstContacts: FirstContacts
+    /// The `admit` entries that a command has given this node to present.
+    var offeredAdmissions: [AdminEntry] = []
     /// The nodes whose revocation in the ledger a transfer has voided.
     private var voidedWithdrawals: Set<NodeID> = []
     /// The published confirmation, and the revocations that it covers.

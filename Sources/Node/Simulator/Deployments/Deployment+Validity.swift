@@ -79,6 +79,7 @@ extension Deployment {
         case .copyHostname: target.index != firstMachine
         case .addGuest: !target.has(.ephemeral) && !earlier.contains { $0.kind == .addGuest }
         case .clusterLeave, .clusterRejoin, .clusterRemove, .dropClusterOption: isInCluster(target)
+        case .abandonedDrill, .serversReturn: isInCluster(target) && target.mayServe
         case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken, .reinstallServers,
             .reinstallInTurn, .failingDisk:
             token != .meshOnly

@@ -30,17 +30,28 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case readOnlyDisk, damagedFiles
         /// Short-lived machines join, and a checkpoint retires them while the machine is off.
         case history
+        /// A backup is restored on the machine while it has no network, and it then joins the mesh.
+        case abandonedDrill
+        /// The cluster is rebuilt on the machine while its servers are off, and they then return.
+        case serversReturn
 
         var removesFromMesh: Bool {
             [.revoke, .withdraw, .forget, .clusterRemove, .destroy].contains(self)
         }
         var mayLoseVoters: Bool {
-            removesFromMesh || [.reinstall, .reinstallServers, .reinstallInTurn].contains(self)
+            removesFromMesh
+                || [
+                    .reinstall, .reinstallServers, .reinstallInTurn, .abandonedDrill,
+                    .serversReturn,
+                ].contains(self)
         }
         /// Whether the command needs a deployment that works, so that no fault overlaps it.
         var isPlanned: Bool {
             needsAdminKey || isMaintenance
-                || [.forget, .clusterRemove, .addGuest, .reinstallInTurn, .failingDisk].contains(
+                || [
+                    .forget, .clusterRemove, .addGuest, .reinstallInTurn, .failingDisk,
+                    .abandonedDrill, .serversReturn,
+                ].contains(
                     self)
         }
         /// Whether no node may log a warning about the cluster.

@@ -62,7 +62,15 @@ extension DeploymentRun {
         try converge()
         try replaceEmptyCluster()
         restartMonitoring()
-        (watchedLogs, isDisturbed, simulation.mayBootstrapAgain) = ([:], false, false)
+        watchedLogs = [:]
+        isDisturbed = false
+        simulation.datastores.endSplitBrain()
+        // The operator replaces a backup whose cluster is gone.
+        if let backup,
+            simulation.datastores.released.last?.generation ?? 0 > backup.manifest.generation
+        {
+            takeBackup()
+        }
     }
 
     private func begin(_ event: DeploymentEvent) throws(DeploymentFailure) {
@@ -167,11 +175,13 @@ extension DeploymentRun {
         case .readOnlyDisk: try restart(index) { $0.disk.isFailing = true }
         case .damagedFiles: damageFiles(event.argument ?? 0, on: index)
         case .history: try addHistory(whileOff: index)
+        case .abandonedDrill: try abandonDrill(on: index)
+        case .serversReturn: try rebuildWithoutServers(on: index)
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
     }
 
-    private func reinstall(_ index: Int) {
+    func reinstall(_ index: Int) {
         model.mayNeedOperator = true
         model.victims.insert(index)
         model.retired.remove(index)
@@ -188,7 +198,7 @@ extension DeploymentRun {
                 $0.withNode { $0.adminLog.state.isTokenOpen } == false
             }
             if deployment.needsHub || isTokenClosed, newVoters >= token.policy?.quorum ?? .max {
-                simulation.mayBootstrapAgain = true
+                simulation.datastores.unreachable.insert(cluster)
             }
         }
         if simulation.machines.allSatisfy({

@@ -114,8 +114,17 @@ extension DeploymentRun {
                 // The remaining steps are for machines that are gone.
                 if machines.contains(where: { index(of: $0.id) != nil }) { return nil }
                 guard canStartMore else { continue }
-            case .run(.clusterKeep(let founder), _) where index(of: founder.id) == nil: continue
-            case .run(.clusterRebuild, _) where backupFacts == nil: continue
+            case .run(.clusterKeep(let founder), _):
+                let wanted = simulation.datastores.released.filter {
+                    !simulation.datastores.lost.contains($0)
+                }
+                guard
+                    wanted.contains(where: {
+                        simulation.datastores.clusters[$0]?.founder == founder.id
+                    })
+                else { continue }
+                machine = reporter
+            case .run(.clusterRebuild, _) where backup == nil: continue
             case .addMachines: guard canStartMore else { continue }
             // These are the alternatives for a machine that can reach the members.
             case .useToken(.newInvitation, _) where !model.isConnected,

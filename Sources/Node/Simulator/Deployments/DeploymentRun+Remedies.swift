@@ -5,6 +5,7 @@ import Cryptography
 import MeshBase
 import MeshNode
 import NetAddress
+import RecoveryPlanning
 
 /// Carries out the steps of remedies, as the commands and the configuration files would.
 extension DeploymentRun {
@@ -49,9 +50,6 @@ extension DeploymentRun {
     }
 
     private func run(_ command: Remedy.Command, on index: Int) throws(DeploymentFailure) {
-        let generation = simulation.status(of: index)?.founding.generation ?? 1
-        let (meshID, policy) = (token.meshID, token.policy?.hash ?? .zero)
-        func sign(_ bytes: [UInt8]) -> [UInt8] { adminKey.sign(bytes).bytes }
         func order(_ order: OperatorCommand) throws(DeploymentFailure) {
             try require(on: index) { try $0.cluster.execute(order, &$0.context) }
         }
@@ -68,27 +66,16 @@ extension DeploymentRun {
         case .forget(let machine): try forget(try member(named: machine.name, on: index))
         case .clusterInit: try order(.found)
         case .clusterTakeover: try order(.takeOver)
-        case .clusterAppoint: try appointVoters(on: index)
-        case .clusterRebuild: try appointFounder(index, .rebuild)
-        case .clusterReset(_, let founder?):
-            try requireUnique(founder, on: index)
-            try appointFounder(index, .bootstrap)
-        case .clusterReset:
-            try order(
-                .reset(
-                    FoundingReset(
-                        generation: generation + 1, meshID: meshID, policyHash: policy, sign: sign
-                    ).encoded))
+        case .clusterAppoint: try perform(.appoint, on: index)
+        case .clusterRebuild: try rebuild(on: index)
+        case .clusterReset(let evenIfReady, let founder):
+            if let founder { try requireUnique(founder, on: index) }
+            try perform(.reset(founder: founder?.id, evenIfReady: evenIfReady), on: index)
         case .clusterKeep(let machine):
             try requireUnique(machine, on: index)
-            let founder = try member(named: machine.name, on: index)
+            guard let founder = machine.id else { break }
             simulation.datastores.keepCluster(of: founder)
-            try order(
-                .reset(
-                    SplitBrainChoice(
-                        generation: generation, founder: founder, meshID: meshID,
-                        policyHash: policy, sign: sign
-                    ).encoded))
+            try perform(.keep(founder: founder), on: index)
         case .clusterRejoin: try require(on: index) { try $0.cluster.rejoin(&$0.context) }
         case .clusterRemove(let name):
             try require(on: index) { _ = try $0.cluster.remove(name, &$0.context) }

@@ -3,6 +3,7 @@ import Cryptography
 import MeshBase
 import MeshNode
 import NetAddress
+import RecoveryPlanning
 
 /// The first invariant that a deployment violated.
 package struct DeploymentFailure: Error, Hashable, Sendable {
@@ -56,8 +57,8 @@ package final class DeploymentRun {
     let adminKey: SigningKey
     /// The fencing number of the last lease that the run has acquired.
     var fencingNumber: UInt64 = 0
-    /// The facts in the operator's backup.
-    var backupFacts: GenesisFacts?
+    /// The operator's newest backup.
+    var backup: RecoveryBackup?
     var guestAddress: IPAddress?
     private var ticks = 0
 

@@ -240,7 +240,7 @@ extension FoundingSimulation {
                 generation: generation + 1, meshID: FoundingSimulation.meshID,
                 policyHash: scenario.policy.hash,
                 sign: KeyedHashSigner(node: FoundingSimulation.root).sign)
-            step(machine, founding: .operatorReset(reset.encoded), midStepCrash)
+            step(machine, founding: .operatorOrder(.reset(reset)), midStepCrash)
         }
     }
 

@@ -89,7 +89,8 @@ extension FoundingSimulation {
             case .alarm(let cause, let text):
                 effects.append(.alarm(text, advisesReset: cause == .conflictingValues))
             // The planner issues the host commands, based on the summary below.
-            case .startDatastore, .stopDatastore, .fenceDatastore, .choice, .appointed, .dropped:
+            case .startDatastore, .stopDatastore, .fenceDatastore, .choice, .appointed, .superseded,
+                .objection, .dropped:
                 break
             }
         }
@@ -276,8 +277,8 @@ extension FoundingSimulation {
         let isReset = entry.key.hasPrefix("reset/")
         if isReset || entry.key.hasPrefix("decision/") {
             guard entry.owner != machine.number else { return }
-            return step(
-                machine, founding: isReset ? .reset(entry.value) : .certificate(entry.value))
+            let order = isReset ? try? FoundingOrder(decoding: entry.value) : nil
+            return step(machine, founding: order.map { .order($0) } ?? .certificate(entry.value))
         }
         let owner = FoundingSimulation.node(entry.owner)
         step(machine, cluster: .fact(owner: owner, key: entry.key, value: entry.value))

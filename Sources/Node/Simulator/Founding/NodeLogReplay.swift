@@ -222,14 +222,17 @@ extension NodeLogReplay {
             tell("reachable peers: " + (nodes.isEmpty ? "none" : list(nodes)))
         case .operatorInit: tell("an operator runs `cluster init`")
         case .operatorTakeover: tell("an operator runs `cluster takeover`")
-        case .operatorReset: tell("an operator runs `cluster reset`")
+        case .operatorOrder(.reset): tell("an operator runs `cluster reset`")
+        case .operatorOrder: tell("an operator submits an order of the owner key")
+        case .activity(let activity): tell("the node holds an order; its cluster is \(activity)")
         case .addressable(let isAddressable):
             tell(isAddressable ? "the node has an IPv4 address" : "the node has no IPv4 address")
         case .founders(let nodes):
             tell("the access policy allows as founder: \(nodes.map { list($0.sorted()) } ?? "any")")
         case .owner(let owner, _):
             tell(owner.map { "the owner key is \($0.short)" } ?? "the node awaits its owner")
-        case .message, .certificate, .reset, .datastoreReady, .datastoreFailed, .datastoreFenced,
+        case .message, .certificate, .order, .objection, .datastoreReady, .datastoreFailed,
+            .datastoreFenced,
             .namesVoters, .timeout:
             break
         }
@@ -251,7 +254,10 @@ extension NodeLogReplay {
         case .appointed(let order): tell("the owner makes an appointment: \(order.duty)")
         case .choice(let choice): tell("the cluster of \(name(choice.founder)) is kept")
         case .alarm(_, let text): tell("ALARM: \(text)")
-        case .persist, .send, .voterUnknown, .dropped: break
+        case .superseded(let statement):
+            tell("generation \(statement.successor.generation) supersedes other clusters")
+        case .objection(.some): tell("the node objects to an order, because its cluster is running")
+        case .persist, .send, .voterUnknown, .dropped, .objection(nil): break
         }
     }
 

@@ -26,6 +26,10 @@ package enum BackupEntry {
     package static let manifest: String = "manifest"
     /// The same bytes as `admin export` writes.
     package static let adminLog: String = "admin-log"
+    /// The ledger's entries about members, guests and revocations. 0.4.0 did not write it.
+    package static let ledger: String = "ledger"
+    /// The rotated discovery secret, if there is one.
+    package static let discoverySecret: String = "discovery-secret"
     package static let snapshot: String = "snapshot.db"
     /// The version of Kubernetes.
     package static let version: String = "version"

@@ -401,6 +401,9 @@ package struct ClusterCoordinator: Sendable {
     /// The target number of servers.
     package var wantedServers: Int { mesh.wantedServers }
 
+    /// Whether this machine is a voting server whose datastore works.
+    package var isReadyServer: Bool { members.isReadyServer }
+
     /// The ready servers of the certified cluster.
     package var readyServers: [NodeID] { members.readyServers }
 

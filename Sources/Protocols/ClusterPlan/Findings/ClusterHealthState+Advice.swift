@@ -209,20 +209,17 @@ extension ClusterHealthState {
         else { return nil }
         let condition = "if every server is permanently lost"
         let (configured, willing) = configuredMachines
-        let able = willing.filter { online[$0]?.mayServe == true }.map(named)
+        // The appointment makes the machine on which the command runs a server.
+        let allowed = willing.filter { online[$0]?.mayServe == true }
+        let able = (allowed.isEmpty ? willing : allowed).map(named)
         guard let founder = able.first else {
-            guard let first = (willing.first ?? configured.first).map(named) else {
+            guard let first = configured.first.map(named) else {
                 let text =
                     "add a machine that can be a server, and run `edgevpn-swift doctor` there to rebuild the cluster"
                 return Remedy(.manual(text), condition)
             }
-            let step: Remedy.Action =
-                willing.isEmpty
-                ? .configure(.automaticRole, on: .machine(first))
-                : first.id.flatMap { online[$0] }?.isDeniedByPolicy == true
-                    ? .addToAccessPolicy(first, list: "cluster.servers")
-                    : .useToken(.voter(first.id ?? node), on: .machine(first))
-            return Remedy(.addMachines(1), condition).or(step)
+            return Remedy(.addMachines(1), condition)
+                .or(.configure(.automaticRole, on: .machine(first)))
         }
         // The command rejects a shared hostname, which the other machine has with ID digits appended.
         let isShared = machines.values.contains { $0.name.hasPrefix(founder.name + "-") }

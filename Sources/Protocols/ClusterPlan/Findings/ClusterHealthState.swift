@@ -26,8 +26,6 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var standing: ClusterJoinStatus?
         /// See ``ClusterPeer/mayServe``.
         package var mayServe: Bool
-        /// Whether the access policy is why it may not serve.
-        package var isDeniedByPolicy: Bool = false
         /// Whether it has not been seen since this node's recent start, or shut down recently.
         package var mayBeBooting: Bool
         /// See ``Observation/rejectsServerToken``.

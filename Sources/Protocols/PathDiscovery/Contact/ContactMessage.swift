@@ -13,6 +13,7 @@ import NetAddress
 ///     7 or 19   the receiver's address as the sender sees it
 ///     2 + n     certificate
 ///     64        signature over the label, the mesh ID, the kind and everything above
+///     each      length (2) and an admin log entry that admits the sender, which has its own signature
 ///     ...       zeros up to 768 bytes, so that a welcome is never larger than its hello; later
 ///               releases may add fields here
 struct ContactMessage {
@@ -22,6 +23,8 @@ struct ContactMessage {
     var bootNonce: UInt64
     var observed: SocketAddress
     var credential: [UInt8]
+    /// Those that do not fit are not sent.
+    var admissions: [[UInt8]] = []
 
     static let protocolVersion: UInt8 = 1
     static let transactionCount = 16
@@ -40,6 +43,9 @@ struct ContactMessage {
         writer.write(long: credential)
         let signed = Self.signedBytes(kind: kind, meshID: meshID, fields: writer.bytes)
         writer.write(raw: key.sign(signed).bytes)
+        for entry in admissions where writer.count + 2 + entry.count <= Self.paddedSize {
+            writer.write(long: entry)
+        }
         writer.pad(to: Self.paddedSize)
         return writer.bytes
     }
@@ -74,10 +80,14 @@ struct ContactMessage {
         let observed = try SocketAddress(from: &reader)
         let credential = try reader.readLongBytes(limit: credentialLimit)
         let signature = try reader.readSignature()
-        let message = ContactMessage(
+        let end = reader.offset
+        var message = ContactMessage(
             transaction: transaction, suites: suites, capabilities: capabilities,
             bootNonce: bootNonce, observed: observed, credential: credential)
-        return (message, signature, reader.offset)
+        while let entry = try? reader.readLongBytes(), !entry.isEmpty {
+            message.admissions.append(entry)
+        }
+        return (message, signature, end)
     }
 
     private static func signedBytes(kind: EnvelopeKind, meshID: [UInt8], fields: [UInt8])

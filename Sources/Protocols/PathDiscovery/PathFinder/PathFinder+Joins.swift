@@ -12,6 +12,8 @@ package struct RejectedContact: Sendable {
 
     /// The encoded certificate.
     package var credential: [UInt8] { message.credential }
+    /// The unverified admin log entries with which the sender claims to be a member.
+    package var admissions: [[UInt8]] { message.admissions }
     package var suites: UInt8 { message.suites }
 }
 
@@ -84,6 +86,13 @@ extension PathFinder {
     package var isJoining: Bool {
         get { firstContact.isJoining }
         set { firstContact.isJoining = newValue }
+    }
+
+    /// Replaces the entries that prove this node's admission, and repeats the rejected hellos.
+    package mutating func setAdmissions(_ entries: [[UInt8]], at now: BootInstant) {
+        guard entries != admissions else { return }
+        admissions = entries
+        firstContact.retryNow(at: now)
     }
 
     /// Sends hellos to the source of a rejected hello.

@@ -27,6 +27,8 @@ package struct PathFinder {
     var messages = MemberMessages()
     var replayLimits = ReplayLimits()
     var firstContact = HelloScheduler()
+    /// The entries that hellos and welcomes carry; see ``RejectedContact/admissions``.
+    var admissions: [[UInt8]] = []
     var localEndpoints = LocalEndpoints()
     var punching = HolePunching()
     var extraSockets = ExtraSockets()
@@ -166,7 +168,7 @@ package struct PathFinder {
         let message = ContactMessage(
             transaction: transaction, suites: configuration.suites,
             capabilities: configuration.capabilities, bootNonce: configuration.bootNonce,
-            observed: address, credential: configuration.credential)
+            observed: address, credential: configuration.credential, admissions: admissions)
         let body = message.encode(
             kind: kind, meshID: configuration.meshID, key: configuration.signingKey)
         let datagram = configuration.keys.sealContact(kind, body, random: &random)

@@ -19,12 +19,9 @@ extension APIClient {
     package func importAdminLog(from file: String) async throws -> AdminImportModel {
         let entries = try Self.entries(in: file)
         _ = try await trust()
-        return try await importAdminLog(entries)
-    }
-
-    func importAdminLog(_ entries: [AdminEntry]) async throws -> AdminImportModel {
         var total = AdminImportModel()
-        for batch in Self.batches(of: entries) {
+        // In the exported order, no entry depends on a later one.
+        for batch in entries.batches(of: Self.importSize, size: \.bytes.count) {
             let result = try await ask(ImportAdminLog(batch))
             total.added += result.added
             total.known += result.known
@@ -41,21 +38,6 @@ extension APIClient {
                 fix: "create it with `edgevpn-swift admin export FILE`")
         }
         return entries
-    }
-
-    /// Keeps the exported order, in which no entry depends on a later one.
-    private static func batches(of entries: [AdminEntry]) -> [[AdminEntry]] {
-        var batches: [[AdminEntry]] = []
-        var (batch, size): ([AdminEntry], Int) = ([], 0)
-        for entry in entries {
-            if size + entry.bytes.count > importSize {
-                batches.append(batch)
-                (batch, size) = ([], 0)
-            }
-            batch.append(entry)
-            size += entry.bytes.count
-        }
-        return batches + [batch]
     }
 }
 

@@ -85,7 +85,8 @@ extension AdminSession {
     }
 
     /// Transfers the mesh to a new owner key in `file`. If the previous key is in the key store, a
-    /// new admin key replaces it there.
+    /// new admin key replaces it there. The previous keys are saved beside `file`, because the
+    /// existing backups are encrypted to them.
     ///
     /// - Parameter keep: the entries that stay valid; `nil` for all.
     package func moveOwner(to file: String, keep: [String]?) async throws
@@ -101,11 +102,16 @@ extension AdminSession {
                 from: key.signingKey, keeping: try ownerObjects(), omitting: void,
                 appointing: Set([admin?.id].compactMap { $0 }), secret: $1)
         }
+        let previous = [key] + ((storedPath ?? givenPath).map(AdminKeyFile.previousKeys) ?? [])
         var adminFile: String?
         let summary = "transferred the mesh to owner \(owner.id) and saved its key in \(file)"
         var outcome = try await perform(AdminRequest(summary, command)) { files in
             try AdminKeyFile.create(file, with: owner)
             files.append(file)
+            for (position, key) in previous.enumerated() {
+                try AdminKeyFile.create(AdminKeyFile.previousPath(of: file, position), with: key)
+                files.append(AdminKeyFile.previousPath(of: file, position))
+            }
             adminFile = try admin.map(AdminKeyStore.current.save)
             files += [adminFile].compactMap { $0 }
         }
@@ -115,10 +121,10 @@ extension AdminSession {
         if let adminFile {
             outcome.notes.append("saved an admin key for daily use in \(adminFile)")
         }
-        outcome.notes.append(
-            "delete \(undeleted ?? "every copy of the previous key"): that key can still capture a "
-                + "new machine that starts from the token; if you have cluster backups, first save a "
-                + "new one, because earlier ones need that key")
+        outcome.notes += [
+            "saved the previous key in \(AdminKeyFile.previousPath(of: file, 0)); keep it beside \(file) for as long as you keep backups that are encrypted to it",
+            "delete \(undeleted ?? "every other copy of the previous key"): that key can still capture a new machine that starts from the token",
+        ]
         if !trust.admins.isEmpty {
             outcome.notes.append(
                 "to replace an admin key, run `edgevpn-swift admin add FILE`")

@@ -28,6 +28,18 @@ package enum AdminKeyFile {
         return AdminKey(key, meshID: Array(layout[1..<17]))
     }
 
+    /// The files beside an owner key's file that hold the owners before it, newest first.
+    static func previousPath(of path: String, _ position: Int) -> String {
+        path + ".previous" + (position == 0 ? "" : "\(position + 1)")
+    }
+
+    /// The previous owner keys that `admin move` has saved beside `path`. They decrypt older backups.
+    static func previousKeys(of path: String) -> [AdminKey] {
+        var keys: [AdminKey] = []
+        while let key = try? read(previousPath(of: path, keys.count)) { keys.append(key) }
+        return keys
+    }
+
     /// Durably creates a file with mode 0600. Never overwrites one.
     package static func create(_ path: String, with key: AdminKey) throws(CommandFailure) {
         var layout: [UInt8] = [1] + key.meshID + key.signingKey.seed.exposedCopy()

@@ -6,29 +6,6 @@ import MeshNode
 import Operations
 import ProcessSupport
 
-/// A consequence of a command that the operator may not expect.
-package struct AdminRisk: Encodable, Hashable, Sendable {
-    /// What the command needs in order to continue.
-    package enum Consent: String, Encodable, Sendable {
-        case none
-        /// A typed confirmation, or `--yes`.
-        case confirmation
-        /// A typed confirmation, or `--yes` together with `--force`.
-        case confirmationOrForce = "confirmation-or-force"
-        case force
-    }
-
-    package let requires: Consent
-    package let text: String
-    let fix: String
-
-    init(_ requires: Consent, _ text: String, fix: String) {
-        (self.requires, self.text, self.fix) = (requires, text.printable, fix)
-    }
-
-    var line: String { "warning: \(text); \(fix)" }
-}
-
 /// A signed command, with the effects that the operator has asked for. Any other effect is a risk.
 package struct AdminRequest {
     /// The first line of the report.

@@ -4,8 +4,10 @@ import ClusterPlan
 import Cryptography
 import Membership
 import MeshBase
+import MeshNode
 import Operations
 import ProcessSupport
+import RecoveryPlanning
 
 /// What a backup holds, as `cluster backup verify` shows it.
 package struct BackupSummary: Encodable, Hashable, Sendable {
@@ -26,7 +28,7 @@ package struct BackupSummary: Encodable, Hashable, Sendable {
     let files: [String: UInt64]
 
     var created: String { date(Int64(clamping: createdUnixSeconds)) }
-    var originLabel: String { "\(originHostname) (\(shortID(origin)))" }
+    private var originLabel: String { "\(originHostname) (\(shortID(origin)))" }
 
     package var text: String {
         let names = files.keys.filter { ![BackupEntry.snapshot, BackupEntry.version].contains($0) }
@@ -47,9 +49,14 @@ package struct BackupSummary: Encodable, Hashable, Sendable {
 package struct OpenedBackup {
     let header: BackupHeader
     let fileKey: SecretBytes
-    let manifest: BackupManifest
-    let adminLog: [AdminEntry]
+    private let manifest: BackupManifest
+    private let mesh: MeshBackup
     package let summary: BackupSummary
+
+    var contents: RecoveryBackup {
+        RecoveryBackup(
+            origin: header.origin, created: summary.created, manifest: manifest, mesh: mesh)
+    }
 
     package init(path: String, keys: OwnerKeys) throws {
         let fix = "nothing was changed; use another copy"
@@ -66,7 +73,8 @@ package struct OpenedBackup {
             throw CommandFailure.refused(
                 "\(path) is encrypted to the owner key \(owner.short), which was not found",
                 fix: keys.advice
-                    + "; after a change of the owner, earlier backups need the previous key")
+                    + "; after a change of the owner, earlier backups need the previous key, which `admin move FILE` saves in FILE.previous"
+            )
         }
         var (small, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
         do throws(BackupError) {
@@ -83,14 +91,14 @@ package struct OpenedBackup {
                 else { throw .altered }
             }
             guard let manifest = try? BackupManifest(decoding: small[BackupEntry.manifest] ?? []),
-                let entries = try? AdminEntry.decode(batch: small[BackupEntry.adminLog] ?? []),
+                let mesh = try? MeshBackup(owner: owner, decoding: small),
                 sizes[BackupEntry.snapshot] != nil
             else { throw .altered }
-            (self.manifest, adminLog) = (manifest, entries)
+            (self.manifest, self.mesh) = (manifest, mesh)
         } catch {
             throw CommandFailure.refused("\(path) \(error)", fix: fix)
         }
-        let state = AdminState(entries: adminLog, owner: owner)
+        let state = AdminState(entries: mesh.adminLog, owner: owner)
         guard Self.isMember(manifest.certificate, header, state) else {
             throw CommandFailure.refused(
                 "\(path) was not written by a member of the mesh", fix: fix)
@@ -102,7 +110,8 @@ package struct OpenedBackup {
             },
             createdUnixSeconds: header.createdUnixSeconds, origin: "\(header.origin)",
             originHostname: manifest.hostname, owner: "\(owner)", caHash: "\(manifest.caHash)",
-            adminLogEntries: adminLog.count, revokedMachines: state.revoked.count, files: sizes)
+            adminLogEntries: mesh.adminLog.count,
+            revokedMachines: state.revoked.union(mesh.withdrawn).count, files: sizes)
     }
 
     /// Whether the owner, directly or through the backup's admin log, made the writer a member.

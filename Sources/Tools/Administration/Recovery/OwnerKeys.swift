@@ -16,16 +16,20 @@ package struct OwnerKeys {
 
     package mutating func add(file: String?) { files += file.map { [$0] } ?? [] }
 
+    /// The keys that the operator has specified.
+    var given: [AdminKey] { get throws { try files.map { try AdminKeyFile.read($0) } } }
+
     var advice: String {
         (files.isEmpty ? "" : "the key in \(files.joined(separator: " and ")) is different; ")
             + "pass the owner key with --admin-key FILE, or an edgevpn or Kairos token with --token-file FILE"
     }
 
     func all(of meshID: [UInt8]) throws -> [AdminKey] {
-        let given = try files.map { try AdminKeyFile.read($0) }
-        return try given.filter { $0.meshID == meshID }
-            + AdminKeyStore.current.keys(of: meshID).map(\.key)
-            + derived(for: meshID)
+        let stored = AdminKeyStore.current.keys(of: meshID)
+        let previous = (files + stored.map(\.path)).flatMap(AdminKeyFile.previousKeys)
+        return try (given + stored.map(\.key) + derived(for: meshID) + previous).filter {
+            $0.meshID == meshID
+        }
     }
 
     func derived(for meshID: [UInt8]) throws -> [AdminKey] {
@@ -34,13 +38,14 @@ package struct OwnerKeys {
         }
     }
 
-    func require(owner: String, of meshID: [UInt8]) throws -> AdminKey {
-        guard let key = try all(of: meshID).first(where: { "\($0.id)" == owner }) else {
-            throw CommandFailure.usageError(
-                "--admin-key",
-                "this command needs the mesh's owner key \(shortID(owner)), which was not found",
-                fix: advice + "; if the key is lost, run `edgevpn-swift admin new`")
-        }
-        return key
+    /// - Parameter refusesOthers: whether finding only other keys is a refusal, not a usage error.
+    func require(_ owner: NodeID, of meshID: [UInt8], refusesOthers: Bool) throws -> AdminKey {
+        let found = try all(of: meshID)
+        if let key = found.first(where: { $0.id == owner }) { return key }
+        for key in try given { try key.require(meshID: meshID.hex) }
+        let text = "this command needs the mesh's owner key \(owner.short), which was not found"
+        let fix = advice + "; if the key is lost, run `edgevpn-swift admin new`"
+        throw refusesOthers && !found.isEmpty
+            ? CommandFailure.refused(text, fix: fix) : .usageError("--admin-key", text, fix: fix)
     }
 }

@@ -1,106 +1,123 @@
+import AdminLog
 import ClusterPlan
 import Consensus
-import Cryptography
 import HTTPAPI
+import LinuxIO
 import MeshBase
 import MeshNode
 import Operations
 import ProcessSupport
+import RecoveryPlanning
 
-/// The commands that sign an ``Appointment``. Each takes these steps:
-///
-/// 1. Read the duties and the members from the node, and find the owner key.
-/// 2. Check everything that can be checked, show the plan, and get consent for its risks.
-/// 3. Sign the appointment in this process, and send it to the node, which stores and replicates it.
-///
-/// Nothing stops before step 3. After it, the nodes finish the work without the command.
+/// Carries out a ``RecoveryPlan`` through a node's API. The owner key signs in this process.
 package struct Recovery {
     let client: APIClient
     var keys: OwnerKeys
     let prompt: Prompt
     private(set) var trust: TrustModel
-    private(set) var duties: DutiesModel
+    private(set) var state: RecoveryState
 
     package static func open(_ client: APIClient, keys: OwnerKeys, prompt: Prompt) async throws
         -> Recovery
     {
         let trust = try await client.trust()
-        guard let duties = try await client.dutiesIfSupported() else {
-            throw CommandFailure.operating(
-                "the running node is an earlier release, which cannot do this",
-                fix: ServiceCommands.current.restartAdvice)
+        return Recovery(
+            client: client, keys: keys, prompt: prompt, trust: trust,
+            state: try await client.recoveryState(trust))
+    }
+
+    private mutating func refresh() async throws {
+        trust = try await client.trust()
+        state = try await client.recoveryState(trust)
+    }
+
+    /// Plans a recovery, gets consent for it, and submits its orders.
+    ///
+    /// - Parameter prepare: verifies the new cluster's data, and keeps it unless `dryRun` is set.
+    mutating func perform(
+        _ intent: RecoveryIntent, prepare: (_ dryRun: Bool) async throws -> Void = { _ in }
+    ) async throws -> AdminOutcome {
+        var (plan, key) = try self.plan(intent)
+        guard let firstKey = key else { return AdminOutcome(plan.summary) }
+        try await prepare(true)
+        guard !prompt.isDryRun else {
+            return AdminOutcome(notes: plan.lines + plan.risks.map(\.line))
         }
-        return Recovery(client: client, keys: keys, prompt: prompt, trust: trust, duties: duties)
-    }
+        try prompt.approve(plan)
 
-    mutating func refresh() async throws {
-        (trust, duties) = (try await client.trust(), try await client.ask(ShowDuties()))
-    }
-
-    func ownerKey() throws -> AdminKey { try keys.require(owner: trust.owner, of: trust.meshBytes) }
-
-    func submit(
-        _ duty: Appointment.Duty, _ subject: String, generation: UInt32, facts: GenesisFacts? = nil
-    ) async throws {
-        try await client.submit(
-            duty, subject, generation: generation, facts: facts, signedWith: ownerKey())
-    }
-
-    func requireFounderRole() throws(CommandFailure) {
-        guard let problem = duties.founderProblem else { return }
-        throw .refused(
-            "this machine cannot be the founder: \(problem)",
-            fix: "correct that, or run the command on a machine that can be a server")
-    }
-
-    func label(_ ids: [String]) -> String { list(trust.members.filter { ids.contains($0.id) }) }
-
-    /// The risks of a new cluster, whatever its data.
-    var replacementRisks: [AdminRisk] {
-        var risks: [AdminRisk] = []
-        if !duties.onlineServers.isEmpty {
-            risks.append(
-                AdminRisk(
-                    .confirmation,
-                    "the cluster that runs on \(label(duties.onlineServers)) stops, and its data is renamed",
-                    fix:
-                        "if you may need that data, run `edgevpn-swift cluster backup save FILE` first"
-                ))
+        if plan.contactsSurvivors {
+            try await contactSurvivors(intent, ownerKey: firstKey)
+            let approved = plan.risks
+            (plan, key) = try self.plan(intent)
+            try prompt.approve(risks: plan.risks.filter { !approved.contains($0) })
         }
-        return risks + releaseRisks
-    }
-
-    var releaseRisks: [AdminRisk] {
-        let earlier = trust.members.filter {
-            $0.online && $0.role != nil
-                && $0.release ?? 0 < ProtocolRelease.followsAppointments.rawValue
+        if case .rebuild = intent {
+            for line in try await session(key ?? firstKey).replaceOfflineSponsors() {
+                prompt.show(line)
+            }
         }
-        guard !earlier.isEmpty else { return [] }
-        return [
-            AdminRisk(
-                earlier.contains { $0.role == .server } ? .force : .none,
-                "these machines run a release that ignores the appointment: \(list(earlier))",
-                fix: "upgrade them, and they follow it")
-        ]
+        try await prepare(false)
+        try await client.submit(plan, signedWith: key ?? firstKey)
+        if let generation = plan.ownGeneration { try await waitForCluster(generation: generation) }
+        return AdminOutcome(plan.summary)
     }
 
-    /// Returns the outcome of a dry run, or `nil` if the command may continue.
-    func approve(_ plan: [String], risks: [AdminRisk], question: String? = nil) throws
-        -> AdminOutcome?
+    /// - Returns: no key if the plan has no order.
+    func plan(_ intent: RecoveryIntent) throws -> (plan: RecoveryPlan, key: AdminKey?) {
+        let plan: RecoveryPlan
+        do throws(RecoveryRefusal) {
+            plan = try RecoveryPlan(intent, state)
+        } catch {
+            throw CommandFailure.refused(error.text.printable, fix: error.fix)
+        }
+        guard !plan.orders.isEmpty else { return (plan, nil) }
+        // Releases have reported another key as a refusal for these two commands.
+        let isRefusal =
+            switch intent {
+            case .reset(founder: nil, _), .keep: true
+            case .reset, .rebuild, .rebuildFromSnapshot, .adopt, .appoint: false
+            }
+        return (plan, try keys.require(plan.owner, of: trust.meshBytes, refusesOthers: isRefusal))
+    }
+
+    /// Restores the mesh, and waits until the members that are online have shared what they know.
+    private mutating func contactSurvivors(_ intent: RecoveryIntent, ownerKey: AdminKey)
+        async throws
     {
-        let lines = plan.map { "  " + $0.printable }
-        guard !prompt.isDryRun else { return AdminOutcome(notes: lines + risks.map(\.line)) }
-        if try !prompt.approve(lines, risks: risks, question: question) { show(plan, risks: risks) }
-        return nil
+        // The members may follow a later owner than this node and the backup know.
+        let earlier = state.log.pinnedOwners + [ownerKey.id]
+        let later = try keys.all(of: trust.meshBytes).first { !earlier.contains($0.id) }
+        let admissions = [later, ownerKey].compactMap(\.self).compactMap {
+            RecoveryPlan.admission(
+                of: state.node, signedWith: $0.signingKey, meshID: $0.meshID, at: SystemClock.wall()
+            )
+        }
+        if case .rebuild(let backup) = intent {
+            for part in RestoreMesh.parts(of: backup.mesh) { _ = try await client.ask(part) }
+            prompt.show(
+                "restored the mesh's members and admin log; the cluster is unchanged so far")
+        }
+        _ = try await client.ask(PresentAdmissions(admissions))
+        let end = ContinuousClock.now + RecoveryPlan.survivorTimeout
+        repeat {
+            try await Task.sleep(for: .milliseconds(500))
+            trust = try await client.trust()
+            // A member that has responded gets more time to send its log.
+            let isSettled = trust.members.allSatisfy { !$0.online || $0.confirmed || $0.outdated }
+            let isComplete = trust.members.count > 1 && trust.members.allSatisfy(\.online)
+            if isSettled, isComplete || ContinuousClock.now >= end { break }
+        } while ContinuousClock.now < end + RecoveryPlan.survivorTimeout * 2
+        try await refresh()
     }
 
-    func show(_ plan: [String], risks: [AdminRisk]) {
-        let lines = ["Plan:"] + plan.map { "  " + $0.printable } + risks.map(\.line)
-        prompt.show(lines.joined(separator: "\n"))
+    private func session(_ key: AdminKey) async throws -> AdminSession {
+        try await AdminSession(
+            client, trust: trust, log: client.ask(ShowAdminLog(isBrief: true)), key: key,
+            prompt: Prompt(isAssumed: true))
     }
 
     /// Waits until the cluster of `generation` works on this machine, or keeps failing.
-    func waitForCluster(generation: UInt32) async throws {
+    private func waitForCluster(generation: UInt32) async throws {
         prompt.show("this machine is the founder; waiting for the cluster to start")
         let end = ContinuousClock.now + .seconds(900)
         var lastGood = ContinuousClock.now
@@ -126,34 +143,5 @@ package struct Recovery {
             }
             try await Task.sleep(for: .milliseconds(500))
         }
-    }
-}
-
-extension APIClient {
-    /// Returns `nil` if the node runs a release without appointments.
-    package func dutiesIfSupported() async throws(APIClientError) -> DutiesModel? {
-        do throws(APIClientError) {
-            return try await ask(ShowDuties())
-        } catch {
-            if case .answered(let problem) = error, problem.kind == .notFound { return nil }
-            throw error
-        }
-    }
-
-    func submit(
-        _ duty: Appointment.Duty, _ subject: String, generation: UInt32, facts: GenesisFacts? = nil,
-        signedWith key: AdminKey
-    ) async throws {
-        let appointment = Appointment(
-            duty, try nodeID(subject, "subject").bytes, generation: generation,
-            facts: facts?.encoded ?? [], meshID: key.meshID
-        ) { key.signingKey.sign($0).bytes }
-        _ = try await ask(CommandFounding(signedReset: appointment.encoded))
-    }
-
-    /// Lets new machines verify the cluster without its voters.
-    func endorse(_ hash: String, signedWith key: AdminKey) async throws {
-        let generation = try await ask(ShowCluster()).cluster.generation ?? 1
-        try await submit(.endorsement, hash, generation: UInt32(generation), signedWith: key)
     }
 }

@@ -1,3 +1,4 @@
+import AdminLog
 import Operations
 import ProcessSupport
 
@@ -12,7 +13,7 @@ package struct AdminOutcome: Encodable {
 
     let summary: String
     /// `true` if nothing was submitted.
-    private(set) var dryRun: Bool?
+    package private(set) var dryRun: Bool?
     /// What the command has changed, or would change.
     var plan: AdminPlan?
     var risks: [AdminRisk] = []

@@ -1,6 +1,5 @@
 import Administration
 import ArgumentParser
-import HTTPAPI
 import NodeClient
 import Operations
 
@@ -79,30 +78,10 @@ extension ClusterCommand {
         @OptionGroup var options: RecoveryOptions
 
         func run() async throws {
-            let (node, output) = (options.node, options.output)
-            if let founder {
-                try await node.ask(ShowCluster()).requireConsentToReset(evenIfReady)
-                return try await options.run { try await $0.reset(founder: founder) }
+            func reset(_ recovery: inout Recovery) async throws -> AdminOutcome {
+                try await recovery.reset(founder: founder, evenIfReady: evenIfReady)
             }
-            let client = try node.client()
-            let admin = try await AdminKey.find(in: options.key.key.adminKey, for: client)
-            let (status, duties) = (
-                try await client.ask(ShowCluster()), try await client.dutiesIfSupported()
-            )
-            let reset = try admin.reset(
-                status, evenIfReady: evenIfReady, after: duties?.generation ?? 0)
-            do throws(APIError) {
-                try duties?.requirePossibleFounder()
-            } catch {
-                throw APIClientError.answered(error)
-            }
-            guard !options.consent.plan.dryRun else {
-                let outcome = AdminOutcome(notes: [
-                    "  datastore: stopped on every machine, with its data renamed, and bootstrapped again"
-                ])
-                return try output.show(outcome) { outcome.text }
-            }
-            try await give(CommandFounding(signedReset: reset.encoded), to: node, output)
+            try await founder == nil ? options.runAndExplain(reset) : options.run(reset)
         }
     }
 }

@@ -1,6 +1,8 @@
 import Administration
 import ArgumentParser
 import Daemon
+import NodeClient
+import Operations
 
 /// Where a command that replaces a machine finds the owner key.
 struct OwnerKeyOptions: ParsableArguments {
@@ -42,6 +44,17 @@ struct RecoveryOptions: ParsableArguments {
         var recovery = try await open()
         let outcome = try await command(&recovery)
         try output.show(outcome, isProse: true) { outcome.text }
+    }
+
+    /// The same for a command that prints the status of the bootstrap as its result.
+    func runAndExplain(_ command: (inout Recovery) async throws -> AdminOutcome) async throws {
+        guard !consent.plan.dryRun else { return try await run(command) }
+        var recovery = try await open()
+        _ = try await command(&recovery)
+        let status = try await node.ask(ShowCluster())
+        try output.show(status, isProse: true) {
+            ClusterText.explanation(status.explanation ?? ExplanationModel())
+        }
     }
 }
 

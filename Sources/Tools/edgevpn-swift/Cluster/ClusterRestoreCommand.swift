@@ -4,6 +4,7 @@ import ClusterHost
 import NodeClient
 import Operations
 import ProcessSupport
+import RecoveryPlanning
 
 extension ClusterCommand {
     struct Restore: AsyncParsableCommand {
@@ -57,6 +58,7 @@ extension ClusterCommand {
         @OptionGroup var options: RecoveryOptions
 
         func run() async throws {
+            try requireFile()
             let path = try file.map { try absolutePath($0, option: "FILE") }
             if let path, BackupFile.isBackup(path) {
                 guard without.isEmpty else {
@@ -67,6 +69,11 @@ extension ClusterCommand {
                 return try await options.run {
                     try await $0.rebuild(from: path, backupKey: backupKey)
                 }
+            }
+            if let path, backupKey != nil {
+                throw CommandFailure.usageError(
+                    "--backup-key", "\(path) is not a backup, or cannot be read",
+                    fix: "specify a backup, or remove the flag")
             }
             if let path, try await isRebuild() {
                 let secrets = try secrets.map { try absolutePath($0, option: "--secrets") }
@@ -84,7 +91,24 @@ extension ClusterCommand {
                     "note: \(path) is not a backup, so it is treated as a plain snapshot; to rebuild the cluster from one, add --secrets, or --allow-foreign for etcd"
                 )
             }
+            try options.consent.prompt.approve(
+                RecoveryPlan(restoringInPlace: path, without: without))
             try await restoreInPlace(path)
+        }
+
+        /// An unset shell variable must not turn a restore from a file into one without.
+        private func requireFile() throws {
+            let (key, isAlone) = (options.key, without.isEmpty)
+            let flags = [
+                "--secrets": secrets != nil, "--backup-key": backupKey != nil,
+                "--allow-foreign": allowForeign, "--admin-key": key.key.adminKey != nil && isAlone,
+                "--token-file": key.tokenFile != nil && isAlone,
+            ]
+            let flag = flags.filter(\.value).keys.min()
+            guard file?.isEmpty ?? (flag != nil) else { return }
+            throw CommandFailure.usageError(
+                "FILE", "the file is missing" + (flag.map { ", which \($0) needs" } ?? ""),
+                fix: "specify a backup or a snapshot, and check for an unset shell variable")
         }
 
         private func isRebuild() async throws -> Bool {
@@ -104,8 +128,8 @@ extension ClusterCommand {
             ) {
                 try await client.ask(ShowRestore())
             }
-            let handover =
-                without.isEmpty ? nil : await (try? options.open())?.replaceExcludedVoters()
+            var recovery = without.isEmpty ? nil : try? await options.open()
+            let handover = await recovery?.replaceExcludedVoters()
             result.steps += handover.map { [$0] } ?? []
             try options.output.show(result) { handover ?? "" }
         }

@@ -7,7 +7,7 @@ import MeshBase
 ///
 ///     founding-log 1
 ///     founding NODE MESH POLICY ROOT VOTER DURABLE MAY-FOUND HAS-DATA AMNESIAC [MAY-BECOME-VOTER
-///         [LOCAL-POLICY MAY-WITNESS MUST-SERVE]]
+///         [LOCAL-POLICY MAY-WITNESS MUST-SERVE [HOLDS-ORDERS]]]
 ///     cluster KIND ROLE STATIC-KEY SERVERS HOSTNAME ZONE
 ///     start NANOSECONDS RECORD WALL-SECONDS
 package struct LogHeader {
@@ -26,7 +26,7 @@ package struct LogHeader {
             founding.isVoter, founding.isDurable, founding.mayFound, founding.hasLocalData,
             founding.hasLostVotes, founding.mayBecomeVoter, founding.hasLocalPolicy,
             founding.mayWitness,
-            founding.mustServe,
+            founding.mustServe, founding.holdsOrders,
         ].map { word($0) }.joined(separator: " ")
         let policy = founding.policy.map { word($0.encoded) } ?? "-"
         let root = founding.root.map { "\($0)" } ?? "-"
@@ -72,6 +72,7 @@ extension LogHeader {
         founding.hasLocalPolicy = try words.lastFlag()
         founding.mayWitness = try words.lastFlag()
         founding.mustServe = try words.lastFlag()
+        founding.holdsOrders = try words.lastFlag()
         try words.finish()
         words = try next("cluster")
         let datastore = try words.word()

@@ -17,6 +17,8 @@ extension FoundingAction {
         case .becomeVoter: "become-voter"
         case .choice(let choice): "choice \(digest(choice.encoded))"
         case .appointed(let order): "appointed \(digest(order.encoded))"
+        case .superseded(let statement): "superseded \(digest(statement.encoded))"
+        case .objection(let objection): "objection \(digest(objection?.encoded ?? []))"
         case .voterUnknown(let voter): "voter-unknown \(voter)"
         case .alarm(_, let text): "alarm \(quoted(text))"
         case .dropped(let reason): "dropped \(quoted("\(reason)"))"

@@ -40,7 +40,10 @@ extension FoundingInput {
         switch self {
         case .message(let bytes, let peer): "message \(peer) \(word(bytes))"
         case .certificate(let bytes): "certificate \(word(bytes))"
-        case .reset(let bytes): "reset \(word(bytes))"
+        case .order(let order): "reset \(word(order.encoded))"
+        case .objection(let objection, let server):
+            "objection \(server) \(word(objection?.encoded ?? []))"
+        case .activity(let activity): "activity \(activity.rawValue)"
         case .voterSeen(let voter): "voter-seen \(voter)"
         case .namesVoters(let voter): "names-voters \(voter)"
         case .reachable(let nodes): "reachable \(words(nodes) { "\($0)" })"
@@ -54,7 +57,7 @@ extension FoundingInput {
             "owner \(owner.map { "\($0)" } ?? "-") \(words(kept) { word($0) })"
         case .operatorInit: "operator-init"
         case .operatorTakeover: "operator-takeover"
-        case .operatorReset(let bytes): "operator-reset \(word(bytes))"
+        case .operatorOrder(let order): "operator-reset \(word(order.encoded))"
         case .timeout: "timeout"
         }
     }
@@ -65,7 +68,11 @@ extension FoundingInput {
             let peer = try words.node()
             self = .message(try words.bytes(), from: peer)
         case "certificate": self = .certificate(try words.bytes())
-        case "reset": self = .reset(try words.bytes())
+        case "reset": self = .order(try words.order())
+        case "objection":
+            let (server, bytes) = (try words.node(), try words.bytes())
+            self = .objection(try? Objection(decoding: bytes), from: server)
+        case "activity": self = .activity(try words.raw(ClusterActivity.self))
         case "voter-seen": self = .voterSeen(try words.node())
         case "names-voters": self = .namesVoters(try words.node())
         case "reachable": self = .reachable(try words.nodes())
@@ -86,10 +93,17 @@ extension FoundingInput {
                 keeping: try words.list { words throws(LogParseError) in try words.bytes32() })
         case "operator-init": self = .operatorInit
         case "operator-takeover": self = .operatorTakeover
-        case "operator-reset": self = .operatorReset(try words.bytes())
+        case "operator-reset": self = .operatorOrder(try words.order())
         case "timeout": self = .timeout
         default: throw LogParseError()
         }
+    }
+}
+
+extension LogFieldReader {
+    fileprivate mutating func order() throws(LogParseError) -> FoundingOrder {
+        guard let order = try? FoundingOrder(decoding: try bytes()) else { throw LogParseError() }
+        return order
     }
 }
 

@@ -92,7 +92,6 @@ struct HealthMonitor: Sendable {
                 isReady: fact?.isReady ?? true, standing: mesh.joinStatuses[id],
                 mayServe: peer.mayServe,
                 mayBeBooting: mesh.mayBeBooting(id, presence, at: now))
-            machines[id]?.isDeniedByPolicy = peer.deniedRoles.contains(.server)
             machines[id]?.rejectsServerToken = fact?.rejectsServerToken ?? false
             machines[id]?.isLeaving =
                 id == mesh.configuration.node

@@ -1,0 +1,117 @@
+import ClusterPlan
+import Consensus
+import HTTPAPI
+import MeshBase
+import MeshNode
+
+/// The duties of the cluster that are tied to machines.
+package struct DutiesModel: Codable, Hashable, Sendable {
+    /// This machine's value of `--cluster`.
+    package var datastore: String
+    /// The highest generation of the bootstrap, its rivals and the leases. A new one must be higher.
+    package var generation: UInt32
+    /// The certified CA hash; absent until the cluster is ready.
+    package var caHash: String?
+    /// The certified facts that a new cluster keeps, in standard base64.
+    package var factsBase64: String
+    /// The hash of the `ready` value, while new machines need a voter to verify it.
+    package var unendorsedHash: String?
+    /// The node IDs of the bootstrap's voters that are still members.
+    package var voters: [String]
+    /// Whether a majority of the lease voters is online.
+    package var hasLeaseQuorum: Bool
+    /// Whether most lease names or changes of lease voters are used up.
+    package var areLeasesNearlyFull: Bool
+    /// Whether the online machines could elect a founder after a reset.
+    package var hasPossibleFounder: Bool
+    /// Why this machine cannot be appointed as the founder.
+    package var founderProblem: String?
+    /// The node IDs of the online machines that have the cluster's data.
+    package var onlineServers: [String]
+    /// The node IDs of the online machines that could be servers.
+    package var possibleServers: [String]
+
+    // Nodes before 0.5.0 omit the following fields.
+
+    /// This node's cluster, and then the other sides of a split brain.
+    package var clusters: [KnownClusterModel]?
+    /// Whether only a supersession can choose between them.
+    package var needsSupersession: Bool?
+    /// The supersession that is in force, in standard base64.
+    package var supersessionBase64: String?
+
+    package init(_ report: DutyReport) {
+        datastore = report.datastore
+        generation = report.generation
+        caHash = report.cluster.caHash?.description
+        factsBase64 = report.facts.encoded.base64
+        unendorsedHash = report.unendorsedHash?.description
+        voters = report.voters.map(\.description)
+        hasLeaseQuorum = report.hasLeaseQuorum
+        areLeasesNearlyFull = report.areLeasesNearlyFull
+        hasPossibleFounder = report.hasPossibleFounder
+        founderProblem = report.founderProblem
+        onlineServers = report.onlineServers.map(\.description)
+        possibleServers = report.possibleServers.map(\.description)
+        clusters = ([report.cluster] + report.rivals).map(KnownClusterModel.init)
+        needsSupersession = report.needsSupersession
+        supersessionBase64 = report.supersession?.encoded.base64
+    }
+
+    /// - Parameter status: the same node's, which has the bootstrap policy and generation.
+    package func report(with status: ClusterStatusModel) -> DutyReport {
+        let known = (clusters ?? []).map(\.value)
+        let own = KnownCluster(
+            id: BootstrapID(
+                generation: UInt32(clamping: status.cluster.generation ?? 1), founder: nil),
+            founder: nil, caHash: caHash.flatMap { Bytes32(hex: $0) })
+        var report = DutyReport(datastore: datastore, cluster: known.first ?? own)
+        report.rivals = Array(known.dropFirst())
+        report.needsSupersession = needsSupersession ?? false
+        let order = try? FoundingOrder(decoding: supersessionBase64.flatMap(decodeBase64) ?? [])
+        if case .supersession(let statement) = order { report.supersession = statement }
+        report.policyHash = status.policyHash.flatMap { Bytes32(hex: $0) }
+        report.generation = generation
+        report.facts = GenesisFacts(certified: decodeBase64(factsBase64) ?? [])
+        report.unendorsedHash = unendorsedHash.flatMap { Bytes32(hex: $0) }
+        report.voters = voters.compactMap(parseID)
+        report.hasLeaseQuorum = hasLeaseQuorum
+        report.areLeasesNearlyFull = areLeasesNearlyFull
+        report.hasPossibleFounder = hasPossibleFounder
+        report.founderProblem = founderProblem
+        report.onlineServers = onlineServers.compactMap(parseID)
+        report.possibleServers = possibleServers.compactMap(parseID)
+        return report
+    }
+}
+
+/// A cluster, or an order for one.
+package struct KnownClusterModel: Codable, Hashable, Sendable {
+    package var generation: UInt32
+    /// Absent until a founder is elected.
+    package var founder: String?
+    /// Whether the generation and the founder identify it. After a reset, the generation alone does.
+    package var isNamedByFounder: Bool
+    /// Absent unless the node has seen the cluster's certificate.
+    package var caHash: String?
+    /// The node ID of one of its servers.
+    package var server: String?
+
+    fileprivate init(_ cluster: KnownCluster) {
+        generation = cluster.id.generation
+        founder = cluster.founder?.description
+        isNamedByFounder = cluster.id.founder != nil
+        caHash = cluster.caHash?.description
+        server = cluster.server?.description
+    }
+
+    fileprivate var value: KnownCluster {
+        let founder = founder.flatMap(parseID)
+        return KnownCluster(
+            id: BootstrapID(generation: generation, founder: isNamedByFounder ? founder : nil),
+            founder: founder, caHash: caHash.flatMap { Bytes32(hex: $0) },
+            server: server.flatMap(parseID))
+    }
+}
+
+private func parseID(_ text: String) -> NodeID? { Bytes32(hex: text).map { NodeID($0) } }

@@ -1,0 +1,110 @@
+import ClusterPlan
+import Consensus
+import Ledger
+import MeshBase
+
+/// Publishes the owner's orders and the servers' objections in the ledger, and reads those of others.
+extension Cluster {
+    /// These sort before the decisions, so that they are read first at startup.
+    private static let appointmentPrefix: String = "appointment/"
+    private static let choicePrefix: String = "choice/"
+    private static let resetPrefix: String = "reset/"
+    /// Sorts before the founder's appointment, which it may void.
+    private static let supersessionKey: String = appointmentPrefix + "cluster"
+    static let objectionKey: String = "objection"
+
+    func publish(_ reset: FoundingReset, _ context: inout StepContext) {
+        context.log(
+            .warning,
+            "the bootstrap was reset with the admin key; starting generation \(reset.generation)")
+        let key = "\(Cluster.resetPrefix)\(reset.generation)"
+        context.emit(.clusterFact(key: key, value: reset.encoded))
+    }
+
+    func publish(_ choice: SplitBrainChoice, _ context: inout StepContext) {
+        context.log(
+            .warning,
+            "an operator chose to keep the cluster that \(choice.founder.short) bootstrapped")
+        let key = "\(Cluster.choicePrefix)\(choice.generation)"
+        context.emit(.clusterFact(key: key, value: choice.encoded))
+        // A certificate that was rejected as conflicting may be valid now.
+        context.emit(.foundingChosen)
+    }
+
+    func publish(_ appointment: Appointment, _ context: inout StepContext) {
+        let (node, generation) = (appointment.node.short, appointment.generation)
+        let event =
+            switch appointment.duty {
+            case .bootstrap: "appointed \(node) to bootstrap a new cluster"
+            case .rebuild: "appointed \(node) to rebuild the cluster from a backup"
+            case .adopt: "appointed \(node) to adopt its K3s"
+            case .leaseVoter: "appointed \(node) as the first of new lease voters"
+            case .endorsement: "endorsed the cluster's bootstrap"
+            }
+        context.log(.notice, "the owner key \(event) (generation \(generation))")
+        // A node keeps only the newest of each kind.
+        let kind = appointment.duty.isFounder ? "founder" : "\(appointment.duty.rawValue)"
+        context.emit(
+            .clusterFact(key: Cluster.appointmentPrefix + kind, value: appointment.encoded))
+        context.emit(.foundingChosen)
+    }
+
+    func publish(_ statement: Supersession, _ context: inout StepContext) {
+        context.emit(.clusterFact(key: Cluster.supersessionKey, value: statement.encoded))
+        guard statement.kind == .choice else { return }
+        context.log(
+            .notice,
+            "the owner key chose the cluster of generation \(statement.successor.generation)")
+        context.emit(.foundingChosen)
+    }
+
+    func publish(_ objection: Objection?, _ context: inout StepContext) {
+        context.emit(.clusterFact(key: Cluster.objectionKey, value: objection?.encoded ?? []))
+    }
+
+    static func isOrder(_ entry: LedgerEntry) -> Bool {
+        [resetPrefix, choicePrefix, appointmentPrefix].contains(where: entry.key.hasPrefix)
+    }
+
+    mutating func readOrder(_ entry: LedgerEntry, _ context: inout StepContext) {
+        // The record has this node's own reset, but not all of its appointments.
+        let isRecorded = entry.owner == node && !entry.key.hasPrefix(Cluster.appointmentPrefix)
+        guard !entry.isTombstone, !isRecorded else { return }
+        do throws(DecodingFailure) {
+            stepFounding(.order(try FoundingOrder(decoding: entry.value)), &context)
+        } catch {
+            context.drop("founding \(FoundingDropReason.malformed(error))")
+        }
+    }
+
+    func rereadOrders(in entries: [LedgerEntry], _ context: inout StepContext) {
+        for entry in entries where Cluster.isOrder(entry) { context.emit(.entry(entry)) }
+    }
+
+    /// Accepts orders only from the current owner, and rereads the published ones. A
+    /// node that awaits its configured owner no longer trusts the pinned one.
+    mutating func adoptOwner(
+        _ rules: MembershipRules, rereading entries: [LedgerEntry], _ context: inout StepContext
+    ) {
+        guard rules.isAwaitingOwner || rules.keptObjects != nil else { return }
+        let owner = rules.isAwaitingOwner ? nil : rules.state.owner
+        stepFounding(.owner(owner, keeping: rules.keptObjects?.sorted() ?? []), &context)
+        rereadOrders(in: entries, &context)
+    }
+
+    /// The orders in effect. Any member can publish others, and a transfer that listed
+    /// those would give them the owner's authority.
+    func appliedOrders(in entries: [LedgerEntry], owner: NodeID) -> [[UInt8]] {
+        let orders = entries.filter(Cluster.isOrder)
+        return orders.filter { $0.owner == node }.map(\.value)
+            + Set(orders.map(\.value)).filter { founding.isPastReset($0, signedBy: owner) }
+    }
+
+    /// Ends the objections of servers that are no longer members.
+    mutating func dropObjections(besides members: [NodeID: Member], _ context: inout StepContext) {
+        for server in founding.objectingServers.keys.sorted()
+        where server != node && members[server] == nil {
+            stepFounding(.objection(nil, from: server), &context)
+        }
+    }
+}

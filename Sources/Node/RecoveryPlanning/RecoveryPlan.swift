@@ -1,0 +1,161 @@
+import AdminLog
+import ClusterPlan
+import Consensus
+import Cryptography
+import MeshBase
+import MeshNode
+
+/// What a command that replaces a cluster or its voters does. The dry run, the real run and the
+/// simulator all take these steps:
+///
+/// 1. Compute the plan, and get consent for it.
+/// 2. If it has ``contactsSurvivors``, restore the backup's mesh, present this machine's
+///    ``admission(signedWith:meshID:at:)`` and wait for the members. That only adds knowledge. Then
+///    compute the plan again, and get consent for any new risk.
+/// 3. Submit the ``orders(signedWith:meshID:)``. The nodes finish the work without the command.
+package struct RecoveryPlan: Sendable {
+    /// An order before it is signed.
+    package enum Order: Hashable, Sendable {
+        case reset(generation: UInt32, policyHash: Bytes32)
+        case choice(generation: UInt32, founder: NodeID, policyHash: Bytes32)
+        case appointment(
+            Appointment.Duty, subject: Bytes32, generation: UInt32, facts: [UInt8] = [])
+        case supersession(
+            Supersession.Kind, number: UInt32, successor: BootstrapID, replaced: [BootstrapID])
+    }
+
+    /// When the operator is asked. Without a terminal, only `--yes` can respond.
+    package enum Question: Hashable, Sendable {
+        /// Scripts continue unless a risk needs their consent.
+        case onTerminal(String)
+        case always(String)
+    }
+
+    package internal(set) var steps: [String] = []
+    package internal(set) var risks: [AdminRisk] = []
+    package internal(set) var question: Question?
+    /// The key that must sign. It is the backup's if this node does not know that owner yet.
+    package internal(set) var owner: NodeID
+    /// Empty if there is nothing to do.
+    package internal(set) var orders: [Order] = []
+    /// Whether members may reject this machine, and know more than it does.
+    package internal(set) var contactsSurvivors: Bool = false
+    /// The generation that this machine begins as the founder.
+    package internal(set) var ownGeneration: UInt32?
+    /// The result, for the operator.
+    package internal(set) var summary: String = ""
+
+    /// How long step 2 waits for members that do not respond.
+    package static let survivorTimeout: Duration = .seconds(8)
+
+    package init(_ intent: RecoveryIntent, _ state: RecoveryState) throws(RecoveryRefusal) {
+        owner = state.log.state.owner
+        switch intent {
+        case .rebuild(let backup): try planRebuild(from: backup, state)
+        case .rebuildFromSnapshot(let path): try planRebuild(fromSnapshot: path, state)
+        case .adopt(let steps): try planAdoption(steps, state)
+        case .reset(let founder, let evenIfReady): try planReset(founder, evenIfReady, state)
+        case .keep(let founder): try planChoice(of: founder, state)
+        case .appoint: try planVoters(state)
+        }
+    }
+
+    /// The plan of `cluster restore` on a server of the present cluster, which needs no order.
+    ///
+    /// - Parameter snapshot: `nil` for this server's present data.
+    package init(restoringInPlace snapshot: String?, without excluded: [String]) {
+        owner = NodeID(.zero)
+        steps = [
+            "every server: stops its datastore",
+            "this machine: starts it again with "
+                + (snapshot.map { "the data of \($0); later changes are lost" }
+                    ?? "its present data; writes that only other servers have are lost"),
+            "every other server: renames its data and joins again",
+        ]
+        if !excluded.isEmpty { steps.append("not waited for: \(excluded.joined(separator: ", "))") }
+        question = .onTerminal("Restore the cluster?")
+    }
+
+    package func orders(signedWith key: SigningKey, meshID: [UInt8]) -> [FoundingOrder] {
+        func sign(_ bytes: [UInt8]) -> [UInt8] { key.sign(bytes).bytes }
+        return orders.map { order in
+            switch order {
+            case .reset(let generation, let policyHash):
+                .reset(
+                    FoundingReset(
+                        generation: generation, meshID: meshID, policyHash: policyHash, sign: sign))
+            case .choice(let generation, let founder, let policyHash):
+                .choice(
+                    SplitBrainChoice(
+                        generation: generation, founder: founder, meshID: meshID,
+                        policyHash: policyHash, sign: sign))
+            case .appointment(let duty, let subject, let generation, let facts):
+                .appointment(
+                    Appointment(
+                        duty, subject, generation: generation, facts: facts, meshID: meshID,
+                        sign: sign))
+            case .supersession(let kind, let number, let successor, let replaced):
+                .supersession(
+                    Supersession(
+                        kind, number: number, successor: successor, replaced: replaced,
+                        meshID: meshID, sign: sign))
+            }
+        }
+    }
+
+    /// The entry that makes `node` a member for every machine that follows `key`.
+    package static func admission(
+        of node: NodeID, signedWith key: SigningKey, meshID: [UInt8], at now: WallTime
+    ) -> AdminEntry? {
+        try? AdminEntry(.admit([node]), key: key, meshID: meshID, date: now)
+    }
+
+    /// Lists `clusters` as replaced, after those of the statement that this one outranks.
+    mutating func supersede(
+        _ clusters: [BootstrapID], by successor: BootstrapID, _ kind: Supersession.Kind,
+        _ state: RecoveryState
+    ) {
+        guard !clusters.isEmpty, state.isCurrent else { return }
+        let previous = state.duties.supersession
+        var seen: Set<BootstrapID> = [successor]
+        let replaced = (clusters + (previous?.replaced ?? [])).filter { seen.insert($0).inserted }
+        orders.append(
+            .supersession(
+                kind, number: (previous?.number ?? 0) &+ 1, successor: successor, replaced: replaced
+            ))
+    }
+
+    /// Warns of the online machines of the cluster whose release is before `release`.
+    mutating func warnOfMembers(
+        before release: ProtocolRelease, that behavior: String, isBlocking: Bool = false,
+        _ state: RecoveryState
+    ) {
+        let earlier = state.members.filter { $0.isOnline && $0.role != nil && $0.release < release }
+        guard !earlier.isEmpty else { return }
+        risks.append(
+            AdminRisk(
+                isBlocking && earlier.contains { $0.role == .server } ? .force : .none,
+                "these machines run a release that \(behavior): \(state.labels(earlier.map(\.id)))",
+                fix: "upgrade them, and they follow it"))
+    }
+
+    mutating func warnOfMembersWithoutAppointments(_ state: RecoveryState) {
+        warnOfMembers(
+            before: .followsAppointments, that: "ignores the appointment", isBlocking: true, state)
+    }
+}
+
+extension DutyReport {
+    /// The generation after all that this node knows of, and `skipped` more.
+    func nextGeneration(after other: UInt32 = 0, skipping skipped: UInt32 = 0)
+        throws(RecoveryRefusal)
+        -> UInt32
+    {
+        guard let next = Int32(exactly: UInt64(max(generation, other)) + 1 + UInt64(skipped)) else {
+            throw RecoveryRefusal(
+                "the mesh has used up its generations",
+                fix: "create a new mesh with `edgevpn-swift token new`")
+        }
+        return UInt32(next)
+    }
+}

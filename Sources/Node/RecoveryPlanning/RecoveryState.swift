@@ -1,0 +1,121 @@
+import AdminLog
+import ClusterPlan
+import Consensus
+import MeshBase
+import MeshNode
+
+/// What the node on which a recovery runs knows of the mesh and the cluster.
+package struct RecoveryState: Sendable {
+    package struct Member: Sendable {
+        package let id: NodeID
+        package let hostname: String?
+        package let isOnline: Bool
+        package let release: ProtocolRelease
+        /// The role in the datastore now, and the highest that the machine has ever had.
+        package var role: DatastoreRole?
+        package var highestRole: DatastoreRole?
+
+        package init(id: NodeID, hostname: String?, isOnline: Bool, release: ProtocolRelease) {
+            self.id = id
+            self.hostname = hostname
+            self.isOnline = isOnline
+            self.release = release
+        }
+    }
+
+    package let node: NodeID
+    package let duties: DutyReport
+    /// This node and every other member.
+    package let members: [Member]
+    package let log: AdminLogInstance
+    /// The nodes that the admin log or the ledger revokes.
+    package let revoked: Set<NodeID>
+
+    package init(
+        node: NodeID, duties: DutyReport, members: [Member], log: AdminLogInstance,
+        revoked: Set<NodeID>
+    ) {
+        self.node = node
+        self.duties = duties
+        self.members = members
+        self.log = log
+        self.revoked = revoked
+    }
+
+    /// Reads a node in this process. The command line builds the same from the API.
+    package init(_ node: Node, at now: BootInstant) {
+        let (report, names) = (node.trustReport, node.hostnames)
+        let (roles, view) = (node.cluster.grantedRoles(node.records), node.cluster.coordinator.view)
+        let members = report.members.map { found in
+            var member = Member(
+                id: found.id, hostname: names[found.id],
+                isOnline: node.members[found.id].map { [.alive, .suspect].contains($0.state) }
+                    ?? true,
+                release: found.release)
+            if view.agents.contains(where: { $0.node == found.id }) { member.role = .agent }
+            if view.members.contains(where: { $0.node == found.id }) { member.role = .server }
+            member.highestRole = roles[found.id]
+            return member
+        }
+        self.init(
+            node: node.configuration.identity.node, duties: node.dutyReport(at: now),
+            members: members, log: node.adminLog, revoked: Set(report.revoked.map(\.id)))
+    }
+
+    func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }
+
+    /// Whether this node's release reads a ``Supersession`` and restores the mesh from a backup.
+    var isCurrent: Bool { member(node).map { $0.release >= .protectsRunningCluster } ?? false }
+
+    func label(_ id: NodeID) -> String { Self.label(id, hostname: member(id)?.hostname) }
+
+    func labels(_ ids: [NodeID]) -> String { ids.map(label).joined(separator: ", ") }
+
+    static func label(_ id: NodeID, hostname: String?) -> String {
+        hostname.map { "\($0.printable) (\(id.short))" } ?? id.short
+    }
+}
+
+/// A backup that has been decrypted and verified.
+package struct RecoveryBackup: Sendable {
+    /// The node that wrote it.
+    package let origin: NodeID
+    /// When it was written, as text for the operator.
+    package let created: String
+    package let manifest: BackupManifest
+    package let mesh: MeshBackup
+
+    package init(origin: NodeID, created: String, manifest: BackupManifest, mesh: MeshBackup) {
+        self.origin = origin
+        self.created = created
+        self.manifest = manifest
+        self.mesh = mesh
+    }
+}
+
+/// What the operator has asked for.
+package enum RecoveryIntent: Sendable {
+    /// `cluster restore BACKUP`.
+    case rebuild(RecoveryBackup)
+    /// The same from a snapshot that is not encrypted, whose origin cannot be verified.
+    case rebuildFromSnapshot(path: String)
+    /// `cluster adopt`, with the description of what happens to the K3s.
+    case adopt(steps: [String])
+    /// `cluster reset`. Without a founder, the voters elect one.
+    case reset(founder: NodeID?, evenIfReady: Bool)
+    /// `cluster keep`.
+    case keep(founder: NodeID)
+    /// `cluster appoint`.
+    case appoint
+}
+
+/// Why a recovery cannot work. Nothing has changed.
+package struct RecoveryRefusal: Error, Hashable, Sendable {
+    package let text: String
+    package let fix: String
+
+    init(_ text: String, fix: String) {
+        self.text = text
+        self.fix = fix
+    }
+}

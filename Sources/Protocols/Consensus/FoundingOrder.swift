@@ -1,0 +1,119 @@
+import Cryptography
+import MeshBase
+
+/// A statement about the bootstrap that is signed with the owner key.
+protocol AdminOrder {
+    static var label: String { get }
+    /// The encoding without the signature.
+    var fields: [UInt8] { get }
+    var signature: [UInt8] { get }
+    var encoded: [UInt8] { get }
+}
+
+extension AdminOrder {
+    func signedBytes(meshID: [UInt8], policyHash: Bytes32) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write(shortText: Self.label)
+        writer.write(short: meshID)
+        writer.write(policyHash)
+        return writer.bytes + fields
+    }
+}
+
+/// Any of the owner's orders, as the API and the ledger deliver it.
+package enum FoundingOrder: Hashable, Sendable {
+    case reset(FoundingReset)
+    case choice(SplitBrainChoice)
+    case appointment(Appointment)
+    case supersession(Supersession)
+
+    /// The released formats have no tag, and differ in their length.
+    package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        if bytes.starts(with: Supersession.prefix) {
+            self = .supersession(try Supersession(decoding: bytes))
+        } else if bytes.count == SplitBrainChoice.encodedCount {
+            self = .choice(try SplitBrainChoice(decoding: bytes))
+        } else if Appointment.encodedRange.contains(bytes.count) {
+            self = .appointment(try Appointment(decoding: bytes))
+        } else {
+            self = .reset(try FoundingReset(decoding: bytes))
+        }
+    }
+
+    package var encoded: [UInt8] { statement.encoded }
+
+    fileprivate var statement: any AdminOrder {
+        switch self {
+        case .reset(let order): order
+        case .choice(let order): order
+        case .appointment(let order): order
+        case .supersession(let order): order
+        }
+    }
+}
+
+extension Founding {
+    /// Applies an order from the ledger.
+    package mutating func orderFound(
+        _ order: FoundingOrder, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [FoundingAction]
+    ) {
+        guard policy != nil else { return actions.append(.dropped(.noPolicy)) }
+        switch order {
+        case .reset(let reset): receiveReset(reset, at: now, into: &actions)
+        case .choice(let choice): receiveChoice(choice, at: now, into: &actions)
+        case .appointment(let order): receiveAppointment(order, at: now, into: &actions)
+        case .supersession(let statement): receiveSupersession(statement, at: now, into: &actions)
+        }
+        advance(at: now, random: &random, into: &actions)
+    }
+
+    /// Applies an operator's order, or throws an error that explains why it was rejected.
+    package mutating func operatorOrder(
+        _ order: FoundingOrder, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [FoundingAction]
+    ) throws(FoundingCommandError) {
+        if let problem = problem(with: order) { throw FoundingCommandError(problem) }
+        orderFound(order, at: now, random: &random, into: &actions)
+    }
+
+    private func problem(with order: FoundingOrder) -> String? {
+        if policy == nil { return votingProblem }
+        if let recordProblem { return recordProblem }
+        guard isSignedByAdminKey(order.statement) else {
+            return "the order is not signed with this mesh's admin key"
+        }
+        func ifStarted(_ generation: UInt32) -> String? {
+            generation > record.generation
+                ? nil
+                : "generation \(generation) has already started; this node is in generation \(record.generation)"
+        }
+        switch order {
+        case .reset(let reset): return ifStarted(reset.generation)
+        case .appointment(let order):
+            return order.duty.isFounder ? ifStarted(order.generation) : nil
+        case .choice(let choice):
+            guard rivalOrders.isEmpty, record.appointment == nil else {
+                return "a choice cannot end a generation that has an appointed founder"
+            }
+            return choice.generation == record.generation
+                ? nil : "the choice is for another generation"
+        case .supersession(let statement):
+            return statement == supersession || statement.outranks(supersession)
+                ? nil : "the owner key has signed a later decision"
+        }
+    }
+
+    func isSignedByAdminKey(_ order: some AdminOrder) -> Bool {
+        if configuration.keptOrders.contains(sha256(order.encoded)) { return true }
+        guard let root = configuration.root else { return false }
+        return isSigned(order, by: root)
+    }
+
+    func isSigned(_ order: some AdminOrder, by key: NodeID) -> Bool {
+        let isBoundToPolicy = order is FoundingReset || order is SplitBrainChoice
+        let bytes = order.signedBytes(
+            meshID: configuration.meshID, policyHash: isBoundToPolicy ? policyHash : .zero)
+        return signer.verify(order.signature, bytes, by: key)
+    }
+}

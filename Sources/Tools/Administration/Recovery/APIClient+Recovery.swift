@@ -1,0 +1,68 @@
+import AdminLog
+import ClusterPlan
+import HTTPAPI
+import MeshBase
+import MeshNode
+import Operations
+import ProcessSupport
+import RecoveryPlanning
+
+extension APIClient {
+    /// Returns `nil` if the node runs a release without appointments.
+    package func dutiesIfSupported() async throws(APIClientError) -> DutiesModel? {
+        do throws(APIClientError) {
+            return try await ask(ShowDuties())
+        } catch {
+            if case .answered(let problem) = error, problem.kind == .notFound { return nil }
+            throw error
+        }
+    }
+
+    func dutyReport() async throws -> DutyReport? {
+        try await dutiesIfSupported()?.report(with: ask(ShowCluster()))
+    }
+
+    func recoveryState(_ trust: TrustModel) async throws -> RecoveryState {
+        guard let duties = try await dutyReport() else {
+            throw CommandFailure.operating(
+                "the running node is an earlier release, which cannot do this",
+                fix: ServiceCommands.current.restartAdvice)
+        }
+        let entries = try await ask(ShowAdminLog(isBrief: true)).decoded()
+        return try RecoveryState(trust, duties: duties, entries: entries)
+    }
+
+    func submit(_ plan: RecoveryPlan, signedWith key: AdminKey) async throws {
+        for order in plan.orders(signedWith: key.signingKey, meshID: key.meshID) {
+            _ = try await ask(CommandFounding(order))
+        }
+    }
+}
+
+extension RecoveryState {
+    package init(_ trust: TrustModel, duties: DutyReport, entries: [AdminEntry]) throws {
+        var log = AdminLogInstance(
+            AdminLogConfiguration(
+                meshID: trust.meshBytes, root: try nodeID(trust.root, "root"),
+                owner: try trust.awaitedOwner.map { try nodeID($0, "owner") }))
+        var unused: [AdminLogAction] = []
+        _ = log.restore(
+            entries, owner: try nodeID(trust.owner, "owner"), secret: nil, at: .zero, into: &unused)
+        let members = try trust.members.map { model in
+            var member = Member(
+                id: try nodeID(model.id, "member"), hostname: model.hostname,
+                isOnline: model.online,
+                release: ProtocolRelease(rawValue: model.release ?? 0))
+            member.role = model.role.map(DatastoreRole.init)
+            member.highestRole = trust.grantedRoles?[model.id].map(DatastoreRole.init)
+            return member
+        }
+        self.init(
+            node: try nodeID(trust.node, "node"), duties: duties, members: members, log: log,
+            revoked: Set(try (trust.revoked ?? []).map { try nodeID($0.id, "member") }))
+    }
+}
+
+extension DatastoreRole {
+    fileprivate init(_ role: TrustMemberModel.Role) { self = role == .server ? .server : .agent }
+}
