@@ -392,7 +392,8 @@ let package = Package(
             dependencies: values + ["Consensus", "Ledger", "Membership", "MeshNode"],
             path: "Tests/SimulationTests/Sabotage", swiftSettings: optimization(for: "Sabotage")),
         tests(
-            "SimulationTests", values + cores + ["Simulator", "MeshNode", "Sabotage"],
+            "SimulationTests",
+            values + cores + ["Simulator", "MeshNode", "RecoveryPlanning", "Sabotage"],
             exclude: ["Sabotage"]),
         tests("ConfigurationTests", values + ["Configuration", "ClusterPlan", "YAML"]),
         tests("HTTPAPITests", ["HTTPAPI", "MeshBase", "NetAddress"]),

@@ -95,7 +95,7 @@ struct HelpTests {
 
     @Test("--version prints the version and the protocol release")
     func version() throws {
-        #expect(try Program.run(["--version"]).output == "0.5.0 (protocol release 8)\n")
+        #expect(try Program.run(["--version"]).output == "0.5.0 (protocol release 9)\n")
     }
 
     @Test(

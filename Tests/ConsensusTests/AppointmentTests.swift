@@ -7,13 +7,14 @@ import Testing
 struct AppointmentTests {
     private static let three = GenesisPolicy(voterLimit: 3)
 
-    private static func appoint(
+    static func appoint(
         _ number: Int, _ duty: Appointment.Duty = .rebuild, generation: UInt32 = 2,
         by key: NodeID = testRoot
-    ) -> [UInt8] {
-        Appointment(duty, nodeID(number).bytes, generation: generation, meshID: testMesh) {
-            KeyedHashSigner(node: key).sign($0)
-        }.encoded
+    ) -> FoundingOrder {
+        .appointment(
+            Appointment(
+                duty, nodeID(number).bytes, generation: generation, meshID: testMesh,
+                sign: KeyedHashSigner(node: key).sign))
     }
 
     /// A ready cluster of three voters, and machine 7, which is not a voter.
@@ -27,17 +28,11 @@ struct AppointmentTests {
         return mesh
     }
 
-    private static func deliver(_ order: [UInt8], to number: Int, in mesh: inout Mesh) {
-        mesh.step(nodeID(number)) { founding, at, random, actions in
-            founding.resetFound(order, at: at, random: &random, into: &actions)
-        }
-    }
-
     @Test("An appointed node bootstraps alone and at once, and the old founder is fenced")
     func foundsAlone() throws {
         var mesh = Self.readyMesh()
         let old = try #require(mesh.view(0)?.owner)
-        try mesh.operatorReset(nodeID(7), Self.appoint(7))
+        try mesh.take(.operatorOrder(Self.appoint(7)), on: nodeID(7))
         mesh.run(seconds: 3)
         #expect(mesh.view(7)?.phase == .ready && mesh.view(7)?.generation == 2)
 
@@ -45,7 +40,7 @@ struct AppointmentTests {
         for hasAppointment in [false, true] {
             mesh.step(old) { founding, at, random, actions in
                 if hasAppointment {
-                    founding.resetFound(Self.appoint(7), at: at, random: &random, into: &actions)
+                    founding.orderFound(Self.appoint(7), at: at, random: &random, into: &actions)
                 }
                 founding.certificateFound(certificate, at: at, random: &random, into: &actions)
             }
@@ -57,7 +52,7 @@ struct AppointmentTests {
     @Test("The token's voters elect no founder in an appointed generation")
     func votersStandBack() {
         var mesh = Mesh(policy: Self.three)
-        for number in 0..<3 { Self.deliver(Self.appoint(7), to: number, in: &mesh) }
+        for number in 0..<3 { mesh.deliver(Self.appoint(7), to: nodeID(number)) }
         mesh.announceAll()
         mesh.run(seconds: 1_500)
         #expect(mesh.members.values.allSatisfy { $0.starts == 0 && $0.founding.view.owner == nil })
@@ -68,9 +63,11 @@ struct AppointmentTests {
         var mesh = Self.readyMesh()
         let before = mesh.members[nodeID(0)]?.disk
         for order in [Self.appoint(7, by: nodeID(1)), Self.appoint(7, generation: 1)] {
-            #expect(throws: FoundingCommandError.self) { try mesh.operatorReset(nodeID(0), order) }
+            #expect(throws: FoundingCommandError.self) {
+                try mesh.take(.operatorOrder(order), on: nodeID(0))
+            }
         }
-        Self.deliver(Self.appoint(7, by: nodeID(1)), to: 0, in: &mesh)
+        mesh.deliver(Self.appoint(7, by: nodeID(1)), to: nodeID(0))
         #expect(mesh.members[nodeID(0)]?.disk == before)
     }
 
@@ -79,12 +76,12 @@ struct AppointmentTests {
         arguments: [false, true])
     func rivalOrders(isReset: Bool) {
         var mesh = Self.readyMesh()
-        Self.deliver(Self.appoint(7), to: 0, in: &mesh)
-        Self.deliver(Self.appoint(7), to: 0, in: &mesh)
+        mesh.deliver(Self.appoint(7), to: nodeID(0))
+        mesh.deliver(Self.appoint(7), to: nodeID(0))
         #expect(mesh.view(0)?.hasSplitBrain == false)
-        Self.deliver(isReset ? ResetTests.reset(to: 2) : Self.appoint(1), to: 0, in: &mesh)
+        mesh.deliver(isReset ? ResetTests.reset(to: 2) : Self.appoint(1), to: nodeID(0))
         #expect(mesh.view(0)?.hasSplitBrain == true)
-        Self.deliver(Self.appoint(7, generation: 3), to: 0, in: &mesh)
+        mesh.deliver(Self.appoint(7, generation: 3), to: nodeID(0))
         #expect(mesh.view(0)?.hasSplitBrain == false)
     }
 
@@ -94,7 +91,7 @@ struct AppointmentTests {
     func record() throws {
         var mesh = Self.readyMesh()
         mesh.hostWorks = false
-        try mesh.operatorReset(nodeID(7), Self.appoint(7))
+        try mesh.take(.operatorOrder(Self.appoint(7)), on: nodeID(7))
         #expect(mesh.members[nodeID(7)]?.disk?.first == 3)
         mesh.hostWorks = true
         mesh.restart(nodeID(7), policy: Self.three) { $0.isVoter = false }

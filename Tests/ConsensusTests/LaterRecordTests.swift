@@ -57,7 +57,7 @@ struct LaterRecordTests {
     @Test("A record with a later layout version is not overwritten, and the node does not vote")
     func laterLayout() {
         var later = record
-        later[0] = 4
+        later[0] = 5
         let now = BootInstant(nanoseconds: 1_000_000_000)
         var founding = Founding(
             configuration: Self.configuration, restoring: later, at: now, signer: Self.signer)

@@ -15,6 +15,7 @@ struct Mesh {
         var drops: [FoundingDropReason] = []
         var fenced: [UInt32] = []
         var resets: [FoundingReset] = []
+        var objection: Objection?
         var starts = 0
         /// It became a voter, and its peers have not been notified yet.
         var becameVoter = false
@@ -103,7 +104,8 @@ struct Mesh {
             case .decided(let certificate): member.decided.append(certificate)
             case .reset(let reset): member.resets.append(reset)
             case .becomeVoter: member.becameVoter = true
-            case .voterUnknown, .choice, .appointed: break
+            case .objection(let objection): member.objection = objection
+            case .voterUnknown, .choice, .appointed, .superseded: break
             case .alarm(_, let text): member.alarms.append(text)
             case .dropped(let reason): member.drops.append(reason)
             }
@@ -121,6 +123,19 @@ struct Mesh {
     mutating func receive(_ bytes: [UInt8], at node: NodeID, from peer: NodeID) {
         step(node) { founding, at, random, actions in
             founding.receive(bytes, from: peer, at: at, random: &random, into: &actions)
+        }
+    }
+
+    mutating func take(_ input: FoundingInput, on node: NodeID) throws {
+        try step(node) { founding, at, random, actions in
+            try founding.take(input, at: at, random: &random, into: &actions)
+        }
+    }
+
+    /// Delivers an order as the ledger does.
+    mutating func deliver(_ order: FoundingOrder, to node: NodeID) {
+        step(node) { founding, at, random, actions in
+            founding.orderFound(order, at: at, random: &random, into: &actions)
         }
     }
 

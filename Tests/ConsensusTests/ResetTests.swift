@@ -10,10 +10,11 @@ struct ResetTests {
 
     static func reset(
         to generation: UInt32, policy: GenesisPolicy = three, by root: NodeID = testRoot
-    ) -> [UInt8] {
-        FoundingReset(generation: generation, meshID: testMesh, policyHash: policy.hash) {
-            KeyedHashSigner(node: root).sign($0)
-        }.encoded
+    ) -> FoundingOrder {
+        .reset(
+            FoundingReset(
+                generation: generation, meshID: testMesh, policyHash: policy.hash,
+                sign: KeyedHashSigner(node: root).sign))
     }
 
     /// With T = 3 and f = 1, all three must agree, so a lost owner blocks the bootstrap.
@@ -34,7 +35,7 @@ struct ResetTests {
         mesh.run(seconds: 5)
         let rest = mesh.nodes.filter { $0 != owner }
         #expect(mesh.members[rest[0]]?.founding.view.generation == 1)
-        try mesh.operatorReset(rest[0], Self.reset(to: 2))
+        try mesh.take(.operatorOrder(Self.reset(to: 2)), on: rest[0])
         // The voters wait until every hold that they granted has expired.
         mesh.run(seconds: 590)
         #expect(rest.allSatisfy { mesh.members[$0]?.starts == 0 })
@@ -63,7 +64,7 @@ struct ResetTests {
         mesh.announceAll()
         mesh.run(seconds: 8)
         let first = try #require(mesh.view(0)?.owner)
-        try mesh.operatorReset(nodeID(1), Self.reset(to: 2))
+        try mesh.take(.operatorOrder(Self.reset(to: 2)), on: nodeID(1))
         mesh.run(seconds: 30)
         #expect(mesh.members[first]?.fenced == [1])
         mesh.step(first) { founding, at, random, actions in
@@ -86,26 +87,27 @@ struct ResetTests {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
-        var damaged = Self.reset(to: 2)
+        var damaged = Self.reset(to: 2).encoded
+        for bytes in [[], Array(damaged.dropLast())] {
+            #expect(throws: DecodingFailure.self) { try FoundingOrder(decoding: bytes) }
+        }
         damaged[10] ^= 1
         let other = GenesisPolicy(voterLimit: 3, servers: 1)
         let forged = [
-            damaged, Self.reset(to: 2, by: nodeID(0)), Self.reset(to: 2, policy: other), [],
-            Array(Self.reset(to: 2).dropLast()),
+            try FoundingOrder(decoding: damaged), Self.reset(to: 2, by: nodeID(0)),
+            Self.reset(to: 2, policy: other),
         ]
-        for bytes in forged {
+        for order in forged {
             let before = mesh.fingerprint(nodeID(0))
             #expect(throws: FoundingCommandError.self) {
-                try mesh.operatorReset(nodeID(0), bytes)
+                try mesh.take(.operatorOrder(order), on: nodeID(0))
             }
-            mesh.step(nodeID(0)) { founding, at, random, actions in
-                founding.resetFound(bytes, at: at, random: &random, into: &actions)
-            }
+            mesh.deliver(order, to: nodeID(0))
             #expect(mesh.fingerprint(nodeID(0)) == before)
         }
-        try mesh.operatorReset(nodeID(0), Self.reset(to: 2))
+        try mesh.take(.operatorOrder(Self.reset(to: 2)), on: nodeID(0))
         #expect(throws: FoundingCommandError.self) {
-            try mesh.operatorReset(nodeID(0), Self.reset(to: 2))
+            try mesh.take(.operatorOrder(Self.reset(to: 2)), on: nodeID(0))
         }
     }
 
@@ -120,13 +122,5 @@ struct ResetTests {
         let former = [1] + record[1..<record.count - voters - 2] + record.suffix(voters)
         let read = try FoundingRecord(decoding: Array(former))
         #expect(read.encoded == record)
-    }
-}
-
-extension Mesh {
-    mutating func operatorReset(_ node: NodeID, _ bytes: [UInt8]) throws {
-        try step(node) { founding, at, random, actions in
-            try founding.operatorReset(bytes, at: at, random: &random, into: &actions)
-        }
     }
 }

@@ -62,11 +62,7 @@ struct SplitBrainTests {
         let choice = SplitBrainChoice(
             generation: 1, founder: owners[1], meshID: testMesh, policyHash: Self.policy.hash,
             sign: KeyedHashSigner(node: testRoot).sign)
-        for node in mesh.nodes {
-            mesh.step(node) { founding, at, random, actions in
-                founding.resetFound(choice.encoded, at: at, random: &random, into: &actions)
-            }
-        }
+        for node in mesh.nodes { mesh.deliver(.choice(choice), to: node) }
         deliverCertificates(&mesh)
         for node in mesh.nodes {
             let view = try #require(mesh.members[node]?.founding.view)
@@ -83,14 +79,10 @@ struct SplitBrainTests {
             generation: 1, founder: nodeID(0), meshID: testMesh, policyHash: Self.policy.hash,
             sign: KeyedHashSigner(node: nodeID(0)).sign)
         let before = mesh.fingerprint(nodeID(4))
-        mesh.step(nodeID(4)) { founding, at, random, actions in
-            founding.resetFound(forged.encoded, at: at, random: &random, into: &actions)
-        }
+        mesh.deliver(.choice(forged), to: nodeID(4))
         #expect(mesh.fingerprint(nodeID(4)) == before)
         #expect(throws: FoundingCommandError.self) {
-            try mesh.step(nodeID(4)) { founding, at, random, actions in
-                try founding.operatorReset(forged.encoded, at: at, random: &random, into: &actions)
-            }
+            try mesh.take(.operatorOrder(.choice(forged)), on: nodeID(4))
         }
     }
 }

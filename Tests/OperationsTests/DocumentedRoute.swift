@@ -59,6 +59,13 @@ extension DocumentedRoute {
                 ImportAdminLog.self, "importAdminLog", "Import another node's admin log",
                 "The node keeps the valid entries and reports the others."),
             Self(
+                RestoreMesh.self, "restoreMesh",
+                "Add a backup's members, revocations and admin log",
+                "`cluster restore` sends them in parts. The node removes nothing that it knows."),
+            Self(
+                PresentAdmissions.self, "presentAdmissions",
+                "Present this node's admission to the members that reject it"),
+            Self(
                 ShowAccess.self, "getAccess",
                 "Get the access policy, each machine's groups and recent denials"),
             Self(

@@ -1,1 +1,157 @@
+import AdminLog
+import ClusterPlan
+import Consensus
+import Cryptography
+import MeshBase
+import MeshNode
+import RecoveryPlanning
 import Testing
+
+private func key(_ number: UInt64) -> SigningKey {
+    var random = SeededGenerator(seed: number)
+    return SigningKey(seed: SecretBytes(random.bytes32()))
+}
+
+private let meshID = [UInt8](repeating: 1, count: 16)
+private let root = key(0)
+private let (old, new, keeper) = (key(1).publicKey, key(2).publicKey, key(3).publicKey)
+
+/// The plans of the machine `new`, in a mesh whose cluster `old` has bootstrapped.
+@Suite("Recovery plans")
+struct RecoveryPlanTests {
+    private let production = KnownCluster(
+        id: BootstrapID(generation: 1, founder: old), founder: old, caHash: .zero, server: old)
+    private var duties: DutyReport
+    private var log = AdminLogInstance(AdminLogConfiguration(meshID: meshID, root: root.publicKey))
+    private var revoked: Set<NodeID> = []
+    private var keeperRelease: ProtocolRelease = .current
+
+    init() {
+        duties = DutyReport(datastore: "etcd", cluster: production)
+        duties.policyHash = .zero
+    }
+
+    private func plan(_ intent: RecoveryIntent) throws(RecoveryRefusal) -> RecoveryPlan {
+        var survivor = RecoveryState.Member(
+            id: keeper, hostname: "keeper", isOnline: true, release: keeperRelease)
+        survivor.role = .agent
+        let members = [
+            survivor, .init(id: new, hostname: "new", isOnline: true, release: .current),
+        ]
+        return try RecoveryPlan(
+            intent,
+            RecoveryState(node: new, duties: duties, members: members, log: log, revoked: revoked))
+    }
+
+    private func backup(
+        _ entries: [AdminEntry] = [], owner: SigningKey = root, generation: UInt32 = 1,
+        datastore: String = "etcd"
+    ) -> RecoveryIntent {
+        let manifest = BackupManifest(
+            datastore: datastore, generation: generation, caHash: .zero, facts: GenesisFacts(),
+            hostname: "old", certificate: [])
+        let mesh = MeshBackup(
+            owner: owner.publicKey, adminLog: entries, ledger: [], discoverySecret: nil)
+        return .rebuild(
+            RecoveryBackup(origin: old, created: "noon", manifest: manifest, mesh: mesh))
+    }
+
+    private func signer(_ key: SigningKey = root) -> AdminSigner {
+        AdminSigner(key: key, meshID: meshID, state: log.state, now: WallTime(seconds: 0))
+    }
+
+    private func replaced(by plan: RecoveryPlan) -> [BootstrapID] {
+        guard case .supersession(_, _, _, let ids) = plan.orders.first else { return [] }
+        return ids
+    }
+
+    @Test("A rebuild lists a cluster as replaced only if the plan shows that it is running")
+    mutating func listsOnlyShownClusters() throws {
+        let unaware = try plan(backup())
+        #expect(unaware.risks.isEmpty && replaced(by: unaware).isEmpty)
+
+        duties.onlineServers = [old]
+        let aware = try plan(backup())
+        #expect(replaced(by: aware) == [production.id])
+        #expect(aware.risks.map(\.requires) == [.confirmation])
+        for order in aware.orders(signedWith: root, meshID: meshID) {
+            #expect(try FoundingOrder(decoding: order.encoded) == order)
+        }
+    }
+
+    @Test("A rebuild's generation follows both the backup's and the survivors'")
+    mutating func generation() throws {
+        #expect(try #require(try plan(backup(generation: 500_000)).ownGeneration) > 500_000)
+        duties.generation = 900_000
+        #expect(try #require(try plan(backup(generation: 500_000)).ownGeneration) > 900_000)
+        #expect(throws: RecoveryRefusal.self) { try plan(backup(generation: UInt32(Int32.max))) }
+    }
+
+    @Test(
+        "A revocation counts whether the backup or only a survivor has it",
+        arguments: [false, true])
+    mutating func unionOfRevocations(isInBackup: Bool) throws {
+        func rebuild(revoking node: NodeID) throws -> RecoveryPlan {
+            revoked = isInBackup ? [] : [node]
+            return try plan(
+                backup(isInBackup ? try signer().withdraw([node], secret: nil).entries : []))
+        }
+        let risk = try #require(try rebuild(revoking: old).risks.first)
+        #expect(risk.requires == .confirmation && risk.text.contains("has been revoked"))
+        #expect(throws: RecoveryRefusal.self) { try rebuild(revoking: new) }
+    }
+
+    @Test(
+        "The later of the backup's and the survivors' owner keys signs", arguments: [false, true])
+    mutating func laterOwner(isInBackup: Bool) throws {
+        let owner = key(9)
+        let transfer = try signer(owner).takeOwnership(
+            from: isInBackup ? nil : root, keeping: [], appointing: [], secret: nil)
+        var actions: [AdminLogAction] = []
+        if !isInBackup { _ = log.submit(transfer, at: .zero, into: &actions) }
+        let intent = isInBackup ? backup(transfer.entries, owner: owner) : backup()
+        #expect(try plan(intent).owner == owner.publicKey)
+    }
+
+    @Test("Under a policy, the plan says that the founder becomes a server, and who may disagree")
+    mutating func accessPolicy() throws {
+        keeperRelease = .followsAppointments
+        let plan = try plan(backup(try signer().setPolicy([1]).entries))
+        #expect(plan.steps.contains { $0.hasPrefix("access policy") })
+        #expect(plan.risks.contains { $0.text.contains("keeper") })
+    }
+
+    @Test("A backup of another datastore, and a reset of a ready cluster, are refused")
+    func refusals() {
+        #expect(throws: RecoveryRefusal.self) { try plan(backup(datastore: "k3s")) }
+        #expect(throws: RecoveryRefusal.self) { try plan(.reset(founder: nil, evenIfReady: false)) }
+    }
+
+    @Test("Keeping the earlier of two clusters voids the other, and raises the fencing numbers")
+    mutating func keepsProduction() throws {
+        #expect(try plan(.keep(founder: old)).orders.isEmpty)
+        let drill = BootstrapID(generation: 5_000, founder: new)
+        duties.rivals = [KnownCluster(id: drill, founder: new, caHash: .zero, server: new)]
+        duties.needsSupersession = true
+        duties.generation = drill.generation
+        #expect(
+            try plan(.keep(founder: old)).orders == [
+                .supersession(.choice, number: 1, successor: production.id, replaced: [drill]),
+                .appointment(.leaseVoter, subject: old.bytes, generation: 5_001),
+            ])
+        #expect(throws: RecoveryRefusal.self) { try plan(.keep(founder: keeper)) }
+    }
+
+    @Test("Every plan that discards data has a question")
+    mutating func asks() throws {
+        let rival = BootstrapID(generation: 1, founder: keeper)
+        duties.rivals = [KnownCluster(id: rival, founder: keeper)]
+        let intents: [RecoveryIntent] = [
+            backup(), .rebuildFromSnapshot(path: "snapshot"), .adopt(steps: []),
+            .reset(founder: nil, evenIfReady: true), .reset(founder: new, evenIfReady: true),
+            .keep(founder: old),
+        ]
+        for intent in intents { #expect(try plan(intent).question != nil, "\(intent)") }
+        #expect(RecoveryPlan(restoringInPlace: nil, without: []).question != nil)
+    }
+}

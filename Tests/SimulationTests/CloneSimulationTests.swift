@@ -154,11 +154,7 @@ struct CloneSimulationTests {
             }, "\(world.traceTail())")
         #expect(advice.remedy.text.contains("cluster reset --even-if-ready"))
 
-        let token = try #require(world.node(of: 1)?.configuration.token)
-        let reset = FoundingReset(
-            generation: 2, meshID: token.meshID, policyHash: try #require(token.policy?.hash)
-        ) { world.rootKey.sign($0).bytes }
-        try world.perform(on: 1) { try $0.cluster.execute(.reset(reset.encoded), &$0.context) }
+        try world.recover(.reset(founder: nil, evenIfReady: true), on: 1)
         world.run(until: world.now + .seconds(30))
         let isOne = world.run(until: world.now + .seconds(1_300)) { $0.clusterMembers == (3, 1) }
         #expect(isOne, "\(world.traceTail())")

@@ -40,6 +40,9 @@ import Testing
                 #expect(result.status == 3 && result.output.contains(problem), "\(result.output)")
             }
             #expect(try await agent.ask(["cluster", "restore", copy] + key).status == 3)
+            for words in [[""], ["--backup-key", cluster.adminKey], key] {
+                #expect(try await old.ask(["cluster", "restore"] + words).status == 2)
+            }
             #expect(old.datastore() != nil)
 
             old.killAllProcesses()
@@ -113,7 +116,7 @@ import Testing
 }
 
 extension ClusterNode {
-    fileprivate func succeed(_ words: [String]) async throws {
+    func succeed(_ words: [String]) async throws {
         let result = try await host.attempt(
             [try Lab.binary()] + words + ["--api", "unix:\(directory)/api"], within: .seconds(120))
         try #require(result.status == 0, "\(words): \(result.output)")
@@ -130,7 +133,7 @@ extension ClusterNode {
                 .ipv4)
     }
 
-    fileprivate func waitForFinding(_ code: String) async throws {
+    func waitForFinding(_ code: String) async throws {
         try await eventually("\(name) reports \(code)", within: .seconds(60), every: .seconds(1)) {
             try findingCodes(in: await ask(["doctor", "--json"]).output).contains(code)
         }

@@ -244,6 +244,7 @@ extension MeshTests {
                 try await anna.operate(["admin", "move", owner])
                 #expect(
                     try !files.contentsOfDirectory(atPath: mesh.lab.keyDirectory).contains(stored))
+                #expect(files.contentsEqual(atPath: root, andPath: "\(owner).previous"))
                 #expect(try await !anna.doctorCodes().contains("owner-key-on-member"))
                 try await anna.operate(["rotate", "--admin-key", root], status: 3)
                 try await anna.operate(["rotate"])

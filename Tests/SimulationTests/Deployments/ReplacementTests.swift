@@ -32,10 +32,8 @@ struct ReplacementTests {
 
     @Test(
         "The advice ends the split brain of reinstalled servers that bootstrap before they meet a survivor",
-        arguments: [
-            (Deployment.Token.edgevpn, "cluster restore BACKUP"), (.counted, "cluster keep"),
-        ])
-    func bootstrapsAgain(token: Deployment.Token, advice: String) {
+        arguments: [Deployment.Token.edgevpn, .counted])
+    func bootstrapsAgain(token: Deployment.Token) {
         let sites: [Deployment.Site] = [
             .init(nat: nil, latency: 27), .init(nat: nil, latency: 29),
             .init(nat: .portRestricted, latency: 12), .init(nat: .symmetric, latency: 47),
@@ -53,7 +51,8 @@ struct ReplacementTests {
                 options: [.noMulticast, .openRouters], events: [.init(.reinstallServers, 1)]),
             through: .events)
         #expect(run.failure == nil, "\(run.report)")
-        #expect(run.remedies.contains { Remedy($0).text.contains(advice) }, "\(run.remedies)")
+        #expect(
+            run.remedies.contains { Remedy($0).text.contains("cluster keep") }, "\(run.remedies)")
     }
 
     @Test(
@@ -64,6 +63,30 @@ struct ReplacementTests {
             [.agent, .server, .server, .server, .agent, .agent], .counted, options: options,
             .init(.revoke, 5, 1), .init(.reinstallServers, 0))
         #expect(advice.contains("cluster keep") && !advice.contains("cluster reset"))
+    }
+
+    @Test(
+        "A drill that is plugged in replaces nothing, and the advice keeps production",
+        arguments: tokens, [[], [.wrongClocks]] as [Set<Deployment.Option>])
+    func abandonedDrill(token: Deployment.Token, options: Set<Deployment.Option>) {
+        let advice = run(
+            [.server, .server, .server, .agent], token, options: options, .init(.abandonedDrill, 2))
+        #expect(advice.contains("cluster keep") && !advice.contains("cluster restore"))
+    }
+
+    @Test("An abandoned drill does not displace a later rebuild", arguments: tokens)
+    func rebuildAfterDrill(token: Deployment.Token) {
+        let advice = run(
+            [.server, .server, .server, .agent], token, .init(.abandonedDrill, 2),
+            .init(.reinstallServers, 0))
+        #expect(advice.contains("cluster restore BACKUP"))
+    }
+
+    @Test("Old servers that boot into a rebuilt mesh need no operator", arguments: tokens)
+    func serversReturn(token: Deployment.Token) {
+        let advice = run(
+            [.server, .server, .server, .auto, .agent], token, .init(.serversReturn, 3))
+        #expect(!advice.contains("cluster keep"))
     }
 
     @Test("A server that is reinstalled without its cluster option returns to the cluster")

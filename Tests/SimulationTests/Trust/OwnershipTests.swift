@@ -147,7 +147,8 @@ struct OwnershipTests {
             { key.sign($0).bytes }.encoded
         }
         func execute(_ bytes: [UInt8], on index: Int) throws {
-            try mesh.world.perform(on: index) { try $0.cluster.execute(.reset(bytes), &$0.context) }
+            let order = try FoundingOrder(decoding: bytes)
+            try mesh.world.perform(on: index) { try $0.cluster.execute(.order(order), &$0.context) }
         }
         func generation(_ index: Int) throws -> UInt32 {
             try mesh.node(index).cluster.founding.view.generation
