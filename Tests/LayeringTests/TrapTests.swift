@@ -131,8 +131,6 @@ struct TrapTests {
         let allowed = [
             Place(
                 "Administration/AdminSession+Members.swift", "a 32-bit count times a day at most"),
-            Place("Administration/Recovery+Founders.swift", half, times: 4),
-            Place("Administration/Recovery+Voters.swift", half),
             Place("ClusterPlan/BackupID.swift", compared),
             Place("Runtime/BackupStore.swift", widened),
             Place("Consensus/Founding+Policies.swift", half),

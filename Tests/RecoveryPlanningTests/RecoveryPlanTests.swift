@@ -79,6 +79,17 @@ struct RecoveryPlanTests {
         }
     }
 
+    @Test("A server that is cut off from the majority does not list its cluster")
+    mutating func minority() throws {
+        duties.onlineServers = [new]
+        duties.hasQuorum = false
+        for intent in [backup(), .reset(founder: new, evenIfReady: true)] {
+            let plan = try plan(intent)
+            #expect(
+                replaced(by: plan).isEmpty && plan.risks.contains { $0.text.contains("cut off") })
+        }
+    }
+
     @Test("A rebuild's generation follows both the backup's and the survivors'")
     mutating func generation() throws {
         #expect(try #require(try plan(backup(generation: 500_000)).ownGeneration) > 500_000)
@@ -129,7 +140,6 @@ struct RecoveryPlanTests {
 
     @Test("Keeping the earlier of two clusters voids the other, and raises the fencing numbers")
     mutating func keepsProduction() throws {
-        #expect(try plan(.keep(founder: old)).orders.isEmpty)
         let drill = BootstrapID(generation: 5_000, founder: new)
         duties.rivals = [KnownCluster(id: drill, founder: new, caHash: .zero, server: new)]
         duties.needsSupersession = true

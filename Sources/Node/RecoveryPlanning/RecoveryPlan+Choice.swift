@@ -37,7 +37,7 @@ extension RecoveryPlan {
             throw RecoveryRefusal(
                 "both clusters have the same generation and CA, so their machines cannot tell them apart",
                 fix:
-                    "run `edgevpn-swift cluster backup save FILE` on \(state.label(founder)), and `edgevpn-swift cluster restore FILE` there"
+                    "replace both with a later cluster; `edgevpn-swift doctor` shows the command"
             )
         }
         supersede(others.map(\.id), by: kept.id, .choice, state)
@@ -58,7 +58,10 @@ extension RecoveryPlan {
     private static func cluster(of founder: NodeID, _ state: RecoveryState) throws(RecoveryRefusal)
         -> KnownCluster
     {
-        let all = ([state.duties.cluster] + state.duties.rivals).filter { $0.caHash != nil }
+        // The released choice can also select a founder whose bootstrap the conflict has stopped.
+        let all = ([state.duties.cluster] + state.duties.rivals).filter {
+            $0.caHash != nil || $0.founder != nil && !state.duties.needsSupersession
+        }
         let matches = all.filter { $0.founder == founder }
         guard let match = matches.first else {
             let founders = state.labels(all.compactMap(\.founder))

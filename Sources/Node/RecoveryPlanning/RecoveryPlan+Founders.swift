@@ -229,7 +229,7 @@ extension RecoveryPlan {
         )
     }
 
-    /// Lists exactly the clusters that the plan shows. Any other that is running objects.
+    /// Lists exactly the clusters that the plan shows as running. Any other that is running objects.
     private mutating func replaceRunningClusters(
         by successor: BootstrapID, _ consent: AdminRisk.Consent, _ state: RecoveryState
     ) {
@@ -246,6 +246,15 @@ extension RecoveryPlan {
                     fix:
                         "if you may need that data, run `edgevpn-swift cluster backup save FILE` first"
                 ))
+        }
+        if !duties.onlineServers.isEmpty, !duties.hasQuorum {
+            // A minority knows nothing about the others, and follows the order without being listed.
+            clusters.removeFirst()
+            risks.append(
+                AdminRisk(
+                    .none, "most of that cluster's servers are offline, and may only be cut off",
+                    fix: "if they are still running, they keep their data and report a split brain")
+            )
         }
         supersede(clusters.map(\.id), by: successor, .order, state)
     }

@@ -187,7 +187,7 @@ extension Founding {
             fingerprint.mix(order.encoded)
         }
         if let supersession { fingerprint.mix(supersession.encoded) }
-        for order in heldOrders { fingerprint.mix(Int(order.id.generation)) }
+        for order in heldOrders { fingerprint.mix(Int(clamping: order.id.generation)) }
         if let reviewDue { fingerprint.mix(reviewDue) }
         if let contest { fingerprint.mix(contest.alarmAt) }
         if lacksAddress { fingerprint.mix(lacksAddress) }

@@ -67,7 +67,8 @@ extension Founding {
     ) {
         let mayBeginThis =
             record.appointment != nil || record.awaitsSuccessor && record.reset == nil
-        guard reset.generation >= record.generation + (mayBeginThis ? 0 : 1) else {
+        let isCurrent = mayBeginThis && reset.generation == record.generation
+        guard isCurrent || reset.generation > record.generation else {
             return actions.append(.dropped(.stale))
         }
         guard isSignedByAdminKey(reset) else { return actions.append(.dropped(.badVote)) }

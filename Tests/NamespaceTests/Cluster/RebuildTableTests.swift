@@ -215,9 +215,9 @@ private final class RebuiltMesh {
         #expect(
             try await agent.etcdctl(["get", "stock"], at: [address]).output.contains("value of n1"))
         try await new.succeed(["wait-for", "machine:\(keeper.name)"])
-        let timeout = row.revocation == .never ? "60s" : "3s"
+        let timeout = row.revocation == .never ? "60" : "3"
         let met = try await new.ask(["wait-for", "machine:\(stolen.name)", "--timeout", timeout])
-        #expect((met.status == 0) == (row.revocation == .never), "\(met.output)")
+        #expect(met.status == (row.revocation == .never ? 0 : 1), "\(met.output)")
         #expect(try await new.ask(["audit"]).output.contains("token  open") == isOpen)
         let codes = try findingCodes(in: await new.ask(["doctor", "--json"]).output)
         #expect(!codes.contains("alarm"))

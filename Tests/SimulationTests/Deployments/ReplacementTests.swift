@@ -51,8 +51,8 @@ struct ReplacementTests {
                 options: [.noMulticast, .openRouters], events: [.init(.reinstallServers, 1)]),
             through: .events)
         #expect(run.failure == nil, "\(run.report)")
-        #expect(
-            run.remedies.contains { Remedy($0).text.contains("cluster keep") }, "\(run.remedies)")
+        let advice = run.remedies.map { Remedy($0).text }
+        #expect(advice.contains { $0.contains("cluster restore BACKUP") }, "\(advice)")
     }
 
     @Test(

@@ -35,6 +35,8 @@ package struct DutiesModel: Codable, Hashable, Sendable {
 
     /// This node's cluster, and then the other sides of a split brain.
     package var clusters: [KnownClusterModel]?
+    /// Whether the online servers have a quorum.
+    package var hasQuorum: Bool?
     /// Whether only a supersession can choose between them.
     package var needsSupersession: Bool?
     /// The supersession that is in force, in standard base64.
@@ -54,6 +56,7 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         onlineServers = report.onlineServers.map(\.description)
         possibleServers = report.possibleServers.map(\.description)
         clusters = ([report.cluster] + report.rivals).map(KnownClusterModel.init)
+        hasQuorum = report.hasQuorum
         needsSupersession = report.needsSupersession
         supersessionBase64 = report.supersession?.encoded.base64
     }
@@ -67,6 +70,7 @@ package struct DutiesModel: Codable, Hashable, Sendable {
             founder: nil, caHash: caHash.flatMap { Bytes32(hex: $0) })
         var report = DutyReport(datastore: datastore, cluster: known.first ?? own)
         report.rivals = Array(known.dropFirst())
+        report.hasQuorum = hasQuorum ?? true
         report.needsSupersession = needsSupersession ?? false
         let order = try? FoundingOrder(decoding: supersessionBase64.flatMap(decodeBase64) ?? [])
         if case .supersession(let statement) = order { report.supersession = statement }

@@ -38,7 +38,7 @@ package struct RestoreMesh: NodeOperation, Codable {
         else {
             throw APIError(
                 .invalid, "the request is not the mesh section of a backup",
-                fix: "use `edgevpn-swift cluster restore`")
+                fix: "send the entries as the backup holds them")
         }
         return AdminImportModel(try await node.write { $0.restore(backup) })
     }

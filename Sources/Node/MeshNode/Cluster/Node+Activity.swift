@@ -29,7 +29,7 @@ extension Node {
     /// Whether a member that runs 0.4.0 may have signed the orders. It lists no cluster, but
     /// selects the next generation only if it knows this one.
     private var holdsOnlyEarlierOrders: Bool {
-        let next = max(cluster.founding.generation, cluster.leases.generation) + 1
+        let next = max(cluster.founding.generation, cluster.leases.generation) &+ 1
         return cluster.founding.unfollowedOrders.allSatisfy { $0.generation <= next }
             && members.values.contains {
                 $0.isPresent

@@ -42,7 +42,7 @@ extension Node {
             if let index = rivals.firstIndex(where: {
                 $0.id == id && $0.founder ?? founder == founder
             }) {
-                rivals[index] = found
+                if rivals[index].caHash == nil { rivals[index] = found }
             } else if generation >= own.generation || !founding.beganByOrder {
                 rivals.append(found)
             }
@@ -55,14 +55,20 @@ extension Node {
         }
     }
 
-    /// The founder of each cluster that some member has published a `ready` certificate for.
-    private var publishedClusters: [(generation: UInt32, founder: NodeID, caHash: Bytes32)] {
+    /// The founder of each cluster that some member has published a `ready` certificate for, and of
+    /// each claim to this node's generation.
+    private var publishedClusters: [(generation: UInt32, founder: NodeID, caHash: Bytes32?)] {
         records.ledger.entries(bucket: LedgerBucket.cluster).compactMap { entry in
             guard Cluster.isDecision(entry),
-                let statement = (try? DecisionCertificate(decoding: entry.value))?.statement,
-                let ready = statement.value.ready
+                let statement = (try? DecisionCertificate(decoding: entry.value))?.statement
             else { return nil }
-            return (statement.generation, ready.owner, ready.caHash)
+            let generation = statement.generation
+            switch statement.value {
+            case .outcome(.ready(let owner, let caHash, _)): return (generation, owner, caHash)
+            case .claim(let claim) where generation == cluster.founding.generation:
+                return (generation, claim.owner, nil)
+            case .claim, .outcome(.abandoned): return nil
+            }
         }
     }
 }

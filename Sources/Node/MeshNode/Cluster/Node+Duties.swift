@@ -33,6 +33,8 @@ package struct DutyReport: Hashable, Sendable {
     package var founderProblem: String?
     /// The online machines that have the cluster's data.
     package var onlineServers: [NodeID] = []
+    /// Whether those machines have a quorum, so that the cluster cannot be running elsewhere.
+    package var hasQuorum: Bool = true
     /// The online machines that could be servers.
     package var possibleServers: [NodeID] = []
 
@@ -84,6 +86,7 @@ extension Node {
         report.hasPossibleFounder = BootstrapAdvice(self).hasPossibleFounder
         report.founderProblem = founderProblem
         report.onlineServers = servers.sorted()
+        report.hasQuorum = health.hasQuorum && servers.count * 2 > health.voters.count
         report.possibleServers = health.configuredMachines.willing.filter(mayBeServer)
         return report
     }

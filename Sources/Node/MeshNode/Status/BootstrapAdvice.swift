@@ -98,7 +98,8 @@ struct BootstrapAdvice {
         }
         let other = keepOthers.reduce(Remedy()) { $0.or($1) }
         guard let owner = founding.owner, caHash != nil else {
-            return other.steps.isEmpty ? replacement(condition) : other
+            return other.or(
+                replacement(other.steps.isEmpty ? condition : "if that cluster's servers are lost"))
         }
         guard isOnline(owner) || node.cluster.coordinator.readyServers.contains(where: isOnline)
         else {

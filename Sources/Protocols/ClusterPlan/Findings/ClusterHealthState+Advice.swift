@@ -87,11 +87,15 @@ extension ClusterHealthState {
 
     private func remedy(for obstacle: JoinObstacle, _ finding: ClusterFinding) -> Remedy {
         let target = finding.target
+        let becomeAgent: Remedy.Action =
+            machines[finding.machine ?? node]?.isListedAsAgent == false
+            ? .addToAccessPolicy(finding.subject, list: "cluster.agents")
+            : .configure(.automaticRole, on: target)
         return switch obstacle {
         case .none, .becomesServer: Remedy()
         case .noServer, .postponed: Remedy(.run(.doctor, on: .server))
         case .noPlace:
-            Remedy(.configure(.automaticRole, on: target), "if \(target.text) may be an agent")
+            Remedy(becomeAgent, "if \(target.text) may be an agent")
                 .or(
                     .manual(
                         serverLimit > 1

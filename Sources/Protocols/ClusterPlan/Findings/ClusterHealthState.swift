@@ -26,6 +26,8 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var standing: ClusterJoinStatus?
         /// See ``ClusterPeer/mayServe``.
         package var mayServe: Bool
+        /// Whether the access policy allows it to be an agent.
+        var isListedAsAgent: Bool = true
         /// Whether it has not been seen since this node's recent start, or shut down recently.
         package var mayBeBooting: Bool
         /// See ``Observation/rejectsServerToken``.
