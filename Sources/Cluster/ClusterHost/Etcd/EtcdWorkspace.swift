@@ -56,6 +56,22 @@ struct EtcdWorkspace: Sendable {
             "snapshot restore")
     }
 
+    /// Creates ``data`` from a snapshot, and has etcd count its keys.
+    func countKeys(in snapshot: String) throws(HostFailure) -> (revision: Int, keys: Int) {
+        let restore = [restoreProgram, "snapshot", "restore", snapshot, "--data-dir=data"]
+        try require(run(restore, log: "restore.log"), log: "restore.log", "snapshot restore")
+        try query(["get", "", "--prefix", "--keys-only", "--limit=1", "--write-out=fields"])
+        let lines = try readText(directory + "/client.log").split(separator: "\n")
+        func field(_ name: String) -> Int? {
+            let line = lines.first { $0.hasPrefix("\"\(name)\" : ") }
+            return line?.split(separator: " ").last.flatMap { Int($0) }
+        }
+        guard let revision = field("Revision"), let keys = field("Count") else {
+            throw HostFailure("etcdctl did not print the number of keys")
+        }
+        return (revision, keys)
+    }
+
     /// Starts etcd on ``data``, runs one etcdctl command against it, and stops it.
     ///
     /// - Parameter dropsOtherMembers: lets data of a larger cluster reach a quorum alone.

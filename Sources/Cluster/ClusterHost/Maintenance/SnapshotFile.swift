@@ -11,6 +11,8 @@ struct SnapshotFile {
     private static let checksum = 32
     /// bbolt's smallest sector size. A snapshot with a checksum is whole sectors plus 32 bytes.
     private static let sector = 512
+    /// The magic number and version 2 in a meta page of bbolt, in little-endian order.
+    private static let metaPage: [UInt8] = [0xED, 0xDA, 0x0C, 0xED, 2, 0, 0, 0]
 
     /// Verifies the checksum and searches the database for text that identifies a cluster.
     ///
@@ -36,6 +38,13 @@ struct SnapshotFile {
             throw HostFailure("\(path) is damaged: its checksum does not match")
         }
         return found.hasSignature
+    }
+
+    /// - Throws: unless the file is a complete snapshot of a bbolt database.
+    func verifyFormat() throws(HostFailure) {
+        guard try verify(searchingFor: [Self.metaPage]) else {
+            throw HostFailure("\(path) is not an etcd database")
+        }
     }
 
     /// - Throws: unless the file is a complete snapshot of the cluster with this CA file.
