@@ -91,6 +91,24 @@ package struct DatastoreAccess: Sendable {
         try send(.prepareSeed(source, keeps: keeps))
     }
 
+    /// Returns the cluster of which this machine is a server, and its origin if this machine
+    /// rebuilt it from a backup.
+    package func rebuildOrigin() async -> (cluster: ClusterIdentity?, origin: RebuildOrigin?) {
+        let found = try? await runBlocking {
+            () throws(HostFailure) -> (ClusterIdentity?, RebuildOrigin?) in
+            (try query(.cluster), try query(.rebuildOrigin))
+        }
+        return (found?.0, found?.1)
+    }
+
+    /// See ``RebuildOrigin/newerData(in:beside:)``.
+    package func data(newerThan origin: RebuildOrigin) async -> [String] {
+        let found: [String]? = try? await runBlocking { () throws(HostFailure) -> [String] in
+            try query(.listNewerData(origin))
+        }
+        return found ?? []
+    }
+
     package func planAdoption() throws(HostFailure) -> AdoptionPlan { try query(.planAdoption) }
 
     /// Runs a step of a restore or an upgrade on a thread of its own.

@@ -37,6 +37,8 @@ package enum DatastoreRequest: Codable, Sendable {
 
     case appendBackupSection(fileKey: [UInt8])
     case prepareSeed(SeedSource, keeps: Bool)
+    case rebuildOrigin
+    case listNewerData(RebuildOrigin)
     case planAdoption
 
     case installedVersion
@@ -63,6 +65,7 @@ package enum DatastoreRequest: Codable, Sendable {
         case .prepareSeed(.snapshot(let path, let secrets), _):
             isSafeArgument(path) && isSafeArgument(secrets ?? "")
         case .yieldLeadership, .saveSnapshot, .listSnapshots, .listPreviousData, .planAdoption: true
+        case .rebuildOrigin, .listNewerData: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
             .commit, .installedVersion, .kubeletStatus:

@@ -94,6 +94,9 @@ package struct DatastoreServer: Sendable {
             try restorable().appendBackupSection(
                 fileKey: SecretBytes(copying: key), etcd: snapshotStore().etcd)
         case .prepareSeed(let source, let keeps): try prepareSeed(from: source, keeps: keeps)
+        case .rebuildOrigin: return RebuildOrigin(in: directory)
+        case .listNewerData(let origin):
+            return origin.newerData(in: renamedDataDirectories, beside: directory)
         case .planAdoption: return try K3sTakeover(k3s: k3sSettings(), directory: directory).plan()
         case .installedVersion: return try upgrade().installed()
         case .kubeletStatus: return try upgrade().kubeletStatus()
@@ -109,16 +112,19 @@ package struct DatastoreServer: Sendable {
         return true
     }
 
+    private var renamedDataDirectories: [String] {
+        let ofK3s = k3s.map { [$0.dataDirectory, $0.serverDirectory + "/db"] } ?? []
+        return [executor.directory.parentPath, executor.directory] + ofK3s + dataDirectories
+    }
+
     /// Only what is on a nearly full disk.
     private var previousData: [PreviousData] {
         let directory = executor.directory
         // A restore in progress may still go back to the data that it has renamed.
         guard DatastorePause(in: directory) == nil else { return [] }
-        let ofK3s = k3s.map { [$0.dataDirectory, $0.serverDirectory + "/db"] } ?? []
-        let directories = [directory.parentPath, directory] + ofK3s + dataDirectories
         // An adoption reads the data that it has renamed until the cluster runs.
         let phase = (try? HostRecord(in: directory))?.phase
-        return PreviousData.all(in: directories.filter(isLowOnSpace)).filter {
+        return PreviousData.all(in: renamedDataDirectories.filter(isLowOnSpace)).filter {
             phase == .server || phase == .agent || !$0.path.contains(K3sTakeover.suffix)
         }
     }

@@ -64,6 +64,8 @@ package struct BackupSeed: Sendable {
                 }
             }
         }
+        try writeFile(
+            file(RebuildOrigin.fileName), Array("\(input.header.createdUnixSeconds)\n".utf8))
     }
 
     /// - Throws: unless Kubernetes `installed` can run the seed's data.

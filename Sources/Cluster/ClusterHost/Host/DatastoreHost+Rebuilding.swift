@@ -17,6 +17,8 @@ extension DatastoreHost {
             try driver.loadAdoptedData(record)
         } else if fileExists(seed.snapshot) {
             try driver.load(seed, record)
+            try seed.install(
+                RebuildOrigin.fileName, at: "\(paths.directory)/\(RebuildOrigin.fileName)")
         } else {
             // An empty cluster would look like a successful rebuild.
             throw HostFailure(
