@@ -1,24 +1,35 @@
 import ClusterPlan
 import Cryptography
+import Glibc
 import MeshBase
 import Storage
 
 /// The encrypted backups on this machine, which it wrote or fetched. Calls block.
 ///
-///     STATE/backups/NUMBER-ID.backup    complete; the number counts up, whatever the clock does
-///     STATE/backups/ID.part             being fetched
-///     STATE/backups/draft.part          being written
+///     STATE/backups/NUMBER-ID.backup            complete; the number counts up, whatever the clock does
+///     STATE/backups/NUMBER-ID.damaged.backup    no longer matches the checksum in its ID
+///     STATE/backups/ID.part                     being fetched
+///     STATE/backups/draft.part                  being written
 package struct BackupStore: Sendable {
     package struct Backup: Hashable, Sendable {
         package let id: BackupID
         package let path: String
+        package let isDamaged: Bool
         fileprivate let number: UInt64
+    }
+
+    /// Changes when a file is written to.
+    package struct Stamp: Hashable, Sendable {
+        fileprivate let fields: [Int]
     }
 
     package let path: String
     private let files: any FileSystem
 
     private static let suffix: String = ".backup"
+    private static let damagedMark: String = ".damaged"
+    /// A failing disk must not fill up with damaged copies.
+    private static let damagedLimit: Int = 3
     private static let partSuffix: String = ".part"
     private static let chunkSize: Int = 1 << 20
 
@@ -26,14 +37,20 @@ package struct BackupStore: Sendable {
         (path, files) = (directory.path(of: BackupPaths.directory), directory.fileSystem)
     }
 
+    /// The backups that are not known to be damaged, oldest first.
+    package var backups: [Backup] { all.filter { !$0.isDamaged } }
+
     /// Oldest first.
-    package var backups: [Backup] {
-        names(endingIn: Self.suffix).compactMap { name in
-            let parts = name.split(separator: "-", maxSplits: 1)
+    package var all: [Backup] {
+        names(endingIn: Self.suffix).compactMap { name -> Backup? in
+            let isDamaged = name.hasSuffix(Self.damagedMark)
+            let parts = name.dropLast(isDamaged ? Self.damagedMark.count : 0)
+                .split(separator: "-", maxSplits: 1)
             guard parts.count == 2, let number = UInt32(parts[0]).map({ UInt64($0) }),
                 let id = BackupID(parts[1])
             else { return nil }
-            return Backup(id: id, path: "\(path)/\(name)\(Self.suffix)", number: number)
+            return Backup(
+                id: id, path: "\(path)/\(name)\(Self.suffix)", isDamaged: isDamaged, number: number)
         }.sorted { $0.number < $1.number }
     }
 
@@ -90,13 +107,46 @@ package struct BackupStore: Sendable {
         return BackupID(createdUnixSeconds: createdUnixSeconds, series: series, hash: hash.digest())
     }
 
+    /// Reads a backup to its end, and marks it as damaged unless it matches its checksum. The file
+    /// stays, because a part of it may be all that is left of that cluster.
+    ///
+    /// - Returns: whether it is intact.
+    package func verify(_ backup: Backup) throws(FileSystemError) -> Bool {
+        let id = backup.id
+        do throws(FileSystemError) {
+            let found = try identify(
+                backup.path, createdUnixSeconds: id.createdUnixSeconds, series: id.series)
+            if found == id { return true }
+        } catch {
+            guard error.code == EIO else { throw error }
+        }
+        let stem = String(backup.path.dropLast(Self.suffix.count))
+        try files.rename(backup.path, to: stem + Self.damagedMark + Self.suffix)
+        for old in all.filter(\.isDamaged).dropLast(Self.damagedLimit) { discard(old.path) }
+        return false
+    }
+
+    /// Returns `nil` if the file cannot be opened.
+    package func stamp(of backup: Backup) -> Stamp? {
+        guard let handle = try? files.open(backup.path, .read) else { return nil }
+        defer { files.close(handle) }
+        var status = stat()
+        guard fstat(handle.rawValue, &status) == 0 else { return nil }
+        return Stamp(fields: [Int(status.st_size), status.st_ctim.tv_sec, status.st_ctim.tv_nsec])
+    }
+
+    /// Whether an error of this store means that its disk is full.
+    package static func isOutOfSpace(_ error: any Error) -> Bool {
+        (error as? FileSystemError)?.isOutOfSpace == true
+    }
+
     /// Makes a file the newest backup, and then deletes all but `count`.
     package func commit(_ file: String, as id: BackupID, keeping count: Int) throws(FileSystemError)
     {
         let handle = try files.open(file, .readWrite)
         defer { files.close(handle) }
         try files.synchronize(handle)
-        let number = (backups.last?.number ?? 0) + 1
+        let number = (all.last?.number ?? 0) + 1
         try files.rename(file, to: "\(path)/\(number)-\(id)\(Self.suffix)")
         try files.synchronizeDirectory(path)
         let stored = backups

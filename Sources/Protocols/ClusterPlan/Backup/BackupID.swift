@@ -13,6 +13,8 @@ package struct BackupID: Hashable, Sendable, CustomStringConvertible {
     package static let interval: UInt64 = 12 * 3_600
     /// How many earlier series keep their last backup.
     private static let earlierSeriesLimit: Int = 3
+    /// A rebuild by 0.4.0 can skip one generation for each hour since 2026.
+    private static let historyLimit: Int = 1 << 16
 
     package init(createdUnixSeconds: UInt64, series: String, hash: Bytes32) {
         (self.createdUnixSeconds, self.series) = (createdUnixSeconds, series)
@@ -36,6 +38,22 @@ package struct BackupID: Hashable, Sendable, CustomStringConvertible {
         writer.write(cluster.caHash)
         writer.write(owner)
         return Array(sha256(writer.bytes).bytes.prefix(4)).hex
+    }
+
+    /// Whether this is a backup of `cluster`, or of an earlier generation with the same CA. A
+    /// rebuild keeps the CA, and a reset replaces it.
+    ///
+    /// - Parameter owner: the key to which the backup is encrypted.
+    package func isInHistory(of cluster: ClusterIdentity, owner: NodeID) -> Bool {
+        stride(from: cluster.generation, to: 0, by: -1).prefix(Self.historyLimit).contains {
+            let earlier = ClusterIdentity(generation: $0, caHash: cluster.caHash)
+            return Self.series(of: earlier, owner: owner) == series
+        }
+    }
+
+    /// Whether a file with this SHA-256 is the backup.
+    package func matches(hash: Bytes32) -> Bool {
+        self == BackupID(createdUnixSeconds: createdUnixSeconds, series: series, hash: hash)
     }
 
     /// Whether this backup of `series` is at most `age` seconds old. A time that is far in the
