@@ -292,8 +292,7 @@ let package = Package(
             "Tools/NodeClient",
             [
                 "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
-                "Operations",
-                "ProcessSupport",
+                "ClusterPlan", "Cryptography", "Operations", "ProcessSupport",
             ]),
         .executableTarget(
             name: "edgevpn-swift",

@@ -142,7 +142,8 @@ extension DocumentedRoute {
             Self(
                 SaveBackup.self, "saveBackup", "Write an encrypted backup",
                 "A server returns an existing backup if it is at most `maxAgeSeconds` old. Any "
-                    + "other machine returns its newest copy."),
+                    + "other machine returns its newest intact copy. `id` selects a stored backup."),
+            Self(ListBackups.self, "listBackups", "List the backups on this machine"),
             Self(
                 ReadBackup.self, "readBackup", "Read a part of an encrypted backup",
                 "Returns up to 128 KiB from `offset`, and the size of the whole file."),

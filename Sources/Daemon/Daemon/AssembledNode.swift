@@ -97,6 +97,7 @@ package struct AssembledNode: Sendable {
         node.settings = self.settings
         let routes = APIRoutes(on: node)
         services += [CallService(node, logger: logger), BackupKeeper(node, logger: logger)]
+        services.append(BackupMonitor(node, logger: logger))
         if let settings = self.settings {
             services.append(SettingsService(controller: settings, runtime: service.runtime))
         }

@@ -16,6 +16,7 @@ extension APIRoutes {
         ExposePort.self,
         ImportAdminLog.self,
         LeaveCluster.self,
+        ListBackups.self,
         ListEntries.self,
         ListExposedPorts.self,
         ListGuests.self,

@@ -39,6 +39,7 @@ package struct RunningNode: Sendable {
     let doctorRun = SingleFlight<DoctorReport>()
     /// The backup that this server is writing.
     let backupRun = SingleFlight<Result<BackupModel, APIError>>()
+    let backupObservations: BackupObservations = BackupObservations()
     let adminActions = AdminActionQueue()
     let kubectlCredentials = KubectlCredentialCache()
     /// `nil` unless the datastore is Kubernetes.

@@ -7,18 +7,23 @@ import MeshBase
 import MeshNode
 import Runtime
 
-/// With `keep-backups`, fetches an encrypted backup from a server every 12 hours, and publishes the
-/// age of the newest.
+/// With `keep-backups`, fetches an encrypted backup from a server every 12 hours, verifies its
+/// copies, and publishes the age of the newest.
 package actor BackupKeeper: Service {
     private let node: RunningNode
     private let logger: Logger
     private var state: BackupReport.State = .working
     private var lastProblem: String = ""
+    private var lastSeries: String?
+    private var audit: BackupAudit = BackupAudit()
+    private var auditAt: ContinuousClock.Instant = .now
     private var retryAt: ContinuousClock.Instant = .now
     private var backoff: Duration = .zero
 
     /// How soon a change of the option takes effect.
     private static let checkInterval: Duration = .seconds(5)
+    /// How soon a file that has changed is noticed.
+    private static let auditInterval: Duration = .seconds(15)
     private static let backoffRange: ClosedRange<Duration> = .seconds(5)...Duration.seconds(300)
     /// Several keepers share the backup that a server wrote for the first of them.
     private static let sharedAge: UInt64 = 600
@@ -41,40 +46,67 @@ package actor BackupKeeper: Service {
     }
 
     private func withdrawReport() async {
-        (retryAt, backoff) = (.now, .zero)
+        reset()
         let own = await node.runtime.read { $0.configuration.identity.node }
         guard await node.runtime.clusterFacts(BackupReport.key).contains(where: { $0.owner == own })
         else { return }
         await node.runtime.publish(BackupReport.key, BackupReport(.off).encoded, logger)
     }
 
+    private func reset() {
+        state = .working
+        lastProblem = ""
+        backoff = .zero
+        retryAt = .now
+    }
+
     private func refresh() async {
-        guard retryAt <= .now else { return }
-        let store = await node.runtime.backups
         let (series, servers) = await node.runtime.read { ($0.backupSeries, $0.backupServers) }
-        let isCurrent = series.flatMap {
-            store.backups.last?.id.isCurrent(
-                in: $0, within: BackupID.interval, at: SystemClock.wallSeconds)
+        if let series, series != lastSeries {
+            // The failures of a lost cluster must not delay the first backup of the next one.
+            reset()
+            lastSeries = series
         }
-        if isCurrent != true, !servers.isEmpty {
-            await fetch(from: servers, into: store)
-        } else if isCurrent == true {
-            retryAt = .now + .seconds(60)
+        guard min(retryAt, auditAt) <= .now else { return }
+        let store = await node.runtime.backups
+        if auditAt <= .now {
+            audit = await audit.repeated(on: store, logger: logger)
+            auditAt = .now + Self.auditInterval
         }
-        let report = BackupReport(state, newest: store.backups.last?.id.createdUnixSeconds)
+        if let series, await isDue(in: series, store) {
+            if retryAt <= .now, !servers.isEmpty { await fetch(from: servers, into: store) }
+        } else if series != nil {
+            reset()
+            retryAt = auditAt
+        }
+        await publishReport(on: store)
+    }
+
+    private func isDue(in series: String, _ store: BackupStore) async -> Bool {
+        await node.backupObservations.clock.isDue(
+            after: store.backups.last?.id, in: series, at: SystemClock.now())
+    }
+
+    private func publishReport(on store: BackupStore) async {
+        let all = store.all
+        let newest = all.last { !$0.isDamaged }?.id
+        let report = BackupReport(
+            state, newest: newest?.createdUnixSeconds, series: newest?.series,
+            damagedCopies: all.count(where: \.isDamaged))
         await node.runtime.publish(BackupReport.key, report.encoded, logger)
     }
 
     private func fetch(from servers: [NodeID], into store: BackupStore) async {
-        do throws(APIError) {
-            let id = try await transfer(from: servers, into: store)
-            logger.info("stored the backup \(id) in \(store.path)")
-            (state, lastProblem, backoff) = (.working, "", .zero)
+        do throws(BackupFailure) {
+            if let id = try await transfer(from: servers, into: store) {
+                logger.info("stored the backup \(id) in \(store.path)")
+            }
+            reset()
             retryAt = .now + .seconds(60)
         } catch {
             guard !Task.isCancelled else { return }
-            state = error.kind == .refused ? .denied : .failing
-            let problem = "\(error.message); \(error.fix)"
+            state = error.state
+            let problem = "\(error.error.message); \(error.error.fix)"
             if problem != lastProblem { logger.warning("cannot fetch a backup: \(problem)") }
             lastProblem = problem
             // A denied request costs the server nothing, and the grant should work at once.
@@ -86,26 +118,36 @@ package actor BackupKeeper: Service {
     }
 
     /// Continues an interrupted transfer if a server still has that file.
-    private func transfer(from servers: [NodeID], into store: BackupStore) async throws(APIError)
-        -> BackupID
+    ///
+    /// - Returns: `nil` if no backup is due by the server's clock.
+    private func transfer(from servers: [NodeID], into store: BackupStore)
+        async throws(BackupFailure) -> BackupID?
     {
-        var failure: APIError?
+        var failure: BackupFailure?
         if let id = store.unfinished {
             for server in servers {
-                do throws(APIError) {
+                do throws(BackupFailure) {
                     return try await download(id, from: server, into: store)
                 } catch {
-                    if error.kind != .notFound { failure = error }
+                    if error.state == .diskFull { throw error }
+                    if error.error.kind != .notFound { failure = error }
                 }
             }
             if let failure { throw failure }
             store.discard(store.part(id))
         }
-        for server in servers where store.unfinished == nil {
-            do throws(APIError) {
+        for server in servers where store.unfinished == nil && failure?.state != .diskFull {
+            do throws(BackupFailure) {
                 let saved = try await ask(SaveBackup(maxAgeSeconds: Self.sharedAge), on: server)
                 guard let id = BackupID(saved.id) else { throw Self.invalidResponse }
+                await node.backupObservations.observe(offer: id)
                 guard !store.backups.contains(where: { $0.id == id }) else { return id }
+                guard await isDue(in: id.series, store) else { return nil }
+                if state == .denied {
+                    // A large transfer takes hours.
+                    state = .working
+                    await publishReport(on: store)
+                }
                 return try await download(id, from: server, into: store)
             } catch {
                 failure = error
@@ -115,20 +157,20 @@ package actor BackupKeeper: Service {
     }
 
     private func download(_ id: BackupID, from server: NodeID, into store: BackupStore)
-        async throws(APIError)
+        async throws(BackupFailure)
         -> BackupID
     {
         let (file, limit) = (store.part(id), node.backupLimit)
-        var offset = try await store.perform { try $0.append([], to: file) }
+        var offset = try await store.attempt { try $0.append([], to: file) }
         while true {
             let part = try await ask(ReadBackup(id: "\(id)", offset: offset), on: server)
             guard offset < part.sizeBytes else { break }
             let bytes = part.data
-            do throws(APIError) {
+            do throws(BackupFailure) {
                 guard !bytes.isEmpty, part.sizeBytes <= Self.sizeLimit else {
                     throw Self.invalidResponse
                 }
-                offset = try await store.perform { try $0.append(bytes, to: file) }
+                offset = try await store.attempt { try $0.append(bytes, to: file) }
             } catch {
                 // The rest of the node needs the space more.
                 store.discard(file)
@@ -138,7 +180,7 @@ package actor BackupKeeper: Service {
                 throw Self.invalidResponse
             }
         }
-        let isWhole = try await store.perform {
+        let isWhole = try await store.attempt {
             guard
                 try $0.identify(file, createdUnixSeconds: id.createdUnixSeconds, series: id.series)
                     == id
@@ -150,23 +192,32 @@ package actor BackupKeeper: Service {
             return true
         }
         guard isWhole else {
-            throw APIError(.unavailable, "the copy is damaged", fix: "the node fetches it again")
+            throw BackupFailure(
+                state: .failing,
+                error: APIError(
+                    .unavailable, "the copy is damaged", fix: "the node fetches it again"))
         }
         return id
     }
 
-    private static let invalidResponse: APIError = APIError(
-        .unavailable, "the server's response is invalid", fix: "check the server's log")
+    private static let invalidResponse: BackupFailure = BackupFailure(
+        state: .failing,
+        error: APIError(
+            .unavailable, "the server's response is invalid", fix: "check the server's log"))
 
     private func ask<Action: NodeOperation & Encodable>(_ operation: Action, on server: NodeID)
-        async throws(APIError) -> Action.Answer where Action.Answer: Decodable
+        async throws(BackupFailure) -> Action.Answer where Action.Answer: Decodable
     {
         let body = (try? JSONEncoder().encode(operation)) ?? Data()
-        let response = try await node.call(
-            server,
-            APIRequest(
-                method: "POST", target: String(Action.route.description.drop { $0 != "/" }),
-                body: Array(body)))
+        let request = APIRequest(
+            method: "POST", target: String(Action.route.description.drop { $0 != "/" }),
+            body: Array(body))
+        let response: [UInt8]
+        do throws(APIError) {
+            response = try await node.call(server, request)
+        } catch {
+            throw BackupFailure(state: error.kind == .refused ? .denied : .failing, error: error)
+        }
         guard let answer = try? JSONDecoder().decode(Action.Answer.self, from: Data(response))
         else {
             throw Self.invalidResponse

@@ -15,41 +15,74 @@ package struct BackupModel: Codable, Hashable, Sendable {
     package var id: String
     package var path: String
     package var createdUnixSeconds: UInt64
+    /// `true` if the machine is not a server, and has selected its newest intact copy.
+    package var isNewestCopy: Bool?
 
     init(_ backup: BackupStore.Backup) {
         (id, path, createdUnixSeconds) = ("\(backup.id)", backup.path, backup.id.createdUnixSeconds)
     }
 }
 
-/// On a server, writes an encrypted backup. On any other machine, returns its newest copy.
+/// On a server, writes an encrypted backup. On any other machine, returns its newest intact copy.
 package struct SaveBackup: NodeOperation, Codable {
     package static let route: Route = "POST /v1/cluster/backups"
 
     /// A server returns an existing backup that is at most this old; absent for a new one.
     let maxAgeSeconds: UInt64?
+    /// Selects one of the machine's backups instead, also on a server.
+    let id: String?
 
-    package init(maxAgeSeconds: UInt64? = nil) { self.maxAgeSeconds = maxAgeSeconds }
+    package init(maxAgeSeconds: UInt64? = nil, id: String? = nil) {
+        self.maxAgeSeconds = maxAgeSeconds
+        self.id = id
+    }
 
     package func perform(on node: RunningNode) async throws(APIError) -> BackupModel {
         let store = await node.runtime.backups
+        if let id {
+            guard let backup = try await Self.lastIntact(in: store, where: { "\($0.id)" == id })
+            else {
+                throw APIError(
+                    .notFound, "this machine has no backup with that ID",
+                    fix: "select one from `edgevpn-swift cluster backup list`")
+            }
+            return BackupModel(backup)
+        }
         let (series, isServer) = await node.runtime.read {
             ($0.backupSeries, $0.cluster.coordinator.view.role == .server)
         }
         guard let series, isServer else {
-            guard let newest = store.backups.last else {
+            guard let newest = try await Self.lastIntact(in: store, where: { _ in true }) else {
                 throw APIError(
                     .notFound, "this machine is not a server, and keeps no backups",
                     fix: "run the command on a server, or add --on with its name")
             }
-            return BackupModel(newest)
+            var model = BackupModel(newest)
+            model.isNewestCopy = true
+            return model
         }
         if let newest = store.backups.last, let maxAgeSeconds,
-            newest.id.isCurrent(in: series, within: maxAgeSeconds, at: SystemClock.wallSeconds)
+            newest.id.isCurrent(in: series, within: maxAgeSeconds, at: SystemClock.wallSeconds),
+            (try? await store.perform({ try $0.verify(newest) })) == true
         {
             return BackupModel(newest)
         }
         return try await node.backupRun.value { await node.writeBackup(series: series, to: store) }
             .get()
+    }
+
+    /// Returns `nil` if no backup matches, and throws if all that match are damaged.
+    private static func lastIntact(
+        in store: BackupStore, where matches: (BackupStore.Backup) -> Bool
+    ) async throws(APIError) -> BackupStore.Backup? {
+        let candidates = store.all.filter(matches)
+        for backup in candidates.reversed() where !backup.isDamaged {
+            if try await store.perform({ try $0.verify(backup) }) { return backup }
+        }
+        guard !candidates.isEmpty else { return nil }
+        throw APIError(
+            .unavailable, "this machine's copy is damaged",
+            fix: "check its disk; use another backup, or run the command on a server")
     }
 }
 
@@ -129,18 +162,35 @@ extension RunningNode {
     }
 }
 
+/// Why a backup was not read or stored.
+struct BackupFailure: Error, Sendable {
+    /// What a machine that keeps backups publishes about it.
+    let state: BackupReport.State
+    let error: APIError
+}
+
 extension BackupStore {
     /// Runs `body` on a thread of its own.
+    func attempt<Value: Sendable>(_ body: @escaping @Sendable (BackupStore) throws -> Value)
+        async throws(BackupFailure) -> Value
+    {
+        let result = try? await runBlocking { () throws(HostFailure) -> Result<Value, any Error> in
+            Result { try body(self) }
+        }
+        switch result ?? .failure(CancellationError()) {
+        case .success(let value): return value
+        case .failure(let cause):
+            throw BackupFailure(
+                state: Self.isOutOfSpace(cause) ? .diskFull : .failing,
+                error: APIError(
+                    .unavailable, "\(cause)", fix: "check the disk that holds \(path)"))
+        }
+    }
+
+    /// The same for an operation of the API.
     func perform<Value: Sendable>(_ body: @escaping @Sendable (BackupStore) throws -> Value)
         async throws(APIError) -> Value
     {
-        do throws(HostFailure) {
-            return try await runBlocking { () throws(HostFailure) in
-                do { return try body(self) } catch { throw HostFailure("\(error)") }
-            }
-        } catch {
-            throw APIError(
-                .unavailable, error.description, fix: "check the disk that holds \(path)")
-        }
+        do throws(BackupFailure) { return try await attempt(body) } catch { throw error.error }
     }
 }

@@ -79,8 +79,9 @@ package struct ClusterModel: Codable, Hashable, Sendable {
 
 extension RunningNode {
     func backupCoverage(_ status: NodeStatus) async -> BackupCoverage {
-        let (sites, now) = (status.placement.sites, SystemClock.wallSeconds)
-        return await runtime.read { $0.backupCoverage(sites: sites, at: now) }
+        let (sites, watch) = (status.placement.sites, await backupObservations.watch)
+        let now = await backupObservations.clock.unixSeconds(at: SystemClock.now())
+        return await runtime.read { $0.backupCoverage(sites: sites, watch: watch, at: now) }
     }
 
     /// Returns the cluster section of `status`, including the nodes' snapshot and firewall reports.

@@ -87,6 +87,17 @@ extension Diagnosis {
         ]
     }
 
+    var newerDataFindings: [Diagnostic] {
+        (details?.dataNewerThanBackup ?? []).map { path in
+            Diagnostic(
+                .dataNewerThanBackup, .note,
+                "\(path) holds data that is newer than the backup from which the cluster was rebuilt",
+                fix:
+                    "to use that data, follow \"Load renamed data\" in the backup guide; if you do "
+                    + "not need it, delete it permanently with `rm -r \(path.shellQuoted)`")
+        }
+    }
+
     /// Reports if an unconfigured etcdctl would write to an etcd other than the cluster's.
     var etcdFindings: [Diagnostic] {
         guard hasOtherEtcd else { return [] }

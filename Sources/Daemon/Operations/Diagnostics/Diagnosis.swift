@@ -21,6 +21,8 @@ package struct Diagnosis: Sendable {
         var nameConflicts: [Diagnostic] = []
         /// Empty unless disk space is low.
         var previousData: [PreviousData] = []
+        /// The paths of renamed data that a rebuild replaced with older data.
+        var dataNewerThanBackup: [String] = []
         var exitRemedy: Remedy = Remedy()
         package var contact: MeshContact?
         /// The values of `--peer` and `--accept-routes`.
@@ -70,7 +72,7 @@ package struct Diagnosis: Sendable {
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
             previousDataFindings, serviceFindings, serviceAccessFindings,
-            details?.backupFindings ?? [],
+            details?.backupFindings ?? [], newerDataFindings,
             trustFindings, details?.meshFindings ?? [], policyFindings, sandboxFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.

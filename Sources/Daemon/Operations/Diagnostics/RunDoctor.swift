@@ -45,9 +45,13 @@ extension RunningNode {
         details.meshFindings = status.meshFindings
         let isRestorable = options.clusterKind.isRestorable && status.cluster.role == .server
         if status.founding.phase == .ready, isRestorable || options.keptBackups > 0 {
+            await observeKeepers()
             details.backupFindings = await backupCoverage(status).findings
         }
-        if isProbing { details.previousData = await maintenance?.host.previousData() ?? [] }
+        if isProbing {
+            details.previousData = await maintenance?.host.previousData() ?? []
+            details.dataNewerThanBackup = await dataNewerThanBackup()
+        }
         details.contact = status.contact
         details.exitRemedy = status.exit?.remedy ?? Remedy()
         details.peers = options.peers.map(\.description)

@@ -28,7 +28,7 @@ package enum RemoteRoutes {
             ]
         ),
         (.kubectl, [SignKubectlRequest.self]),
-        (.backup, [ReadBackup.self, SaveBackup.self]),
+        (.backup, [ListBackups.self, ReadBackup.self, SaveBackup.self]),
     ]
 
     /// Returns `nil` for a route that only local clients can call.
@@ -40,7 +40,10 @@ package enum RemoteRoutes {
     /// Whether the request changes the machine, or issues a credential.
     static func isChange(_ request: APIRequest) -> Bool {
         requiredAccess(for: request) != .read
-            && ![ListLogs.route, PlanConfig.route, PlanDeparture.route, ReadBackup.route].contains(
+            && ![
+                ListBackups.route, ListLogs.route, PlanConfig.route, PlanDeparture.route,
+                ReadBackup.route,
+            ].contains(
                 where: request.matches)
     }
 

@@ -50,7 +50,9 @@ extension Node {
     }
 
     /// - Parameter now: seconds since 1970.
-    package func backupCoverage(sites: [NodeID: String], at now: UInt64) -> BackupCoverage {
+    package func backupCoverage(sites: [NodeID: String], watch: BackupWatch, at now: UInt64)
+        -> BackupCoverage
+    {
         let servers = cluster.servers
         let serverSites = Set(servers.compactMap { sites[$0] })
         let entries = records.ledger.entries(bucket: LedgerBucket.cluster).filter {
@@ -63,8 +65,9 @@ extension Node {
             else { return nil }
             let isOffSite = sites[entry.owner].map { !serverSites.contains($0) } ?? false
             return BackupCoverage.Keeper(
-                name: name, report: report, isOffSite: isOffSite && !serverSites.isEmpty)
+                id: entry.owner, name: name, report: report,
+                isOffSite: isOffSite && !serverSites.isEmpty)
         }
-        return BackupCoverage(keepers, at: now)
+        return BackupCoverage(keepers, watch: watch, at: now)
     }
 }

@@ -2,14 +2,16 @@ import ClusterPlan
 import MeshBase
 
 /// The copies that would outlast the loss of the servers.
-package struct BackupCoverage: Hashable, Sendable {
+package struct BackupCoverage: Sendable {
     package struct Keeper: Hashable, Sendable {
+        let id: NodeID
         let name: String
         let report: BackupReport
         /// Whether its site has no server.
         let isOffSite: Bool
 
-        package init(name: String, report: BackupReport, isOffSite: Bool) {
+        package init(id: NodeID, name: String, report: BackupReport, isOffSite: Bool) {
+            self.id = id
             (self.name, self.report, self.isOffSite) = (name, report, isOffSite)
         }
 
@@ -17,14 +19,16 @@ package struct BackupCoverage: Hashable, Sendable {
     }
 
     private let keepers: [Keeper]
+    private let watch: BackupWatch
     private let now: UInt64
 
     /// Allows for a laptop that is off over a weekend.
     private static let ageLimit: UInt64 = 3 * 86_400
 
     /// - Parameter now: seconds since 1970.
-    package init(_ keepers: [Keeper], at now: UInt64) {
+    package init(_ keepers: [Keeper], watch: BackupWatch, at now: UInt64) {
         self.keepers = keepers.filter { $0.report.state != .off }.sorted { $0.name < $1.name }
+        self.watch = watch
         self.now = now
     }
 
@@ -42,21 +46,30 @@ package struct BackupCoverage: Hashable, Sendable {
         }
     }
 
-    /// One finding about the newest copy, and one for each machine that cannot fetch any.
-    package var findings: [Diagnostic] { [summary] + keepers.compactMap(failure) }
+    /// One finding about the newest copy, and one for each machine that cannot fetch any or has a
+    /// damaged one.
+    package var findings: [Diagnostic] {
+        [summary] + keepers.compactMap(failure) + keepers.compactMap(damage)
+    }
 
     private var summary: Diagnostic {
         let setup = "run `edgevpn-swift set --keep-backups 14` on a member at another site"
         guard let best, let age = best.age(at: now) else {
+            let text = "no machine has a copy of a backup"
+            guard let overdue = keepers.first(where: { watch.isFirstCopyOverdue($0.id) }) else {
+                return Diagnostic(.backupMissing, .note, text, fix: keepers.isEmpty ? setup : nil)
+            }
             return Diagnostic(
-                .backupMissing, .note, "no machine has a copy of a backup",
-                fix: keepers.isEmpty ? setup : nil)
+                .backupMissing, .problem, text,
+                fix: "start \(overdue.name), or search its log for `backup`")
         }
         let text = "is \(MaintenanceReport.words(age)) old, on \(best.name)"
         guard age <= Self.ageLimit else {
             return Diagnostic(
-                .backupOld, .note, "the newest backup \(text)",
-                fix: "start \(best.name), or run `edgevpn-swift doctor` there")
+                .backupOld, watch.isCatchingUp(best.report) ? .note : .problem,
+                "the newest \(best.isOffSite ? "off-site " : "")backup \(text)",
+                fix: "start \(best.name), or run `edgevpn-swift doctor` there; if it has a recent "
+                    + "backup, compare this machine's clock with the servers'")
         }
         return best.isOffSite
             ? Diagnostic(.backupOffSite, .good, "the newest off-site backup \(text)")
@@ -66,16 +79,30 @@ package struct BackupCoverage: Hashable, Sendable {
     }
 
     private func failure(of keeper: Keeper) -> Diagnostic? {
-        switch keeper.report.state {
+        let level: Diagnostic.Level = watch.hasFailedForLong(keeper.id) ? .problem : .note
+        return switch keeper.report.state {
         case .off, .working: nil
         case .denied:
             Diagnostic(
-                .backupDenied, .note, "the servers deny \(keeper.name) access to backups",
+                .backupDenied, level, "the servers deny \(keeper.name) access to backups",
                 fix: "run `edgevpn-swift access grant \(keeper.name) backup` with the admin key")
         case .failing:
             Diagnostic(
-                .backupFailing, .note, "\(keeper.name) cannot fetch a backup",
+                .backupFailing, level, "\(keeper.name) cannot fetch a backup",
                 fix: "search its log for `backup`")
+        case .diskFull:
+            Diagnostic(
+                .backupDiskFull, .problem, "\(keeper.name) has no disk space for another backup",
+                fix: "free space in its state directory, for example by deleting old backups")
         }
+    }
+
+    private func damage(on keeper: Keeper) -> Diagnostic? {
+        let count = keeper.report.damagedCopies
+        guard count > 0 else { return nil }
+        return Diagnostic(
+            .backupDamaged, .problem,
+            "\(keeper.name) has \(count) damaged \(count == 1 ? "backup" : "backups")",
+            fix: "check its disk, then delete `backups/*.damaged.backup` in its state directory")
     }
 }

@@ -161,6 +161,9 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case backupOnSite = "backup-on-site"
     case backupDenied = "backup-denied"
     case backupFailing = "backup-failing"
+    case backupDiskFull = "backup-disk-full"
+    case backupDamaged = "backup-damaged"
+    case dataNewerThanBackup = "data-newer-than-backup"
     case clusterPortsOpen = "cluster-ports-open"
     case clusterPortsClosed = "cluster-ports-closed"
 
@@ -230,7 +233,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .clusterPortsOpen, .clusterPortsClosed, .previousData:
             "cluster"
         case .backupMissing, .backupOld, .backupOffSite, .backupOnSite, .backupDenied,
-            .backupFailing:
+            .backupFailing, .backupDiskFull, .backupDamaged, .dataNewerThanBackup:
             "backups"
         case .otherEtcd: "etcd"
         }
