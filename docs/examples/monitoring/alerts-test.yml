@@ -65,6 +65,18 @@ tests:
           - {labels: '{alertname="EdgeVPNServerDown"}', value: 1}
           - {labels: '{alertname="EdgeVPNClusterUnavailable"}', value: 1}
 
+  - name: A backup problem fires one alert, and a note about backups fires none
+    interval: 1m
+    input_series:
+      - {series: 'edgevpn_doctor_findings{job="edgevpn", instance="alpha", code="backup-old", level="problem"}', values: 1x30}
+      - {series: 'edgevpn_doctor_findings{job="edgevpn", instance="beta", code="backup-old", level="problem"}', values: 1x30}
+      - {series: 'edgevpn_doctor_findings{job="edgevpn", instance="alpha", code="backup-denied", level="note"}', values: 1x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="EdgeVPNBackupProblem"}', value: 1}
+
   - name: Each lasting fault fires its alert
     interval: 1m
     input_series:

@@ -28,6 +28,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The newest datastore snapshot is more than 25 hours old. Check the servers' disks.
+      # Every server reports the same finding, so this fires once for each cause.
+      - alert: EdgeVPNBackupProblem
+        expr: max by (job, code) (edgevpn_doctor_findings{level="problem", code=~"backup-.*"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Backups have stopped or are damaged ({{ $labels.code }}). Run `edgevpn-swift doctor` on a server.
       - alert: EdgeVPNCertificateExpiring
         expr: min by (job, kind) (edgevpn_cluster_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         for: 15m
@@ -44,7 +51,7 @@ groups:
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}.
       - alert: EdgeVPNDoctorProblem
-        expr: edgevpn_doctor_findings{level="problem"} > 0
+        expr: edgevpn_doctor_findings{level="problem", code!~"backup-.*"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
