@@ -130,12 +130,46 @@ struct RemovalProofTests {
     @Test("A joiner replaces the server with its hostname only when that node is down in the mesh")
     func joinerReplacesOnlyOfflineServer() {
         let server = Server()
+        write(server.scratch.path + "/pods", "shop db-0 n3-333333\n")
         let answer = server.admitNamesake(living: ["n3-333333"])
         #expect(answer == .postponed(joiner: testNode(4), nonce: [], .anotherJoining))
         #expect(!server.hasDeletedNode)
         _ = server.admitNamesake(living: [])
         #expect(server.hasDeletedNode)
+        #expect(run(["/bin/cat", server.scratch.path + "/pods"]).output == "")
         #expect(server.log.text.contains("n3-444444 replaces it"), "\(server.log.text)")
+    }
+
+    @Test("A removal deletes a machine's Pods unless its kubelet runs", arguments: [false, true])
+    func removalDeletesPods(isKubeletRunning: Bool) throws {
+        let server = Server()
+        let (pods, address) = (server.scratch.path + "/pods", testAddress(205))
+        write(
+            server.scratch.path + "/nodes",
+            "n5-555555 5-0 \(address) <none> <none> True <none> <none>\n")
+        write(pods, "shop db-0 n5-555555\n")
+        let kubelet = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        defer { close(kubelet) }
+        if isKubeletRunning {
+            var local = sockaddr_in()
+            local.sin_family = sa_family_t(AF_INET)
+            local.sin_port = UInt16(10250).bigEndian
+            local.sin_addr.s_addr = inet_addr("\(address)")
+            let bound = withUnsafeBytes(of: local) {
+                bind(
+                    kubelet, $0.assumingMemoryBound(to: sockaddr.self).baseAddress,
+                    socklen_t($0.count))
+            }
+            try #require(bound == 0 && listen(kubelet, 1) == 0)
+        }
+        let leaver = HostIdentity(
+            name: "n5-555555", node: testNode(5), ipv4: address, ipv6: .v6(0, 5),
+            dnsName: "n5.mesh.internal")
+        #expect(
+            server.ask(.expel(leaver, nonce: [], reason: "a test"))
+                == .expelled(testNode(5), nonce: []))
+        #expect(server.hasDeletedNode)
+        #expect(run(["/bin/cat", pods]).output.isEmpty == !isKubeletRunning)
     }
 
     @Test("A voter without a Node is listed and recorded", arguments: [true, false])

@@ -4,6 +4,7 @@ It writes its port to the file `port`, logs to `requests`, and exits at the end 
 control it through other files in the directory:
 
     nodes         one line per Node: NAME UID ADDRESS ETCD-LABEL VOTER-REASON READY DELETED POD-CIDR
+    pods          one line per Pod: NAMESPACE NAME NODE [FINALIZER]
     members       the response of the peer port
     failure       makes every API request fail with this message
     forbid-lists  makes it treat the client as a kubelet
@@ -35,16 +36,20 @@ def node(row):
                                   {"type": "Ready", "status": ready}]}}
 
 
+def page(items, query):
+    # The token has characters that the client must escape.
+    start = int(query.get("continue", ["+&0"])[0].removeprefix("+&"))
+    end = start + PAGE_SIZE
+    return 200, {"metadata": {"continue": f"+&{end}" if items[end:] else ""},
+                 "items": items[start:end]}
+
+
 def nodes(method, name, query):
     rows = [line.split() for line in Path("nodes").read_text().splitlines()]
     if not name:
         if Path("forbid-lists").exists():
             return 403, {}
-        # The token has characters that the client must escape.
-        start = int(query.get("continue", ["+&0"])[0].removeprefix("+&"))
-        end = start + PAGE_SIZE
-        return 200, {"metadata": {"continue": f"+&{end}" if rows[end:] else ""},
-                     "items": [node(row) for row in rows[start:end]]}
+        return page([node(row) for row in rows], query)
     row = next((row for row in rows if row[0] == name), None)
     if row is None:
         return 404, {}
@@ -55,6 +60,24 @@ def nodes(method, name, query):
         rows.remove(row)
     Path("nodes").write_text("".join(" ".join(each) + "\n" for each in rows))
     return 200, node(row)
+
+
+def pods(method, path, query, body):
+    file = Path("pods")
+    rows = [line.split() for line in file.read_text().splitlines()] if file.exists() else []
+    if method == "GET":
+        selected = query["fieldSelector"][0].removeprefix("spec.nodeName=")
+        return page([{"metadata": {"namespace": row[0], "name": row[1], "uid": "uid-" + row[1],
+                                   "finalizers": row[3:]}}
+                     for row in rows if row[2] == selected], query)
+    namespace, _, name = path.split("/")[-3:]
+    options = json.loads(body or "{}")
+    if options.get("preconditions", {}).get("uid", "uid-" + name) != "uid-" + name:
+        return 409, {}
+    # With a grace period, a Pod stays until its kubelet confirms that it has stopped.
+    if options.get("gracePeriodSeconds") == 0:
+        file.write_text("".join(" ".join(row) + "\n" for row in rows if row[:2] != [namespace, name]))
+    return 200, {}
 
 
 def join_lock(method, body):
@@ -76,6 +99,8 @@ def respond(method, url, body):
         return 500, {"message": Path("failure").read_text()}
     if url.path.startswith("/api/v1/nodes"):
         return nodes(method, url.path[len("/api/v1/nodes/"):], parse_qs(url.query))
+    if "/pods" in url.path:
+        return pods(method, url.path, parse_qs(url.query), body)
     if "/configmaps" in url.path:
         return join_lock(method, body)
     if url.path.endswith("/secrets"):

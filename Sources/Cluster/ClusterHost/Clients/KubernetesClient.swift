@@ -8,6 +8,8 @@ package struct KubernetesClient {
     /// The path of a collection of objects.
     enum Resource: String {
         case nodes = "/api/v1/nodes"
+        /// Of all namespaces, and only for listing.
+        case pods = "/api/v1/pods"
         case secrets = "/api/v1/namespaces/kube-system/secrets"
         case configMaps = "/api/v1/namespaces/kube-system/configmaps"
         case nodeLeases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -110,10 +112,17 @@ package struct KubernetesClient {
     func perform(_ request: HTTPSClient.Request, tolerating status: UInt?)
         throws(HostFailure) -> [UInt8]?
     {
+        try perform(request, toleratingAny: status.map { [$0] } ?? [])
+    }
+
+    @discardableResult
+    func perform(_ request: HTTPSClient.Request, toleratingAny statuses: [UInt])
+        throws(HostFailure) -> [UInt8]?
+    {
         do throws(HostFailure) {
             let response = try send(
                 request, limit: request.method == "GET" ? Self.readLimit : Self.writeLimit)
-            if response.status == status { return nil }
+            if statuses.contains(response.status) { return nil }
             guard response.isSuccess else { throw HostFailure(Self.message(in: response)) }
             return response.body
         } catch {

@@ -49,7 +49,7 @@ extension DatastoreHost {
                     joiner: admission.joiner.node, nonce: admission.nonce, memberID: memberID)
             case .remove(let node):
                 let reason = admission.removalReason(name: node.name, ipv4: node.ipv4)
-                try driver.remove(node, record, reason: reason, log: settings.inform)
+                try removeLost([node], record, reason: reason)
             case .retry: continue
             case .grant(let role): return try grant(admission, role, record, nodes)
             }
@@ -94,7 +94,14 @@ extension DatastoreHost {
             if node.isVoter, let address = node.ipv4 {
                 driver.etcd?.moveLeadership(from: address, settings)
             }
-            try driver.remove(node, record, reason: reason, log: settings.inform)
+            // A machine that is leaving still runs its pods, and a StatefulSet must not run one twice.
+            if driver.kubernetes(.server) != nil, let address = node.ipv4,
+                answers(address, port: Self.kubeletPort)
+            {
+                try driver.remove(node, record, reason: reason, log: settings.inform)
+            } else {
+                try removeLost([node], record, reason: reason)
+            }
             // K3s removes the member later, and the only other server needs its vote for that.
             if let id = node.memberID, let members = try? driver.etcd?.members(at: record.address),
                 members.count == 2, members.contains(where: { $0.id == id })
@@ -110,8 +117,7 @@ extension DatastoreHost {
             let node = nodes.first(where: { $0.id == memberID && ($0.isLearner || !$0.isStarted) })
         else { return }
         try? driver.releaseJoinLock(from: node.name)
-        try? driver.remove(
-            node, record, reason: "it did not become a voting member in time", log: settings.inform)
+        try? removeLost([node], record, reason: "it did not become a voting member in time")
     }
 
     /// Tries to transfer the leadership to this server.

@@ -36,11 +36,10 @@ extension DatastoreHost {
     func removeFormerNodes(from source: FoundingSource, _ record: HostRecord) throws(HostFailure) {
         guard source != .empty, let api = driver.kubernetes(.server) else { return }
         try api.releaseReservation()
-        for node in try driver.nodes(record)
-        where !driver.isOwn(node, record) && (source == .backup || node.isServer) {
-            try driver.remove(
-                node, record, reason: "it belongs to the previous cluster", log: settings.inform)
+        let former = try driver.nodes(record).filter {
+            !driver.isOwn($0, record) && (source == .backup || $0.isServer)
         }
+        try removeLost(former, record, reason: "it belongs to the previous cluster")
     }
 
     /// Stops a K3s that no node manages, and renames its data. ``inspect()`` continues after a crash.

@@ -227,6 +227,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def kubernetes(self, method, words, user, is_admin):
         store = self.server.k3s.store
+        if words == ["pods"] and is_admin:
+            # No container runs here.
+            return self.answer(200, {"kind": "PodList", "apiVersion": "v1", "metadata": {},
+                                     "items": []})
         if words[0] == "nodes":
             prefix, kind, words = NODES, "Node", words[1:]
         elif words[:2] == ["namespaces", "kube-system"] and words[2] in ("secrets", "configmaps"):
