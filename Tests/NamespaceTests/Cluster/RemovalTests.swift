@@ -61,6 +61,37 @@ import Testing
             }
         }
     }
+
+    @Test(
+        "A removed server joins again although every server that it knows was replaced",
+        arguments: [ClusterLab.Kind.etcd, .k3s])
+    func removedServerReturnsToNewServers(_ kind: ClusterLab.Kind) async throws {
+        try await withClusterLab(count: 4, policy: ["--nodes", "3"], kind: kind) { cluster in
+            let (former, new) = (Array(cluster.nodes[..<3]), cluster.nodes[3])
+            let returning = former[2]
+            try await cluster.start(former)
+            try await cluster.settle(former, servers: 3, agents: 0, within: .seconds(240))
+            returning.killAllProcesses()
+            try await returning.daemon?.end(within: .seconds(5))
+            try await eventually("the dead server is removed", within: .seconds(90)) {
+                try await former[0].remove(returning.name).status == 0
+            }
+            try new.start()
+            try await cluster.settle(
+                former[..<2] + [new], servers: 3, agents: 0, within: .seconds(200))
+            for node in former[..<2] {
+                let left = try await node.host.attempt(
+                    [try Lab.binary(), "cluster", "leave", "--api", "unix:\(node.directory)/api"],
+                    within: .seconds(160))
+                try #require(left.status == 0, "\(left.output)")
+            }
+            try await cluster.settle([new], servers: 1, agents: 0, within: .seconds(60))
+
+            try returning.start()
+            try await cluster.settle(
+                [new, returning], servers: 2, agents: 0, within: .seconds(200))
+        }
+    }
 }
 
 extension ClusterLab {

@@ -54,6 +54,23 @@ package struct LocalEtcd: Sendable {
         }
     }
 
+    /// Lists the members according to a server that has a quorum; `nil` if none responds.
+    func currentMembers(among servers: [IPAddress]) -> [DatastoreMember]? {
+        guard servesMesh else { return nil }
+        let client = client
+        // Three cover the failures that five servers tolerate.
+        for server in servers.prefix(3) {
+            // Before etcd 3.5, only a read of keys makes a member catch up with the leader.
+            guard let status = try? client.status(of: server, limit: Self.statusLimit),
+                status.leader != 0, (try? client.agents(at: [server])) != nil,
+                let members = try? client.members(at: [server]),
+                members.contains(where: { $0.ipv4 == server })
+            else { continue }
+            return members
+        }
+        return nil
+    }
+
     /// Removes a Node's member, if it has one.
     func removeMember(of node: DatastoreNode, own: IPAddress) throws(HostFailure) {
         if let id = node.memberID { try client.remove(id, at: [clientAddress(own)]) }

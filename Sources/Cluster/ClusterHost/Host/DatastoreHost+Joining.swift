@@ -94,7 +94,8 @@ extension DatastoreHost {
                     return report(.startFailed(.inProgress, reason: reason))
                 }
                 // A member may be waiting for other servers, but a joiner must become ready.
-                guard isMember, service.isRunning, !mailbox.isInterrupted(within: 0)
+                guard isMember, service.isRunning, !mailbox.isInterrupted(within: 0),
+                    !isUnlisted(record, by: servers)
                 else { throw error }
             }
             var settled = record
@@ -114,10 +115,11 @@ extension DatastoreHost {
             let hasTimedOut = service.isRunning && !isInterrupted
             // A member may become ready without this daemon, and an urgent command decides itself.
             if !isMember, !isInterrupted { service.stop() }
-            if driver.wasRemoved(record) {
+            var informed = record
+            informed.endpoints = servers + record.endpoints.filter { !servers.contains($0) }
+            if isUnlisted(record, by: servers) || driver.wasRemoved(informed) {
                 service.stop()
-                return report(
-                    .startFailed(.removed, reason: "this member was removed from the cluster"))
+                return report(.startFailed(.removed, reason: Self.removalMessage))
             }
             guard hasTimedOut, driver.mayHoldStaleGrant(record) else { throw error }
             try driver.discardJoin()

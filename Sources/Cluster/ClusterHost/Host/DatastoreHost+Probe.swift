@@ -56,6 +56,10 @@ extension DatastoreHost {
                 log(reason)
                 return end(because: reason)
             }
+            // The next start confirms the removal and rejoins.
+            if let record = try? loadRecord(), isUnlisted(record, by: servers) {
+                return end(because: Self.removalMessage)
+            }
             if let record = try? loadRecord(), record.role == .agent {
                 if let loss = driver.agentLossReason(record) { return end(because: loss) }
                 if driver.hasMissedServerChange(to: servers) {
