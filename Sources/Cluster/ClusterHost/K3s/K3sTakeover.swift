@@ -81,8 +81,8 @@ struct K3sTakeover {
         let (earlier, later) = try k3s.operatorFiles()
         let config = K3sConfig(files: earlier + later)
         return K3sAdoption.obstacles(config: config, arguments: arguments)
-            + K3sAdoption.conflictingFlags(in: serviceCommands).map {
-                "move `--\($0)` from the command line of the K3s service to config.yaml"
+            + [commandLineAdvice(for: serviceCommands, manager: k3s.processManager)].compactMap {
+                $0
             }
     }
 
