@@ -74,6 +74,28 @@ struct UnitGateTests {
         #expect(agent.mayStart(.agent))
     }
 
+    @Test(
+        "An adopted K3s may start again once its previous data is back",
+        arguments: [
+            ("server/db/state.db", "", true),
+            ("server/db/etcd/config", "listen-peer-urls: https://10.1.0.11:2380", true),
+            ("server/db/etcd/config", "listen-peer-urls: https://10.1.0.1:2380", false),
+            ("agent/etc/k3s-agent-load-balancer.json", #"["192.0.2.1:6443"]"#, true),
+            ("agent/etc/k3s-agent-load-balancer.json", #"["10.1.0.1:6443"]"#, false),
+        ])
+    func previousDataIsForeign(file: String, text: String, isPrevious: Bool) throws {
+        let machine = Machine(phase: "server")
+        let data = machine.scratch.path + "/k3s/"
+        if file.hasSuffix("config") { machine.addData() }
+        try updateFile(data + file, Array(text.utf8))
+        try updateFile(data + "agent/kubelet.kubeconfig", [])
+        #expect(!machine.mayStart(), "this machine was never adopted")
+        write(machine.cluster + ".node-name", "shop\n")
+        #expect(machine.mayStart() == isPrevious)
+        write(machine.scratch.path + "/etc/config.yaml.d/90-edgevpn.yaml", "")
+        #expect(!machine.mayStart(), "the node has configured this K3s")
+    }
+
     @Test("A machine without a valid record may not start K3s")
     func gateRequiresValidRecord() {
         let machine = Machine()

@@ -28,6 +28,8 @@ package final class ClusterExecutor: Sendable {
         package var log: @Sendable (String) -> Void = { _ in }
         /// Logs an event that also occurs in normal operation.
         package var inform: @Sendable (String) -> Void = { _ in }
+        /// Returns the mesh's current bootstrap generation, or 0 if it is unknown.
+        package var meshGeneration: @Sendable () -> UInt32 = { 0 }
         /// How long a start may take before its progress is reported, and how often after that.
         package var progressInterval: Duration = .seconds(25)
         /// How long a joiner may take to become ready. Must be shorter than the coordinator's

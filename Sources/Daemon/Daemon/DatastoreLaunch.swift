@@ -6,6 +6,7 @@ import Logging
 import MeshNode
 import NetAddress
 import ProcessSupport
+import Runtime
 
 /// Starts the datastore's server, in the node's own process or in the root helper.
 package struct DatastoreLaunch: Sendable {
@@ -66,6 +67,11 @@ package struct DatastoreLaunch: Sendable {
         }
     }
 
+    /// Returns the bootstrap generation that the node has saved, or 0.
+    package static func meshGeneration(in stateDirectory: String) -> UInt32 {
+        NodeStore.savedGeneration(inStateDirectory: stateDirectory)
+    }
+
     /// - Parameter key: decrypts grants.
     package func start(
         in stateDirectory: String, key: StaticPrivateKey, logger: Logger,
@@ -75,6 +81,7 @@ package struct DatastoreLaunch: Sendable {
         var host = ClusterExecutor.Settings(
             directory: directory, privateKey: key, clusterToken: "edgevpn-\(mesh.id)")
         host.runner = runner
+        host.meshGeneration = { Self.meshGeneration(in: stateDirectory) }
         host.log = { logger.warning("\($0)") }
         host.inform = { logger.info("\($0)") }
         if let path = datastore?.adminKubeconfig?(setup) {

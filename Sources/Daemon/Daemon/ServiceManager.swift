@@ -25,6 +25,28 @@ package enum ServiceManager {
         }
     }
 
+    /// Whether the system has a service of this name.
+    package func has(_ name: String) -> Bool {
+        switch self {
+        case .systemd:
+            let query = ["systemctl", "show", "--property=LoadState", "--value", name]
+            return ChildCommand.output(of: query, limit: 4_096)?.hasPrefix("loaded") ?? false
+        case .openRC: return access("/etc/init.d/\(name)", F_OK) == 0
+        }
+    }
+
+    /// Starts a service now and at each boot, and does not wait until it is ready.
+    package func enable(_ name: String) throws(CommandFailure) {
+        reload()
+        let commands: [[String]] =
+            switch self {
+            case .systemd:
+                [["systemctl", "enable", name], ["systemctl", "start", "--no-block", name]]
+            case .openRC: [["rc-update", "add", name, "default"], ["rc-service", name, "start"]]
+            }
+        for words in commands { try run(words, fix: "fix that error, then try again") }
+    }
+
     /// Whether a service is running, or is about to be started again after a crash.
     package func isStarted(_ name: String) -> Bool {
         switch self {

@@ -1,4 +1,5 @@
 import ClusterPlan
+import Consensus
 import Cryptography
 import Ledger
 import LinuxIO
@@ -344,6 +345,14 @@ package final class NodeStore {
     private static func portFile(in directory: StateDirectory) -> AtomicFile {
         AtomicFile(
             name: "port", kind: FileKind(tag: "EVpo", version: 1), limit: 16, in: directory)
+    }
+
+    /// Returns the bootstrap generation that a node has saved, or 0. Works while that node runs.
+    package static func savedGeneration(inStateDirectory path: String) -> UInt32 {
+        [StateFile.founding, .foundingAmnesiac].compactMap { file in
+            RegisterFile.read(at: "\(path)/\(file.rawValue)", kind: foundingKind)
+                .flatMap { try? FoundingRecord(decoding: $0).generation }
+        }.max() ?? 0
     }
 
     package static func savedPort(in directory: StateDirectory) throws(StorageError) -> UInt16? {

@@ -24,6 +24,8 @@ package final class RegisterFile {
     /// The default slot size in bytes, enough for the acceptor state of a few generations.
     package static let defaultSlotSize = 16_384
     private static let blockSize = 4096
+    /// No register is larger than 2 MiB.
+    private static let readLimit: Int = 2 * (1 << 20) + 1
 
     /// Opens the register, or creates a fresh one if the file is missing.
     ///
@@ -55,8 +57,7 @@ package final class RegisterFile {
         do throws(StorageError) {
             let bytes = try wrapping { () throws(FileSystemError) in
                 if writeError == nil { try fileSystem.synchronizeDirectory(directory.path) }
-                // No register is larger than 2 MiB.
-                return try fileSystem.read(handle, at: 0, count: 2 * (1 << 20) + 1)
+                return try fileSystem.read(handle, at: 0, count: RegisterFile.readLimit)
             }
             size = bytes.count / 2
             newest = try RegisterFile.newest(bytes, kind: kind, path: path)
@@ -82,6 +83,15 @@ package final class RegisterFile {
         self.slotSize = size
         value = newest.value
         sequence = newest.sequence
+    }
+
+    /// Reads a register that another process may have open. At most one slot is being written.
+    package static func read(at path: String, kind: FileKind) -> [UInt8]? {
+        let fileSystem = LinuxFileSystem()
+        guard let handle = try? fileSystem.open(path, .read) else { return nil }
+        defer { fileSystem.close(handle) }
+        guard let bytes = try? fileSystem.read(handle, at: 0, count: readLimit) else { return nil }
+        return try? newest(bytes, kind: kind, path: path).value
     }
 
     deinit {

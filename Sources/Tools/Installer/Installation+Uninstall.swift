@@ -60,25 +60,32 @@ extension Installation {
         return !result.cleaned.isEmpty
     }
 
-    /// Stops and disables the datastore, and removes its dependency on the node.
     private func release() {
+        release(
+            stateDirectory: stateDirectory,
+            k3sConfiguration: config?.k3sConfigDirectory ?? K3sSettings.defaultConfigDirectory
+        ) { print($0) }
+    }
+
+    /// Stops and disables the datastore, and removes its dependency on the node.
+    ///
+    /// - Parameter k3sConfiguration: K3s' configuration directory, without ``root``.
+    func release(stateDirectory: String, k3sConfiguration: String, report: (String) -> Void) {
         let manager = root.isEmpty ? ServiceManager.present : nil
         // Before the gates are removed, so that no interruption leaves an enabled service without one.
         for service in gatedServices(root: root) {
             let wasEnabled = disableService(service, root: root)
             manager?.stop(service)
             if wasEnabled {
-                print("disabled \(service), which could start a separate cluster without the mesh")
+                report("disabled \(service), which could start a separate cluster without the mesh")
             }
         }
         if root.isEmpty,
             stopDatastore(stateDirectory: stateDirectory)
         {
-            print("stopped the datastore and kept its data")
+            report("stopped the datastore and kept its data")
         }
-        let files = removeStartGates(
-            root: root,
-            k3sConfiguration: config?.k3sConfigDirectory ?? K3sSettings.defaultConfigDirectory)
-        for file in files { print("removed the mesh's settings from \(file)") }
+        let files = removeStartGates(root: root, k3sConfiguration: k3sConfiguration)
+        for file in files { report("removed the mesh's settings from \(file)") }
     }
 }

@@ -28,6 +28,9 @@ package struct ProviderLeftovers {
 
     private var manager: ServiceManager? { root.isEmpty ? .present : nil }
 
+    /// Whether ``remove(replacesK3s:)`` has renamed the provider's files.
+    var wereRenamed: Bool { text(Self.marker + Self.suffix) != nil }
+
     /// - Parameter replacesK3s: whether the mesh is going to run a cluster on this machine.
     /// - Returns: a line for each change.
     /// - Throws: without changing anything, if that would stop a cluster without the operator's consent.

@@ -89,7 +89,7 @@ extension ClusterNode {
             toFile: "\(k3sConfiguration)/\(name)", atomically: true, encoding: .utf8)
     }
 
-    fileprivate func explains(_ words: String) async throws {
+    func explains(_ words: String) async throws {
         do {
             try await eventually("\(name) says: \(words)", within: .seconds(120)) {
                 try await self.status()?.cluster.reason?.contains(words) ?? false

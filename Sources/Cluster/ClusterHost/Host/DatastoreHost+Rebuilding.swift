@@ -47,13 +47,31 @@ extension DatastoreHost {
         guard let takeover = driver.takeover else {
             throw HostFailure("only K3s can be adopted")
         }
-        if !takeover.isUnderWay { try takeover.begin(isFounder: isFounder) }
+        if !takeover.isUnderWay {
+            try takeover.undo.checkTakeover(in: settings.meshGeneration())
+            try takeover.begin(isFounder: isFounder)
+        }
         let units = [driver.unit(.server), driver.unit(.agent)]
         try service.installStartGates(of: units)
         for unit in units where service.adopt(unit: unit) { service.stop() }
         for problem in try takeover.finish() { log("cleaning up after pods: \(problem)") }
         settings.inform(
             "took over the K3s on this machine; its previous data is in *\(K3sTakeover.suffix)")
+    }
+
+    /// Makes a K3s foreign again if an operator has put its previous data back by hand.
+    ///
+    /// - Throws: if `cluster undo-adoption` was interrupted, which leaves no usable data in place.
+    func completeManualUndo() throws(HostFailure) {
+        guard let undo = driver.takeover?.undo else { return }
+        guard !undo.isUnderWay else { throw HostFailure(K3sTakeoverUndo.interruption) }
+        guard undo.wasDoneByHand else { return }
+        // OpenRC's gate scripts are in the directory that moves.
+        try service.uninstallStartGates(of: [driver.unit(.server), driver.unit(.agent)])
+        try undo.finish(generation: settings.meshGeneration())
+        log(
+            "K3s has its data from before the adoption, so the node no longer manages it; the "
+                + "node's files are in \(paths.directory)\(K3sTakeoverUndo.suffix)")
     }
 
     /// Gives new Nodes what their predecessors of the same name had.

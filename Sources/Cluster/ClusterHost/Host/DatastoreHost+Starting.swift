@@ -10,6 +10,7 @@ extension DatastoreHost {
     var isForeign: Bool { !fileExists(paths.record) && driver.isForeign }
 
     func inspect() throws(HostFailure) -> LocalDatastore {
+        try completeManualUndo()
         if driver.takeover?.isUnderWay == true { try adopt(isFounder: false) }
         let units = [driver.unit(.server), driver.unit(.agent)]
         if isForeign {

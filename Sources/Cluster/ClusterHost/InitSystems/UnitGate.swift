@@ -22,10 +22,12 @@ package enum UnitGate {
     ) -> Verdict {
         let paths = HostPaths(directory: directory)
         let holdsWAL = fileExists(k3s.writeAheadLog)
-        if K3sTakeover(k3s: k3s, directory: directory).isUnderWay {
+        let takeover = K3sTakeover(k3s: k3s, directory: directory)
+        if takeover.undo.isUnderWay { return .refused(K3sTakeoverUndo.interruption) }
+        if takeover.isUnderWay {
             return .refused("the node is taking over the K3s on this machine")
         }
-        guard fileExists(paths.record) else {
+        guard fileExists(paths.record), !takeover.undo.wasDoneByHand else {
             // An earlier release gated such a K3s, which may start before the node removes the gate.
             guard k3s.foreignFiles.isEmpty else {
                 return .allowed("this mesh does not manage the K3s on this machine")

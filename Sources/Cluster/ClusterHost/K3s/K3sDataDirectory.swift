@@ -61,6 +61,26 @@ package struct K3sDataDirectory {
         }
     }
 
+    /// Moves what ``moveClusterDataAside(suffix:keepsImages:)`` left in `source` back to `target`, and
+    /// replaces nothing. After a crash, the next call continues.
+    func restore(from source: String, to target: String) throws(HostFailure) {
+        for name in directoryEntries(source) {
+            let (old, new) = (source + "/" + name, target + "/" + name)
+            var status = stat()
+            try makeDirectory(target)
+            if lstat(new, &status) == 0 {
+                if isDirectory(old), isDirectory(new) { try restore(from: old, to: new) }
+            } else if (try? move(old, to: new)) == nil {
+                // A mount point cannot be renamed.
+                removeTree(new + ".new")
+                try copyRecursively(old, to: new + ".new")
+                try move(new + ".new", to: new)
+            }
+        }
+        // Fails harmlessly if anything is left.
+        rmdir(source)
+    }
+
     /// A symbolic link is not followed.
     private func isDirectory(_ path: String) -> Bool {
         var status = stat()

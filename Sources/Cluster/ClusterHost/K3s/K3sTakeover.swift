@@ -30,7 +30,7 @@ struct K3sTakeover {
     /// Seconds; K3s stops its etcd and its containerd first.
     private static let stopLimit: Int = 60
 
-    private var nameFile: String { directory + ".node-name" }
+    var nameFile: String { directory + ".node-name" }
     private var marker: String { directory + ".adopting" }
 
     var isUnderWay: Bool { fileExists(marker) }
@@ -43,10 +43,15 @@ struct K3sTakeover {
     var keptNodeName: String? { try? readWord(nameFile) }
 
     /// The server's data as it was before the last adoption.
-    var previousData: String? {
-        let prefix = k3s.serverDirectory.fileName + Self.suffix
-        return directoryEntries(k3s.dataDirectory).filter { $0.hasPrefix(prefix) }
-            .max { ($0.count, $0) < ($1.count, $1) }.map { k3s.dataDirectory + "/" + $0 }
+    var previousData: String? { newestCopy(of: "server", with: "token") }
+    /// The same for the agent, which every machine has.
+    var previousAgentData: String? { newestCopy(of: "agent", with: "client-kubelet.crt") }
+
+    /// A takeover that is repeated after a crash can leave a newer, empty directory.
+    private func newestCopy(of name: String, with file: String) -> String? {
+        directoryEntries(k3s.dataDirectory).filter { $0.hasPrefix(name + Self.suffix) }
+            .map { k3s.dataDirectory + "/" + $0 }.filter { fileExists($0 + "/" + file) }
+            .max { ($0.count, $0) < ($1.count, $1) }
     }
 
     // MARK: - Checks
@@ -132,12 +137,21 @@ struct K3sTakeover {
     ///
     /// - Returns: a message for each pod or mount that remains.
     func finish() throws(HostFailure) -> [String] {
+        let problems = try stopK3s()
+        try moveData()
+        return problems
+    }
+
+    /// - Returns: a message for each pod or mount that remains.
+    func stopK3s() throws(HostFailure) -> [String] {
         try stopProcesses()
-        let problems = stopK3sWorkloads(k3s)
+        return stopK3sWorkloads(k3s)
+    }
+
+    func moveData() throws(HostFailure) {
         try K3sDataDirectory(path: k3s.dataDirectory)
             .moveClusterDataAside(suffix: Self.suffix, keepsImages: true)
         removeFile(marker)
-        return problems
     }
 
     /// Stops a K3s that was started from a shell. It renames its process after its role.

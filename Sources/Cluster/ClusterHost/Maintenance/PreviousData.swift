@@ -10,7 +10,7 @@ package struct PreviousData: Codable, Hashable, Sendable {
     private static let marks: [String] = [
         "fenced-g", ".before-restore-", "-failed-restore", ".failed-restore", "etcd-old-",
         "etcd.old",
-        K3sTakeover.suffix, "unfinished-join", "unfinished-rebuild",
+        K3sTakeover.suffix, K3sTakeoverUndo.suffix, "unfinished-join", "unfinished-rebuild",
     ]
 
     /// Lists the renamed entries of these directories, largest first.

@@ -66,7 +66,8 @@ extension ClusterCommand {
             discussion: """
                 Run this on one K3s server whose node runs with `--cluster k3s`. Run it with \
                 --dry-run first, then stop K3s on the other servers. Every Node keeps its name \
-                and its local volumes, and all pods restart. The previous data is kept.
+                and its local volumes, and all pods restart. The previous data is kept, and \
+                `cluster undo-adoption` goes back to it.
                 """)
 
         @OptionGroup var options: RecoveryOptions
