@@ -13,8 +13,8 @@ package struct BackupID: Hashable, Sendable, CustomStringConvertible {
     package static let interval: UInt64 = 12 * 3_600
     /// How many earlier series keep their last backup.
     private static let earlierSeriesLimit: Int = 3
-    /// A rebuild by 0.4.0 can skip one generation for each hour since 2026.
-    private static let historyLimit: Int = 1 << 16
+    /// Covers at least 16 rebuilds, each of which skips thousands of generations.
+    private static let historyLimit: Int = 1 << 20
 
     package init(createdUnixSeconds: UInt64, series: String, hash: Bytes32) {
         (self.createdUnixSeconds, self.series) = (createdUnixSeconds, series)
