@@ -113,6 +113,46 @@ import Testing
                 invitations.contains("5 of 5") && invitations.contains(new.name), "\(invitations)")
         }
     }
+
+    @Test(
+        "A rebuild on a cut-off server replaces nothing until the operator chooses a side",
+        arguments: [0, 2])
+    func rebuildOutOfReach(kept: Int) async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
+            let (nodes, key) = (cluster.nodes, ["--admin-key", cluster.adminKey])
+            let copy = "\(cluster.lab.directory)/copy.backup"
+            try await cluster.start(nodes)
+            let before = try await cluster.settle(
+                nodes, servers: 3, agents: 0, within: .seconds(120))
+            let addresses = try before.map { try #require($0.node.ipv4) }
+            // The founder stays with the majority, so that each side has its own.
+            let founder = try #require(before.firstIndex { $0.node.id == $0.cluster.founder })
+            let sides = (0..<3).map { (founder + $0) % 3 }
+            let (production, spare) = (nodes[sides[0]], nodes[sides[2]])
+            try await production.succeed(["cluster", "backup", "save", copy])
+            try await cluster.split([spare])
+            try await spare.waitForFinding("quorum-lost")
+            try await spare.succeed(["cluster", "restore", copy, "--yes"] + key)
+            #expect(try await production.canUse([addresses[founder]], key: "later"))
+
+            try await cluster.heal([spare])
+            for node in nodes { try await node.waitForFinding("alarm") }
+            #expect(try await production.canUse([addresses[founder]], key: "during"))
+
+            let keep = ["cluster", "keep", nodes[sides[kept]].name] + key
+            let line = [try Lab.binary()] + keep + ["--api", "unix:\(production.directory)/api"]
+            let declined = try await production.host.attempt([
+                "sh", "-c", #"(sleep 3; echo no) | script -qec "$0" /dev/null"#,
+                line.joined(separator: " "),
+            ])
+            #expect(declined.status == 3 && declined.output.contains("Plan:"), "\(declined)")
+            try await production.succeed(keep)
+            try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(180))
+            let later = try await spare.etcdctl(["get", "later"], at: [addresses[sides[2]]])
+            #expect(later.status == 0 && later.output.contains("value of") == (kept == 0))
+            #expect(try await spare.fencingNumber() >= 1 << 31)
+        }
+    }
 }
 
 extension ClusterNode {
