@@ -255,4 +255,9 @@ func standbyUplinks() {
         ])
     #expect(topology.standbyUplinks(of: .ipv4, besides: more, routes: all) == [])
     #expect(topology.standbyUplinks(of: .ipv6, besides: eth0, routes: all) == [])
+
+    var multipath = route("0.0.0.0/0", eth0)
+    multipath.hops.append(NetworkRoute.Hop(interface: other))
+    let hops = topology.standbyUplinks(of: .ipv4, besides: eth0, routes: [multipath])
+    #expect(Set(hops.map(\.interface)) == [eth0, other])
 }

@@ -166,6 +166,20 @@ struct NetworkSimulationTests {
     }
 
     @Test(
+        "A machine opens a stream for a hub whose large datagrams do not reach it", arguments: seeds
+    )
+    func narrowInOneDirection(seed: UInt64) throws {
+        let network = Network(seed: seed)
+        try network.settle()
+        network.world.setFilter(RouterFilter(sizeLimit: 600, directions: [.inbound]), of: 1)
+        network.world.write([UInt8](repeating: 7, count: 900), key: "large", on: 0)
+        let hasArrived = network.world.run(until: network.world.now + .seconds(60)) {
+            $0.ledgersAgree
+        }
+        #expect(hasArrived, "\(network.world.traceTail())")
+    }
+
+    @Test(
         "A hub serves and relays at the address that each machine contacts",
         arguments: [false, true], seeds)
     func secondAddress(isOnStandbyUplink: Bool, seed: UInt64) throws {

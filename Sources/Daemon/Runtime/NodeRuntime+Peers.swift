@@ -40,6 +40,11 @@ extension NodeRuntime {
 
     package nonisolated var httpProxyFailure: String? { socketBridge.proxyRoutes.failure }
 
+    /// Why port 443 is not open although `relay-tls` is on.
+    package nonisolated var tlsListenerFailure: String? {
+        socketBridge.listenerFailures.last(where: \.isTLS)?.description
+    }
+
     var endpointWarnings: [Diagnostic] {
         unresolvedEndpoints.map {
             Diagnostic(

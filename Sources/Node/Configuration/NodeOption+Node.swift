@@ -97,7 +97,8 @@ extension NodeOption {
         "advertise-endpoint", "host:port",
         "Advertise an address that is forwarded to this node's UDP port, such as a container's "
             + "published port. Can be repeated. (default: none)",
-        takes: "HOST:PORT, with an address that other machines can reach", reachableEndpoint
+        takes: "HOST:PORT or [IPV6]:PORT, with an address that other machines can reach",
+        reachableEndpoint
     ) { $0.advertisedEndpoints = $1 }
     .settable(by: .remoteCommand)
 

@@ -122,7 +122,7 @@ func hostAndPort(_ text: String) -> HostAndPort? {
 func reachableEndpoint(_ text: String) -> HostAndPort? {
     guard let endpoint = hostAndPort(text) else { return nil }
     guard let ip = IPAddress(endpoint.host) else { return endpoint }
-    return ip.isUnspecified || ip.isLoopback || ip.isMulticast ? nil : endpoint
+    return ip.isUnspecified || ip.isLoopback || ip.isMulticast || ip.isLinkLocal ? nil : endpoint
 }
 
 /// Parses a mesh IPv4 address with an optional prefix length for the address range.

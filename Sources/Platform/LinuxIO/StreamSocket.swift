@@ -54,14 +54,17 @@ package final class StreamSocket: Sendable {
 
     /// Starts to connect; the socket becomes writable when that succeeded or failed.
     ///
-    /// - Parameter firewallMark: SO_MARK of every packet; 0 for none.
+    /// - Parameters:
+    ///   - firewallMark: SO_MARK of every packet; 0 for none.
+    ///   - segmentLimit: the maximum segment size in both directions; `nil` for the route's.
     package init(
-        connectingTo peer: SocketAddress, firewallMark: UInt32 = 0
+        connectingTo peer: SocketAddress, firewallMark: UInt32 = 0, segmentLimit: Int32? = nil
     ) throws(SystemCallError) {
         let flags = Int32(SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         let opened = socket(peer.family, Int32(SOCK_STREAM.rawValue) | flags, 0)
         guard opened >= 0 else { throw SystemCallError("open a TCP socket") }
         setMark(firewallMark, of: opened)
+        if let segmentLimit { setOption(opened, Int32(IPPROTO_TCP), TCP_MAXSEG, segmentLimit) }
         var target = KernelAddress(peer)
         let status = target.withPointer { connect(opened, $0, $1.pointee) }
         guard status == 0 || errno == EINPROGRESS else {

@@ -15,6 +15,7 @@ import Synchronization
 package final class SocketBridge: Sendable {
     let commands: Mailbox<Commands>
     private let events = Mutex<[SocketEvent]>([])
+    private let failedListeners = Mutex<[ListenerFailure]>([])
     /// Readable when there are events.
     package let eventBell: Doorbell
     package let proxyRoutes: ProxyRoutes
@@ -68,6 +69,11 @@ package final class SocketBridge: Sendable {
         }
     }
 
+    package internal(set) var listenerFailures: [ListenerFailure] {
+        get { failedListeners.withLock { $0 } }
+        set { failedListeners.withLock { $0 = newValue } }
+    }
+
     package func stop() {
         commands.stop()
     }
@@ -80,6 +86,16 @@ package final class SocketBridge: Sendable {
     package func report(_ event: SocketEvent) {
         events.withLock { $0.append(event) }
         eventBell.ring()
+    }
+}
+
+/// Why the node cannot accept streams on a port.
+package struct ListenerFailure: Hashable, Sendable, CustomStringConvertible {
+    package let isTLS: Bool
+    let error: SystemCallError
+
+    package var description: String {
+        "members on networks that block UDP cannot connect to this node: \(error)"
     }
 }
 

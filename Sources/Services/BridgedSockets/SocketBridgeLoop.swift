@@ -1,3 +1,4 @@
+import Glibc
 import LinuxIO
 import Logging
 import MeshBase
@@ -20,6 +21,8 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
     private let logger: Logger
     private var streams: [SocketAddress: BridgedStream] = [:]
     private var extraSockets: [UInt32: ExtraSocket] = [:]
+    /// When to try again to listen on a port that another program has.
+    private var listenRetryAt: BootInstant?
     private var strangers = UnauthenticatedRateLimiter()
     private var random = SeededGenerator(seed: .random(in: 0...UInt64.max))
     private lazy var clientContext = TLSAnonymousContext(isServer: false)
@@ -31,6 +34,10 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
     /// site's NAT.
     private static let unauthenticatedLimit = 64
     private static let unauthenticatedPerAddress = 8
+    /// Fits IPv6's minimum MTU. Networks that block UDP often drop ICMP too, and the kernel does not
+    /// search for the path MTU by default.
+    private static let segmentLimit: Int32 = 1_200
+    private static let listenInterval: Duration = .seconds(5)
 
     init(
         _ bridge: SocketBridge, _ settings: SocketBridgeSettings, _ logger: Logger
@@ -39,17 +46,16 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
         self.settings = settings
         self.logger = logger
         loop = try EventLoop(bridge.commands)
-        if settings.listens { listen(on: settings.port, isTLS: false) }
-        if settings.listensTLS { listen(on: 443, isTLS: true) }
+        openListeners()
     }
 
     func advance(to now: BootInstant) -> BootInstant? {
         for stream in streams.values where stream.isOver(at: now) { close(stream) }
-        return streams.isEmpty ? nil : now + .milliseconds(500)
+        if let listenRetryAt, listenRetryAt <= now { openListeners() }
+        return streams.isEmpty ? listenRetryAt : now + .milliseconds(500)
     }
 
     private func configure(_ new: SocketBridgeSettings) {
-        let former = settings
         settings = new
         for (token, (listener, isTLS)) in loop.listeners {
             if isTLS ? new.listensTLS : new.listens {
@@ -66,28 +72,32 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
             case .streamBridge, .flowBridge: break
             }
         }
-        if new.listens, !former.listens { listen(on: new.port, isTLS: false) }
-        if new.listensTLS, !former.listensTLS { listen(on: 443, isTLS: true) }
+        openListeners()
     }
 
-    /// Listens on both address families, or on the one that the machine has.
-    private func listen(on port: UInt16, isTLS: Bool) {
-        var count = 0
-        var failure: SystemCallError?
-        for ip in [IPAddress.v6(0, 0), .v4(0)] {
-            do throws(SystemCallError) {
-                let listener = try StreamListener(
-                    boundTo: SocketAddress(ip: ip, port: port), firewallMark: settings.firewallMark)
-                _ = try loop.listen(on: listener, for: isTLS)
-                count += 1
-            } catch {
-                failure = error
+    /// Opens the missing listeners, on each address family that the machine has.
+    private func openListeners() {
+        let open = loop.listeners.values.map(\.0.localAddress)
+        var failures: [ListenerFailure] = []
+        for isTLS in [false, true] where isTLS ? settings.listensTLS : settings.listens {
+            for ip in [IPAddress.v6(0, 0), .v4(0)] {
+                let address = SocketAddress(ip: ip, port: isTLS ? 443 : settings.port)
+                guard !open.contains(address) else { continue }
+                do throws(SystemCallError) {
+                    let listener = try StreamListener(
+                        boundTo: address, firewallMark: settings.firewallMark)
+                    _ = try loop.listen(on: listener, for: isTLS)
+                } catch {
+                    guard [EADDRINUSE, EACCES].contains(error.code) else { continue }
+                    failures.append(ListenerFailure(isTLS: isTLS, error: error))
+                }
             }
         }
-        if count == 0, let failure {
-            logger.warning(
-                "members on networks that block UDP cannot connect to this node: \(failure)")
+        if let failure = failures.last, failures != bridge.listenerFailures {
+            logger.warning("\(failure)")
         }
+        bridge.listenerFailures = failures
+        listenRetryAt = failures.isEmpty ? nil : SystemClock.boot() + Self.listenInterval
     }
 
     func handle(_ event: ReadinessPoller.Event, at endpoint: Endpoint) {
@@ -136,7 +146,7 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
             else { return bridge.report(.failed(remote, kind)) }
             let socket = try StreamSocket(
                 connectingTo: bridge.underlay.destination(of: route?.proxy ?? remote),
-                firewallMark: settings.firewallMark)
+                firewallMark: settings.firewallMark, segmentLimit: Self.segmentLimit)
             let session = kind == .tls ? clientContext.flatMap { TLSSession($0) } : nil
             guard kind == .plain || session != nil else {
                 return bridge.report(.failed(remote, kind))

@@ -227,6 +227,36 @@ extension MeshTests {
             }
         }
 
+        @Test("TCP takes over on a path without UDP that silently drops large packets")
+        func smallPathWithoutUDP() async throws {
+            try await NetworkCase.run { net in
+                let site = try await net.anna(.noUDP)
+                try await net.filter(site.router, "ip length > 1300 drop")
+                try await site.machine.host.ip("link set lan2 gso_max_segs 1")
+                try await net.rosa.host.ip("link set wan1 gso_max_segs 1")
+                try await net.startHub()
+                try await net.start(site.machine)
+                try await net.expectBulkTCP(site.machine, net.rosa)
+            }
+        }
+
+        @Test("A hub reports that another program has port 443, and takes the port once it is free")
+        func occupiedTLSPort() async throws {
+            try await NetworkCase.run { net in
+                let anna = try await net.anna().machine
+                let other = try net.rosa.host.start(["iperf3", "--server", "-4", "--port", "443"])
+                try await eventually("the other program listens") {
+                    try await net.rosa.host.run(["ss", "-Hltn"]).contains(":443")
+                }
+                try await net.startHub(["--relay-tls", "on"])
+                let report = try await net.rosa.ask(["doctor"])
+                #expect(report.status == 1 && report.output.contains("free port 443"))
+                other.send(SIGKILL)
+                try await net.start(anna, ["--transport", "tls"])
+                try await net.expectBulkTCP(anna, net.rosa)
+            }
+        }
+
         @Test("UDP that is blocked in one direction gives way to TCP", arguments: ["iif", "oif"])
         func udpBlockedOneWay(direction: String) async throws {
             try await NetworkCase.run { net in

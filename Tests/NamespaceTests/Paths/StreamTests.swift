@@ -29,7 +29,7 @@ extension MeshTests {
                 #expect(rosa.via == "tcp" && rosa.endpoint == "45.18.1.2:7001")
                 let doctor = try await trio.anna.ask(["doctor"]).output
                 #expect(
-                    doctor.contains("this network blocks UDP; traffic uses TCP through rosa"),
+                    doctor.contains("no peer responds over UDP; traffic uses TCP through rosa"),
                     "\(doctor)")
                 #expect(
                     doctor.contains("allow outbound UDP (any port) for direct connections"),

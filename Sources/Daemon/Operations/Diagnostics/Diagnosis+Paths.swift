@@ -18,6 +18,13 @@ extension Diagnosis {
                     fix: "check HTTPS_PROXY and the proxy's rules; if it allows only port 443, run "
                         + "`edgevpn-swift set --relay-tls on` on the peer"))
         }
+        if let failure = details?.tlsListenerFailure {
+            findings.append(
+                Diagnostic(
+                    .relayTLSFailed, .problem, failure,
+                    fix: "free port 443, or restart the node if it lacks the permission; otherwise "
+                        + "run `edgevpn-swift set --relay-tls off`, and use another peer"))
+        }
         if let summary = healthyPaths(alive) { findings.append(summary) }
         findings += alive.filter { $0.tunnelFailed != true }.compactMap(peer)
         if let segmentation = segmentation() { findings.append(segmentation) }
@@ -118,9 +125,9 @@ extension Diagnosis {
         let names = streams.map(\.displayName).joined(separator: ", ")
         return [
             Diagnostic(
-                .udpBlocked, .note, "this network blocks UDP; traffic uses TCP through \(names)",
-                fix: "allow outbound UDP (any port) for direct connections; TCP is slower on "
-                    + "lossy links")
+                .udpBlocked, .note, "no peer responds over UDP; traffic uses TCP through \(names)",
+                fix: "allow outbound UDP (any port) for direct connections, here and on that peer, "
+                    + "unless its transport option selects TCP; TCP is slower on lossy links")
         ]
     }
 
@@ -139,7 +146,7 @@ extension Diagnosis {
                 "if this network allows only port 443"
             ).or(
                 .manual("add a machine that both ends reach, and list it in their peer option"),
-                "if no peer has a public address")
+                "if no peer with a public address reaches both")
             findings.append(
                 Diagnostic(
                     .tunnelFailed, .problem,

@@ -37,6 +37,7 @@ package struct Diagnosis: Sendable {
         package var ingress: IngressIntent?
         var dnsUpstreams: [DNSUpstream] = []
         var httpProxyFailure: String?
+        var tlsListenerFailure: String?
         package var transport: TransportMode = .auto
         var serviceFailure: String?
         var serviceOutcomes: [ServiceOutcome] = []

@@ -66,6 +66,7 @@ extension RunningNode {
         details.clusterPorts = options.clusterPorts
         details.dnsUpstreams = options.dnsUpstreams ?? []
         details.httpProxyFailure = runtime.httpProxyFailure
+        details.tlsListenerFailure = runtime.tlsListenerFailure
         details.serviceFailure = await serviceController?.failure
         details.serviceOutcomes = await serviceController?.outcomes ?? []
         details.warnings.insert(contentsOf: await settings?.findings ?? [], at: 0)

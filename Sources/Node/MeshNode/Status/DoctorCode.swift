@@ -85,6 +85,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case tunnelFiltered = "tunnel-filtered"
     case peerDetour = "peer-detour"
     case httpProxyFailed = "http-proxy-failed"
+    case relayTLSFailed = "relay-tls-failed"
     case peerDirect = "peer-direct"
     case peerOverTCP = "peer-over-tcp"
     case peerRelayed = "peer-relayed"
@@ -203,7 +204,8 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .multicastBlocked: "firewall"
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
             .noPeers, .peersUnreachable, .udpBlocked, .peerDirect, .peerOverTCP, .peerRelayed,
-            .peerUnresponsive, .segmentationOff, .httpProxyFailed, .staticPeersUnreachable,
+            .peerUnresponsive, .segmentationOff, .httpProxyFailed, .relayTLSFailed,
+            .staticPeersUnreachable,
             .peersLocal, .relayDisabled, .relayLimitReached, .udpDisabled, .tunnelFailed,
             .tunnelFiltered, .peerDetour:
             "paths"

@@ -20,6 +20,8 @@ struct TunnelFailure {
     /// The failures that followed soon after a proof. Some filters let a few packets pass.
     fileprivate var relapses: Int = 0
     fileprivate var provenAt: BootInstant?
+    /// No proof is tried before this time, unless the peer's arrives.
+    fileprivate var proofsResumeAt: BootInstant = .zero
 
     /// How long no proof is tried after a relapse, while another path works.
     fileprivate var holdTime: Duration {
@@ -40,6 +42,9 @@ extension PeerPaths {
     private static let restartTime: Duration = .seconds(20)
     /// The peer proves a path just after this node has.
     private static let reportDelay: Duration = .seconds(3)
+    /// A proof covers one direction, so it would undo the peer's report about the other before this
+    /// node has opened a stream.
+    private static let reportedTime: Duration = .seconds(10)
     /// A failure this soon after a proof is a relapse.
     private static let relapseTime: Duration = .seconds(600)
     /// Without another path, probes are ignored for this long at a time: long enough for the peer to
@@ -83,6 +88,7 @@ extension PeerPaths {
         else { return }
         if address == selected {
             tunnelFailure.suspectedUntil = now + Self.suspicionTime
+            tunnelFailure.proofsResumeAt = now + Self.reportedTime
         } else {
             paths[address]?.pendingProof = TunnelProof()
             tunnelFailure.failedAt = tunnelFailure.failedAt ?? now
@@ -97,7 +103,8 @@ extension PeerPaths {
         let isRelapse = tunnelFailure.provenAt.map { now - $0 < Self.relapseTime } ?? false
         tunnelFailure = TunnelFailure(
             affectsUDP: tunnelFailure.affectsUDP || address.isDirect, failedAt: now,
-            ignoringSince: now, relapses: isRelapse ? tunnelFailure.relapses + 1 : 0)
+            ignoringSince: now, relapses: isRelapse ? tunnelFailure.relapses + 1 : 0,
+            proofsResumeAt: tunnelFailure.proofsResumeAt)
         for other in paths.keys where other == address || address.isDirect && other.isDirect {
             paths[other]?.pendingProof = TunnelProof()
         }
@@ -145,7 +152,9 @@ extension PeerPaths {
     /// Returns when each filtered path is due for a probe inside the tunnel.
     func proofTimes(at now: BootInstant) -> [(address: SocketAddress, due: BootInstant)] {
         guard let failedAt = tunnelFailure.failedAt else { return [] }
-        let start = hasUsablePath(at: now) ? failedAt + tunnelFailure.holdTime : failedAt
+        let start = max(
+            hasUsablePath(at: now) ? failedAt + tunnelFailure.holdTime : failedAt,
+            tunnelFailure.proofsResumeAt)
         let interval = min(max((now - failedAt) / 4, .seconds(1)), Self.idleInterval)
         let isOver = selected?.isDirect == true && selected.map { isLive($0, at: now) } == true
         return pathsToProve.map { address in
@@ -156,6 +165,10 @@ extension PeerPaths {
 
     /// Makes a proof due, because the peer's has arrived. The peer is about to use that path.
     mutating func requestProof(of address: SocketAddress, at now: BootInstant) {
+        if tunnelFailure.proofsResumeAt > now, paths[address]?.pendingProof != nil {
+            tunnelFailure.proofsResumeAt = now
+            check(by: now)
+        }
         guard let sentAt = paths[address]?.pendingProof?.sentAt, now - sentAt >= .seconds(1) else {
             return
         }

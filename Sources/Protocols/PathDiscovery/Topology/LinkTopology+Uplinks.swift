@@ -23,7 +23,10 @@ extension LinkTopology {
         let defaults = routes.filter {
             $0.destination.length == 0 && $0.destination.address.isIPv4 == isIPv4
         }
-        let others = Set(defaults.flatMap(\.hops).map(\.interface)).subtracting([preferred])
+        // A multipath route hashes each destination to one hop, which any of the others can replace.
+        let others = Set(
+            defaults.filter { $0.hops.contains { $0.interface != preferred } }.flatMap(\.hops)
+                .map(\.interface))
         return others.sorted().compactMap { index in
             let addresses = links[index]?.addresses.filter {
                 $0.isIPv4 == isIPv4 && !$0.isLinkLocal
