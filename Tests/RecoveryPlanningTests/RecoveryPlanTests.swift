@@ -150,6 +150,9 @@ struct RecoveryPlanTests {
                 .appointment(.leaseVoter, subject: old.bytes, generation: 5_001),
             ])
         #expect(throws: RecoveryRefusal.self) { try plan(.keep(founder: keeper)) }
+        // `old` is not online.
+        #expect(try plan(.keep(founder: old)).risks.map(\.requires) == [.confirmation])
+        #expect(try plan(.keep(founder: new)).risks.isEmpty)
     }
 
     @Test("Every plan that discards data has a question")

@@ -20,6 +20,13 @@ extension RecoveryPlan {
             "the machines of every other cluster: stop their datastore, rename its data and join that one",
         ]
         question = .onTerminal("Keep this cluster, and discard the others?")
+        if let kept, kept.server.flatMap(state.member)?.isOnline != true {
+            risks.append(
+                AdminRisk(
+                    duties.needsSupersession ? .confirmation : .none,
+                    "this node sees no server of the cluster that you keep",
+                    fix: "if its servers are lost, no cluster remains; keep the other one instead"))
+        }
         guard let kept, duties.needsSupersession else {
             orders = [
                 .choice(

@@ -59,11 +59,20 @@ package struct Prompt {
         if let blocking {
             throw .refused(blocking.text, fix: "\(blocking.fix); to continue anyway, add --force")
         }
-        let answer = try line("\(question ?? "Continue? \(Self.caution)") Type yes to continue:")
+        try confirm(question ?? "Continue? \(Self.caution)")
+        return true
+    }
+
+    /// Asks a person, and lets a script continue.
+    package func confirmOnTerminal(_ question: String) throws(CommandFailure) {
+        if hasOperator, !isAssumed { try confirm(question) }
+    }
+
+    private func confirm(_ question: String) throws(CommandFailure) {
+        let answer = try line("\(question) Type yes to continue:")
         guard listed(in: [answer.lowercased()]) == ["yes"] else {
             throw .refused("nothing was changed", fix: "to continue, type yes")
         }
-        return true
     }
 
     static let caution: String = "You cannot undo this."

@@ -93,8 +93,11 @@ struct BootstrapAdvice {
         if rivals.contains(where: { $0.id.generation == generation && $0.caHash == caHash }) {
             return replacement(condition)
         }
-        let keepOthers = rivals.filter { $0.caHash != nil }.compactMap(\.founder).map {
-            Remedy(keep($0), "if you want the cluster that \(named($0).name) bootstrapped")
+        let keepOthers: [Remedy] = rivals.compactMap { rival in
+            guard rival.caHash != nil, let founder = rival.founder else { return nil }
+            let wish = "if you want the cluster that \(named(founder).name) bootstrapped"
+            let isRunning = rival.server.map(isOnline) == true
+            return Remedy(keep(founder), isRunning ? wish : wish + ", and its servers still exist")
         }
         let other = keepOthers.reduce(Remedy()) { $0.or($1) }
         guard let owner = founding.owner, caHash != nil else {

@@ -21,10 +21,13 @@ extension ClusterCommand {
         @OptionGroup var node: MachineOptions
         @OptionGroup var output: OutputOptions
         @OptionGroup var plan: DryRunOptions
+        @Flag(help: "Do not ask for confirmation.")
+        var yes = false
 
         func run() async throws {
             let client = try await node.client()
             guard try await plan.show(PlanDeparture(nil), client, output) else { return }
+            try Prompt(isAssumed: yes).confirmOnTerminal("Leave the cluster?")
             let status = try await client.leaveCluster()
             try output.show(status) { "\(node.on ?? "this machine") has left the cluster" }
         }

@@ -1,3 +1,4 @@
+import Administration
 import ArgumentParser
 
 extension ClusterCommand {
@@ -14,9 +15,19 @@ extension ClusterCommand {
 
         @OptionGroup var node: MachineOptions
         @OptionGroup var output: OutputOptions
+        @Flag(help: "Do not ask for confirmation.")
+        var yes = false
 
         func run() async throws {
-            let status = try await node.client().rejoinCluster()
+            let client = try await node.client()
+            try Prompt(isAssumed: yes).confirmOnTerminal(
+                """
+                Plan:
+                  \(node.on ?? "this machine"): stops its datastore and pods, renames the data and joins again
+
+                Rejoin the cluster?
+                """)
+            let status = try await client.rejoinCluster()
             try output.show(status) { "\(node.on ?? "this machine") has rejoined the cluster" }
         }
     }
