@@ -101,7 +101,11 @@ private final class RebuiltMesh {
     }
 
     private func start(_ node: ClusterNode) throws {
-        let role = node === agent ? "agent" : node === keeper || node === stolen ? "none" : "auto"
+        var role = node === agent ? "agent" : node === keeper || node === stolen ? "none" : "auto"
+        // Both machines must vote, and `old` must win.
+        if row.token == .counted, node.log.isEmpty, node === old || node === agent {
+            role = node === old ? "server" : "auto"
+        }
         guard row.token == .kairos else { return try node.start(["--role", role]) }
         let config = """
             #cloud-config
