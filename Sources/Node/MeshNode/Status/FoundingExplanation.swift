@@ -80,9 +80,8 @@ extension NodeStatus {
         if founding.generation > 1 {
             text.facts.append(
                 founding.reset == nil
-                    ? "This is attempt \(founding.generation); the previous attempt was "
-                        + "abandoned."
-                    : "This is attempt \(founding.generation); an operator reset the bootstrap.")
+                    ? "This is generation \(founding.generation), which replaces an earlier bootstrap."
+                    : "This is generation \(founding.generation); an operator reset the bootstrap.")
         }
         // Once the cluster exists, the bootstrap status does not reflect its health.
         if !founding.reason.isEmpty, founding.phase != .ready {
