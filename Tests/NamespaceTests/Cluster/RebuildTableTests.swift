@@ -106,13 +106,15 @@ private final class RebuiltMesh {
         if row.token == .counted, node.log.isEmpty, node === old || node === agent {
             role = node === old ? "server" : "auto"
         }
-        guard row.token == .kairos else { return try node.start(["--role", role]) }
+        guard row.token == .kairos, role != "none" else {
+            return try node.start(["--role", role, "--dht", "off"] + ownerOptions)
+        }
         let config = """
             #cloud-config
             p2p:
               network_token: \(node.text(of: cluster.tokenFile))
               disable_dht: true
-              role: \(["agent": "worker", "auto": "master"][role] ?? "none")
+              role: \(role == "agent" ? "worker" : "master")
               vpn: {env: {EDGEVPN_CLUSTER: etcd}}
             """
         try node.startInstalled(
@@ -179,18 +181,24 @@ private final class RebuiltMesh {
             try await administer(["admin", "move", moved])
             return keyOptions = ["--admin-key", moved]
         }
-        let created = try await old.ask(["admin", "new", "--yes", "--json"]).output
+        let command = [
+            "env", "XDG_CONFIG_HOME=\(cluster.lab.directory)/config", try Lab.binary(), "admin",
+            "new", "--yes", "--json", "--api", "unix:\(old.directory)/api",
+        ]
+        let created = try await old.host.run(command)
         ownerOptions = ["--owner", try #require(try jsonObject(in: created)["key"] as? String)]
         try await stop([old, agent, keeper, stolen])
         try await startMembers()
-        try await old.succeed(["admin", "new", "--yes"])
-        // The key is in the lab's key directory. The new machine does not get the option.
-        keyOptions = []
+        try await old.host.run(command)
+        let keys = cluster.lab.keyDirectory
+        let file = try #require(try FileManager.default.contentsOfDirectory(atPath: keys).first)
+        keyOptions = ["--admin-key", "\(keys)/\(file)"]
     }
 
     func loseServer() async throws { try await stop([old, stolen] + offline) }
 
     func restore() async throws {
+        // The new machine learns of the owner from the backup alone.
         let options = ownerOptions
         ownerOptions = []
         try start(new)
