@@ -15,6 +15,8 @@ class Cluster:
         self.machines = {}
         self.token = None
         self.owner_key = None
+        # The server that runs kubectl. Only a rebuild replaces it.
+        self.client = "beta"
 
     def prepare(self, name, has_unit=True):
         """Boots a new machine and installs the product. Without kubelet.service, the node runs the kubelet itself."""
@@ -42,12 +44,12 @@ class Cluster:
         machine.run("chmod 600 /etc/edgevpn/token && systemctl restart edgevpn-swift")
 
     def get(self, what):
-        """Queries the shared API address from beta, which is never wiped. Returns no items while that fails."""
-        code, text = self.machines["beta"].try_run(KUBECTL + "get -o json %s 2>/dev/null" % what)
+        """Queries the shared API address from the client. Returns no items while that fails."""
+        code, text = self.machines[self.client].try_run(KUBECTL + "get -o json %s 2>/dev/null" % what)
         return json.loads(text)["items"] if code == 0 else []
 
     def kubectl(self, arguments):
-        return self.machines["beta"].run(KUBECTL + arguments)
+        return self.machines[self.client].run(KUBECTL + arguments)
 
     def nodes(self):
         return {node["metadata"]["name"]: node for node in self.get("nodes")}
@@ -72,21 +74,21 @@ class Cluster:
     def adapt_coredns(self):
         """conda-forge's CoreDNS predates the `disable` option that kubeadm writes."""
         edit = KUBECTL + "-n kube-system get configmap coredns -o json | sed 's/disable [a-z]* cluster.local//g' | " + KUBECTL + "replace -f -"
-        wait("the Corefile is changed", lambda: self.machines["beta"].try_run(edit)[0] == 0)
+        wait("the Corefile is changed", lambda: self.machines[self.client].try_run(edit)[0] == 0)
         self.kubectl("-n kube-system delete pods -l k8s-app=kube-dns --wait=false")
 
     def check_names(self):
-        """Every host and a pod resolve beta's name."""
-        beta = self.machines["beta"]
-        address = json.loads(beta.run("edgevpn-swift status --json"))["node"]["ipv4"]
+        """Every host and a pod resolve the client's name."""
+        client, name = self.machines[self.client], self.client + ".mesh.internal"
+        address = client.status()["node"]["ipv4"]
         for machine in self.machines.values():
-            wait(machine.name + " resolves beta", lambda each=machine: address in each.try_run("getent ahostsv4 beta.mesh.internal")[1])
-        lookup = KUBECTL + "exec daemonset/web -- busybox nslookup -type=a beta.mesh.internal."
-        wait("a pod resolves beta", lambda: address in beta.try_run(lookup)[1], limit=240)
+            wait("%s resolves %s" % (machine.name, name), lambda each=machine: address in each.try_run("getent ahostsv4 " + name)[1])
+        lookup = KUBECTL + "exec daemonset/web -- busybox nslookup -type=a %s." % name
+        wait("a pod resolves " + name, lambda: address in client.try_run(lookup)[1], limit=240)
 
     def check_pods(self):
         """Runs a web server on every machine, and has each pod download from every other and from a Service."""
-        self.machines["beta"].write("/root/web.json", json.dumps(WEB))
+        self.machines[self.client].write("/root/web.json", json.dumps(WEB))
         self.kubectl("apply -f web.json")
 
         def running_pods():
@@ -107,7 +109,7 @@ class Cluster:
             + ["busybox wget -qO- http://%s:8080/cgi-bin/peer | busybox grep -Fx %s" % (address, pod["status"]["podIP"])
                for address in addresses])
         command = "exec %s -- busybox timeout 30 busybox sh -c '%s'" % (pod["metadata"]["name"], script)
-        return self.machines["beta"].try_run(KUBECTL.replace("10s", "40s") + command)[0] == 0
+        return self.machines[self.client].try_run(KUBECTL.replace("10s", "40s") + command)[0] == 0
 
 
 SERVER = """busybox mkdir -p /www/cgi-bin && busybox seq 600000 > /www/data
