@@ -59,7 +59,7 @@ def rebuild(cluster):
     for name in servers:
         cluster.machines.pop(name).cut_power()
 
-    # The four steps of "Rebuild the cluster".
+    # The five steps of "Rebuild the cluster".
     phoenix = cluster.prepare("phoenix")
     cluster.client = "phoenix"
     cluster.start(phoenix)
@@ -70,11 +70,12 @@ def rebuild(cluster):
     confirm(phoenix, "edgevpn-swift cluster restore cluster.backup --admin-key owner.key")
     report("every server is lost, and a new machine has restored the backup", start)
 
-    phoenix.write("/root/policy.yaml", POLICY.format(servers=", ".join(servers + ["phoenix"]), agents=", ".join(agents)))
-    confirm(phoenix, "edgevpn-swift access apply policy.yaml --admin-key owner.key")
-
     for name in servers:
         confirm(phoenix, "edgevpn-swift forget %s --admin-key owner.key" % name)
+
+    phoenix.write("/root/policy.yaml", POLICY.format(servers="phoenix", agents=", ".join(agents)))
+    confirm(phoenix, "edgevpn-swift access apply policy.yaml --admin-key owner.key")
+
     phoenix.run("rm owner.key")
 
     wait_for_shop(phoenix)
