@@ -23,7 +23,11 @@ package func warnings(aboutCopy id: String, among backups: [StoredBackupModel]) 
     if backups[index...].contains(where: \.isDamaged) {
         warnings.append("a newer copy is damaged, so this is the one from \(saved.created)")
     }
-    let other = backups.last {
+    // A cluster that has copies on both sides of another was restored over that one.
+    let first =
+        saved.isOfRunningCluster == true
+        ? backups.firstIndex { $0.isOfRunningCluster == true } : nil
+    let other = backups[..<(first ?? backups.endIndex)].last {
         !$0.isDamaged && BackupID($0.id)?.series != BackupID(id)?.series
             && !($0.isOfRunningCluster == true && saved.isOfRunningCluster == true)
     }
