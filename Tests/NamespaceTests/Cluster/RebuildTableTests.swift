@@ -109,12 +109,14 @@ private final class RebuiltMesh {
         guard row.token == .kairos, role != "none" else {
             return try node.start(["--role", role, "--dht", "off"] + ownerOptions)
         }
+        // A second master would wait for the only server slot.
+        let isReturning = node === old && !new.log.isEmpty
         let config = """
             #cloud-config
             p2p:
               network_token: \(node.text(of: cluster.tokenFile))
               disable_dht: true
-              role: \(role == "agent" ? "worker" : "master")
+              role: \(role == "agent" || isReturning ? "worker" : "master")
               vpn: {env: {EDGEVPN_CLUSTER: etcd}}
             """
         try node.startInstalled(
