@@ -19,7 +19,9 @@ extension NodeRuntime {
     func updateUnderlay() {
         let families = Set(network?.defaultRoutes.map(\.isIPv4) ?? [])
         let isIPv6Only = families == [false]
-        let mayNeedNAT64 = isIPv6Only || families.contains(false) && underlay.hasMissedPeer
+        // The lookup would bypass an exit node, which only the lack of IPv4 justifies.
+        let mayLackIPv4 = underlay.hasMissedPeer && options.exitNode == nil
+        let mayNeedNAT64 = isIPv6Only || families.contains(false) && mayLackIPv4
         if lookups.needsNAT64.exchange(mayNeedNAT64, ordering: .relaxed) != mayNeedNAT64 {
             lookups.nat64.refresh()
         }

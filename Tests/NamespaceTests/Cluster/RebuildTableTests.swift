@@ -27,6 +27,11 @@ struct RebuildCase: Sendable, CustomTestStringConvertible {
 @Suite("Rebuilds of meshes that have used their security features", .needsLab, .serialized)
 struct RebuildTableTests {
     private static let cases: [RebuildCase] = [
+        .init(token: .kairos, survivors: .all),
+        .init(token: .kairos, survivors: .nobody, revocation: .before, newOwner: .before),
+        .init(
+            token: .kairos, survivors: .keeper, hasPolicy: true, revocation: .after,
+            newOwner: .before),
         .init(token: .founder, survivors: .all),
         .init(token: .founder, survivors: .all, isClosed: true, hasPolicy: true),
         .init(token: .founder, survivors: .keeper, revocation: .after),
@@ -38,11 +43,6 @@ struct RebuildTableTests {
         .init(token: .counted, survivors: .keeper, hasPolicy: true),
         .init(token: .manualInit, survivors: .nobody, revocation: .before, newOwner: .before),
         .init(token: .manualInit, survivors: .all, hasPolicy: true, revocation: .after),
-        .init(token: .kairos, survivors: .all),
-        .init(token: .kairos, survivors: .nobody, revocation: .before, newOwner: .before),
-        .init(
-            token: .kairos, survivors: .keeper, hasPolicy: true, revocation: .after,
-            newOwner: .before),
     ]
 
     @Test(
