@@ -10,7 +10,7 @@ package struct BackupWatch: Sendable {
     private var now: BootInstant = BootInstant(nanoseconds: 0)
 
     /// Enough to add a grant, or for several retries.
-    private static let patience: Duration = .seconds(1_800)
+    private static let gracePeriod: Duration = .seconds(1_800)
     /// Enough to fetch the largest backup twice.
     private static let firstCopyLimit: Duration = .seconds(BackupID.interval)
 
@@ -44,7 +44,7 @@ package struct BackupWatch: Sendable {
 
     /// Whether the machine's attempts have failed for longer than a setup explains.
     package func hasFailedForLong(_ keeper: NodeID) -> Bool {
-        failingSince[keeper].map { now - $0 >= Self.patience } ?? false
+        failingSince[keeper].map { now - $0 >= Self.gracePeriod } ?? false
     }
 
     /// Whether the machine should have had its first copy by now.
@@ -54,6 +54,6 @@ package struct BackupWatch: Sendable {
 
     /// Whether the cluster or its owner is too new for the machine to have fetched a copy.
     package func isCatchingUp(_ report: BackupReport) -> Bool {
-        report.series != series && now - seriesSince < Self.patience
+        report.series != series && now - seriesSince < Self.gracePeriod
     }
 }
