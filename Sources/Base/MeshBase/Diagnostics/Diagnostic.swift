@@ -2,8 +2,14 @@
 package struct Diagnostic: Hashable, Sendable {
     package enum Level: Hashable, Comparable, Sendable {
         case good
-        /// No action is needed now.
+        /// Describes the machine or its network. Only `doctor --verbose` prints it.
+        case detail
+        /// Everything works, but the operator should act some day.
         case note
+        /// Not seen to work yet, and expected to work soon.
+        case starting
+        /// Cannot work until other machines start.
+        case waiting
         case problem
         /// The cluster is unavailable, or this machine is not part of it.
         case outage
@@ -24,19 +30,36 @@ package struct Diagnostic: Hashable, Sendable {
         code: String, section: String = "cluster", level: Level, machine: Remedy.Machine? = nil,
         text: String, remedy: Remedy
     ) {
-        (self.code, self.section, self.level) = (code, section, level)
-        (self.machine, self.text, self.remedy) = (machine, text, remedy)
+        self.code = code
+        self.section = section
+        self.level = level
+        self.machine = machine
+        self.text = text
+        self.remedy = remedy
+    }
+
+    package init(
+        code: some FindingCode, _ level: Level, _ text: String, remedy: Remedy = Remedy()
+    ) {
+        self.init(
+            code: code.rawValue, section: code.section, level: level, text: text, remedy: remedy)
     }
 
     /// The text and the remedy, for a log or a list of warnings.
     package var message: String { remedy.steps.isEmpty ? text : "\(text): \(remedy.text)" }
 }
 
+/// The codes of a module's findings. Scripts depend on the raw values, so they never change.
+package protocol FindingCode: RawRepresentable<String>, CaseIterable, Sendable {
+    /// The heading under which `doctor` lists the finding.
+    var section: String { get }
+}
+
 extension Finding {
     package init(_ diagnostic: Diagnostic) {
         let level: Level =
             switch diagnostic.level {
-            case .good, .note: .note
+            case .good, .detail, .note, .starting, .waiting: .note
             case .problem: .problem
             case .outage: .outage
             }

@@ -6,7 +6,10 @@ extension Remedy {
     package var instructions: [String] {
         steps.enumerated().map { position, step in
             let start = step.condition.map { "\($0), " } ?? (position == 0 ? "" : "otherwise, ")
-            return start + step.action.text + (step.action.loss.map { " (\($0))" } ?? "")
+            let actions = ([step.action] + step.followUps).map { action in
+                action.text + (action.loss.map { " (\($0))" } ?? "")
+            }
+            return start + actions.joined(separator: ", then ")
         }
     }
 }
@@ -18,7 +21,7 @@ extension Remedy.Action {
         case .run(let command, _): command.loss
         case .startOver: "this creates a new mesh with an empty cluster"
         case .wait, .start, .addMachines, .admitPending, .configure, .useToken, .restartDatastore,
-            .addToAccessPolicy, .alignBootstrapPolicy, .manual:
+            .addToAccessPolicy, .alignBootstrapPolicy, .shell, .restartNode, .manual:
             nil
         }
     }
@@ -32,6 +35,10 @@ extension Remedy.Action {
         case .run(let command, let target):
             "run \(command.text) on \(target.text)"
                 + (command.needsRestart ? " and restart its node" : "")
+        case .shell(let line, let target):
+            "run `\(line)`" + (target == .thisMachine ? "" : " on \(target.text)")
+        case .restartNode(let target):
+            "restart the node" + (target == .thisMachine ? "" : " on \(target.text)")
         case .configure(let option, let target):
             "set \"\(option.setting.key): \(option.setting.value)\" in the configuration of "
                 + "\(target.text) and restart its node"

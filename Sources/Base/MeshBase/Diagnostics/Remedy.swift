@@ -66,6 +66,9 @@ package struct Remedy: Hashable, Sendable {
         /// Admits the pending nodes that the operator recognizes.
         case admitPending
         case run(Command, on: Target)
+        /// A command line for root that works as printed, without placeholders.
+        case shell(String, on: Target = .thisMachine)
+        case restartNode(on: Target = .thisMachine)
         /// Changes an option that needs a restart.
         case configure(Option, on: Target)
         case useToken(Token, on: Target)
@@ -75,7 +78,7 @@ package struct Remedy: Hashable, Sendable {
         case alignBootstrapPolicy([Machine])
         /// Replaces the mesh with one whose token is for this many machines.
         case startOver(machines: Int)
-        /// An instruction that the simulator cannot follow, such as one about the host.
+        /// Work that needs a person, such as plugging in a cable or choosing a value.
         case manual(String)
     }
 
@@ -83,6 +86,8 @@ package struct Remedy: Hashable, Sendable {
         /// When the step applies, as a clause that starts with "if" or "unless".
         package var condition: String?
         package var action: Action
+        /// What completes the action, in order.
+        package var followUps: [Action] = []
     }
 
     /// Alternatives, safest first. Each is for when the previous ones are impossible or have failed.
@@ -92,6 +97,14 @@ package struct Remedy: Hashable, Sendable {
 
     package init(_ action: Action, _ condition: String? = nil) {
         steps = [Step(condition: condition, action: action)]
+    }
+
+    /// Extends the last step.
+    package func then(_ action: Action) -> Remedy {
+        guard let last = steps.indices.last else { return Remedy(action) }
+        var result = self
+        result.steps[last].followUps.append(action)
+        return result
     }
 
     package func or(_ action: Action, _ condition: String? = nil) -> Remedy {

@@ -34,7 +34,7 @@ extension DoctorFinding {
         let level: Level =
             switch diagnostic.level {
             case .good: .good
-            case .note: .note
+            case .detail, .note, .starting, .waiting: .note
             case .problem, .outage: .problem
             }
         self.init(

@@ -109,7 +109,7 @@ extension DeploymentRun {
         for action in remedy.steps.map(\.action) {
             var machine: Int? = adminMachine
             switch action {
-            case .manual, .run(.doctor, _), .run(.clusterRestoreSnapshot, _): continue
+            case .manual, .shell, .run(.doctor, _), .run(.clusterRestoreSnapshot, _): continue
             case .start(let machines):
                 // The remaining steps are for machines that are gone.
                 if machines.contains(where: { index(of: $0.id) != nil }) { return nil }
@@ -143,7 +143,8 @@ extension DeploymentRun {
             case .run(.set(.notMetered), let target):
                 machine = resolve(target, reportedBy: reporter)
                 if let machine, !simulation.machines[machine].settings.isMetered { continue }
-            case .run(_, let target), .configure(_, let target), .useToken(_, let target):
+            case .run(_, let target), .configure(_, let target), .useToken(_, let target),
+                .restartNode(let target):
                 machine = resolve(target, reportedBy: reporter)
             case .alignBootstrapPolicy: machine = reporter
             case .admitPending: machine = ownPendingNodes(on: reporter).isEmpty ? nil : reporter

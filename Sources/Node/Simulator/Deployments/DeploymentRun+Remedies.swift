@@ -26,7 +26,8 @@ extension DeploymentRun {
 
     private func perform(_ action: Remedy.Action, on index: Int) throws(DeploymentFailure) {
         switch action {
-        case .wait, .manual: break
+        case .wait, .manual, .shell: break
+        case .restartNode: try restart(index) { _ in }
         case .start, .addMachines: startLateMachines()
         case .admitPending:
             let nodes = ownPendingNodes(on: index)
