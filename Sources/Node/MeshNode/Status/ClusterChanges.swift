@@ -176,7 +176,7 @@ package struct ClusterChanges: Sendable {
             return .notice
         }
         return switch finding.level {
-        case .good, .note: .notice
+        case .good, .detail, .note, .starting, .waiting: .notice
         case .problem: .warning
         case .outage: .error
         }
