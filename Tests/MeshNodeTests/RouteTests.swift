@@ -141,6 +141,7 @@ struct RouteTests {
         var facts = MachineFacts()
         facts.release = .current
         facts[.unusablePlans] = [0xFF]
+        facts[.hostnameClaim] = [1, 0, 0, 0, 1]
         facts[.addressPlan] = [0, 0, 0, 1, 7]
         facts.offeredNetworks = networks
         facts.acceptedNetworks = networks

@@ -95,7 +95,7 @@ extension Node {
         configuration.logUnusedInvitation(&context)
         updateFounders()
         updateAdmissions()
-        for alarm in trust.alarms { context.log(.error, "alarm: \(alarm.text)") }
+        for alarm in trustAlarms { context.log(.error, "alarm: \(alarm.message)") }
         reachability.addCached(restored.peerCache ?? [], at: context.now.boot)
 
         // Revocations come before the certificates that they may invalidate.
@@ -114,6 +114,7 @@ extension Node {
         reconcile(.guests)
         reconcile(.guestRemovals)
         records.publish(configuration.certificate, &context)
+        records.restoreHostnameClaim(at: context.now.wall)
         records.restoreAddressRange(mesh)
         records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)
         records.facts.isVoterCandidate = cluster.founding.isEligible

@@ -173,14 +173,12 @@ struct TroubleshootingAdviceTests {
         try await withMachines(["anna", "bert", "carl"]) { mesh, machines, operators in
             var pair = Array(operators[1...])
             for index in pair.indices { pair[index].settings["EDGEVPN_HOSTNAME"] = "dora" }
-            for one in pair { try await one.starts() }
-            let words = try await pair[0].diagnosis("2 nodes use the hostname dora")
-            let command = try pair[0].command("edgevpn-swift set --hostname", in: words)
-            // Find the node that was renamed.
-            let name = try #require(command.split(separator: " ").last)
-            let status = try await pair[0].types("edgevpn-swift status | grep ^hostname")
-            let renamed = status.contains(name) ? 0 : 1
-            try await pair[renamed].types(command)
+            try await pair[0].starts()
+            // Claims have a resolution of one second.
+            try await Task.sleep(for: .seconds(1))
+            try await pair[1].starts()
+            let words = try await pair[1].diagnosis("2 nodes use the hostname dora")
+            try await pair[1].types(pair[1].command("edgevpn-swift set --hostname", in: words))
             for one in pair { try await one.waitUntilHealthy(beside: "anna") }
         }
     }

@@ -1,3 +1,4 @@
+import MeshBase
 import MeshNode
 
 /// The exit node through which this machine reaches the Internet.
@@ -41,7 +42,9 @@ package struct ExitModel: Codable, Hashable, Sendable {
             case .unreached: .unreached
             case .itself, .outdated, .notOffered, .denied, .cutOff: .refused
             }
-        if state != .carrying { reason = exit.state.text(name: exit.name) }
+        guard state != .carrying else { return }
+        let finding = exit.state.diagnostic(Remedy.Machine(exit.machine, name: exit.name))
+        reason = state == .refused ? finding.message : finding.text
     }
 
     /// A one-line summary.

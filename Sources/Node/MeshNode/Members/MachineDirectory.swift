@@ -29,7 +29,8 @@ package struct MachineDirectory: Sendable {
     package var meshPrefixes: [IPPrefix] { [ipv4Range, MeshAddressing.prefix(meshID: meshID)] }
 
     var hostnames: [NodeID: String] {
-        Records.hostnames(among: members, and: id, named: settings.hostname)
+        Records.hostnames(
+            among: members, and: id, named: settings.hostname, claim: ownFacts.hostnameClaim)
     }
 
     /// The IPv4 addresses of the machines and of the Kubernetes API.

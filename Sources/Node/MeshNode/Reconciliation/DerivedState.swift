@@ -57,6 +57,7 @@ extension StaleState {
             insert(.guestRemovals, .addressRange, .routes, .discovery, .forgotten)
             if isFullMesh || new.isConnected { insert(.probePlan) }
             if old.facts.release != new.facts.release { insert(.datastoreResult) }
+            if old.facts.hostnameClaim != new.facts.hostnameClaim { insert(.memberScan) }
             if old.facts.podNetworks != new.facts.podNetworks { insert(.memberScan, .forwarding) }
         }
         if old.record != new.record || old.routesPods != new.routesPods { insert(.memberScan) }

@@ -103,6 +103,7 @@ extension Node {
                 membership.known[member]?.address = address
             }
             guests.updateAddresses(machines)
+            if !membership.isLeaving { records.defendHostname(among: members, &context) }
         case .services:
             if context.revisions.services > 0 {
                 services.read(records.ledger, servers: cluster.servers)

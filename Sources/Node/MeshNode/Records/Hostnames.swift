@@ -5,23 +5,25 @@ import MeshBase
 /// Assigns unique hostnames in the zone.
 extension Records {
     func hostnames(among members: [NodeID: Member]) -> [NodeID: String] {
-        Self.hostnames(among: members, and: node, named: hostname)
+        Self.hostnames(among: members, and: node, named: hostname, claim: facts.hostnameClaim)
     }
 
     /// Resolves duplicate hostnames. A present machine wins over one not yet seen, which wins over
-    /// an absent one; ties go to the smaller ID. The losers get a prefix of their ID appended.
-    /// Every node applies the same rule.
-    static func hostnames(among members: [NodeID: Member], and node: NodeID, named hostname: String)
-        -> [NodeID: String]
-    {
-        var all = [(absence: 0, node: node, name: hostname)]
+    /// an absent one. Then the ``HostnameClaim`` decides, and then the smaller ID. The losers get a
+    /// prefix of their ID appended. Every node applies the same rule.
+    static func hostnames(
+        among members: [NodeID: Member], and node: NodeID, named hostname: String,
+        claim: HostnameClaim
+    ) -> [NodeID: String] {
+        var all = [(absence: 0, claim: claim, node: node, name: hostname)]
         for (id, member) in members {
-            if let record = member.record { all.append((member.absence, id, record.hostname)) }
+            guard let record = member.record else { continue }
+            all.append((member.absence, member.facts.hostnameClaim, id, record.hostname))
         }
-        all.sort { ($0.absence, $0.node) < ($1.absence, $1.node) }
+        all.sort { ($0.absence, $0.claim, $0.node) < ($1.absence, $1.claim, $1.node) }
         var taken: Set<String> = [Cluster.controlPlaneName]
         var result: [NodeID: String] = [:]
-        for (_, node, name) in all {
+        for (_, _, node, name) in all {
             result[node] = Records.distinctName(name, of: node, besides: &taken)
         }
         return result

@@ -39,6 +39,8 @@ package struct MachineFacts: Hashable, Sendable {
         case routesWithoutNAT = 13
         /// Present, with an empty value, on a relay that has recently reached its bandwidth limit.
         case relayLimitReached = 14
+        /// A ``HostnameClaim``. If absent, an earlier release took the hostname.
+        case hostnameClaim = 15
     }
 
     private var values: [UInt8: [UInt8]] = [:]

@@ -50,6 +50,7 @@ extension Records {
     mutating func setHostname(_ name: String, _ context: inout StepContext) {
         guard name != hostname else { return }
         context.log(.notice, "changed the hostname from \(hostname) to \(name)")
+        if name.lowercased() != hostname.lowercased() { renewHostnameClaim(&context) }
         hostname = name
         publishRecord(&context)
     }

@@ -43,7 +43,8 @@ extension Records {
             remedy: Remedy(set(ipv4)).or(change))
     }
 
-    /// All but one machine with the same hostname get a generated name.
+    /// All but one machine with the same hostname get a generated name. That is a problem only on
+    /// those machines, unless their release resolves the hostname by another rule.
     func duplicateHostnameProblem(_ mesh: RecordInputs) -> Diagnostic? {
         let (members, wanted) = (mesh.members, hostname.lowercased())
         let others = members.filter {
@@ -51,22 +52,23 @@ extension Records {
         }.keys.sorted()
         guard !others.isEmpty else { return nil }
         let names = hostnames(among: members)
-        // The machine that keeps the name needs no action.
         let renamed = ([node] + others).map { Remedy.Machine($0, name: names[$0] ?? $0.short) }
             .filter { $0.name.lowercased() != wanted }
         guard let first = renamed.first else { return nil }
-        let (option, target) = (
-            Remedy.Option.hostname(first.name),
-            first.id == node ? Remedy.Target.thisMachine : .machine(first)
-        )
-        // A node that runs a datastore reads its hostname only when it starts.
-        let role = first.id.flatMap(mesh.cluster.coordinator.siteFact)?.preference
-        let isLive = role == nil || role == RolePreference.none
+        let reportsItself = first.id.flatMap { members[$0]?.facts[.hostnameClaim] } != nil
         return Diagnostic(
-            .duplicateHostname, .problem,
+            .duplicateHostname, reportsItself ? .note : .problem,
             "\(others.count + 1) nodes use the hostname \(hostname), so the mesh assigned "
-                + renamed.names(joinedBy: "and"),
-            remedy: Remedy(isLive ? .run(.set(option), on: target) : .configure(option, on: target))
-        )
+                + renamed.names(joinedBy: "and")
+                + (first.id == node ? "" : ", and this machine keeps its name"),
+            remedy: Remedy(rename(first, to: first.name, mesh.cluster)))
+    }
+
+    func rename(_ machine: Remedy.Machine, to name: String, _ cluster: Cluster) -> Remedy.Action {
+        let target: Remedy.Target = machine.id == node ? .thisMachine : .machine(machine)
+        // A node that runs a datastore reads its hostname only when it starts.
+        let role = machine.id.flatMap(cluster.coordinator.siteFact)?.preference
+        return role == nil || role == RolePreference.none
+            ? .run(.set(.hostname(name)), on: target) : .configure(.hostname(name), on: target)
     }
 }

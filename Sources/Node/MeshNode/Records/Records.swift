@@ -16,7 +16,7 @@ import NetAddress
 ///     certificates, machines, revocations -> other components     Records+Entries
 ///          |  address claims, facts, DNS records
 ///     IPv4 addresses and the address range       Records+AddressClaims, Records+AddressPlan
-///     hostnames and the DNS zone                 Hostnames, Records+Names
+///     hostnames and the DNS zone                 HostnameClaim, Hostnames, Records+Names
 ///          |
 ///     this machine's own record                  Records+OwnRecord
 package struct Records: Sendable {
@@ -24,6 +24,8 @@ package struct Records: Sendable {
     let token: NetworkToken
     /// The hostname in this machine's record.
     var hostname: String
+    /// The other machines that claimed it at the last scan; `nil` before the first.
+    var hostnameRivals: Set<NodeID>?
     let staticKey: StaticPublicKey
     private let listenPort: UInt16
     /// The static IPv4 address, if one is configured.

@@ -27,33 +27,46 @@ package enum ExitState: Hashable, Sendable {
         if case .carrying(let families) = self { families } else { [] }
     }
 
-    /// Describes the state and its fix, as a fragment to embed in a sentence.
+    /// Describes the state, as a fragment to embed in a sentence.
     ///
     /// - Parameter name: the member's display name.
     package func text(name: String) -> String {
         switch self {
         case .unknown: "no member of the mesh is named \(name)"
-        case .itself:
-            "\(name) is this machine: select another member with "
-                + "`edgevpn-swift set --exit-node NAME`"
-        case .outdated: "\(name) runs a release without exit node support: upgrade it"
-        case .notOffered:
-            "\(name) is not an exit node: run `edgevpn-swift set --offer-exit` there"
-        case .denied: "the access policy does not allow \(name) to be an exit node: add it to exits"
-        case .cutOff: "\(name) cannot forward to the Internet: run `edgevpn-swift doctor` there"
+        case .itself: "\(name) is this machine"
+        case .outdated: "\(name) runs a release without exit node support"
+        case .notOffered: "\(name) is not an exit node"
+        case .denied: "the access policy does not allow \(name) to be an exit node"
+        case .cutOff: "\(name) cannot forward to the Internet"
         case .unreached: "\(name) does not respond"
         case .carrying(let families):
             "the Internet is reached through \(name) (\(families.names.joined(separator: " and ")))"
         }
     }
+
+    /// The state with the step that makes `machine` carry traffic.
+    package func diagnostic(_ machine: Remedy.Machine) -> Diagnostic {
+        let remedy: Remedy =
+            switch self {
+            case .unknown, .itself, .carrying: Remedy()
+            case .outdated: Remedy(.upgrade([machine]))
+            case .notOffered:
+                Remedy(.shell("edgevpn-swift set --offer-exit", on: .machine(machine)))
+            case .denied: Remedy(.addToAccessPolicy(machine, list: "exits"))
+            case .cutOff: Remedy(.run(.doctor, on: .machine(machine)))
+            case .unreached: Remedy(.start([machine]))
+            }
+        return Diagnostic(
+            families.isEmpty ? .exitUnavailable : .exitActive, families.isEmpty ? .problem : .good,
+            text(name: machine.name), remedy: remedy)
+    }
 }
 
 /// Tracks the exit node, which carries all traffic that no more specific route covers.
-///
-/// The name is resolved only once after it is configured, so a machine that takes the name while
-/// its owner is offline gets no traffic.
 struct ExitNodeTracker: Sendable {
     private(set) var machine: NodeID?
+    /// Set while nothing is known about the liveness of ``machine``, as after a start.
+    private var provisionalUntil: BootInstant?
     private(set) var state = ExitState.unknown
     /// When the current state began; `nil` before the first check.
     private var since: BootInstant?
@@ -73,6 +86,21 @@ struct ExitNodeTracker: Sendable {
         deadline = settings.exitNode == nil ? nil : .zero
     }
 
+    /// Resolves the configured name. The result stays for as long as that machine is a member, so a
+    /// machine that takes the name while its owner is offline gets no traffic until the owner is
+    /// forgotten or revoked.
+    mutating func select(_ name: String, _ machines: MachineDirectory, at now: BootInstant) {
+        if let machine, machine == machines.id || machines.members[machine] != nil {
+            guard let provisionalUntil else { return }
+            // A newcomer with the same hostname may respond first.
+            if machines.members[machine]?.state == .unknown, now < provisionalUntil { return }
+        }
+        let selected = machines.member(named: name)
+        let isUnseen = selected.flatMap { machines.members[$0]?.state } == .unknown
+        let end = selected == machine ? provisionalUntil : now + Members.searchInterval
+        (machine, provisionalUntil) = (selected, isUnseen ? end : nil)
+    }
+
     /// Schedules an immediate check.
     mutating func reconsider(at now: BootInstant) { deadline = now }
 
@@ -86,16 +114,12 @@ struct ExitNodeTracker: Sendable {
 
     /// Records the exit node's current state.
     ///
-    /// - Parameters:
-    ///   - machine: the node that the name resolves to.
-    ///   - label: its display name.
+    /// - Parameter label: its display name.
     mutating func update(
-        _ machine: NodeID?, _ state: ExitState, label: String, fallback: ExitFallback,
-        _ context: inout StepContext
+        _ state: ExitState, label: String, fallback: ExitFallback, _ context: inout StepContext
     ) {
         let now = context.now.boot
         let former = self.state
-        self.machine = machine
         let began = state == former ? since ?? now : now
         (self.state, since) = (state, began)
         let carries = !state.families.isEmpty
@@ -106,7 +130,8 @@ struct ExitNodeTracker: Sendable {
         if state != told, carries || now - began >= Self.startupGrace {
             told = state
             let end = carries ? "" : "; \(consequence(of: fallback))"
-            context.log(carries ? .notice : .warning, state.text(name: label) + end)
+            let message = state.diagnostic(Remedy.Machine(machine, name: label)).message
+            context.log(carries ? .notice : .warning, message + end)
         }
         deadline = carries ? nil : now.nextMultiple(of: Self.interval)
     }

@@ -16,12 +16,10 @@ extension Routes {
     /// Rechecks the configured exit node.
     mutating func updateExit(_ machines: MachineDirectory, _ context: inout StepContext) {
         guard let name = machines.settings.exitNode else { return }
-        let machine = exit.machine ?? machines.member(named: name)
-        let label = machine.map(machines.label) ?? name
+        exit.select(name, machines, at: context.now.boot)
         exit.update(
-            machine, exitState(of: machine, machines), label: label,
-            fallback: machines.settings.exitFallback, &context
-        )
+            exitState(of: exit.machine, machines), label: exit.machine.map(machines.label) ?? name,
+            fallback: machines.settings.exitFallback, &context)
     }
 
     private func exitState(of machine: NodeID?, _ machines: MachineDirectory) -> ExitState {
@@ -68,15 +66,13 @@ extension Routes {
         }
     }
 
-    /// A reinstalled or renamed exit node is never selected automatically, because any member can
-    /// take its name.
+    /// A reinstalled exit node is selected only once its predecessor is forgotten, because any member
+    /// can take the name.
     private func exitRemedy(_ machines: MachineDirectory) -> Remedy {
         let names = machines.hostnames
         var remedy = Remedy()
         if let id = exit.machine {
-            let machine = Remedy.Machine(id, name: names[id] ?? id.short)
-            if exit.state == .unreached { remedy = Remedy(.start([machine])) }
-            if exit.state == .denied { remedy = Remedy(.addToAccessPolicy(machine, list: "exits")) }
+            remedy = exit.state.diagnostic(Remedy.Machine(id, name: names[id] ?? id.short)).remedy
         }
         let usable = machines.presentMembers.first { !exitState(of: $0, machines).families.isEmpty }
         if let usable, let name = names[usable] {
@@ -87,6 +83,13 @@ extension Routes {
             remedy = remedy.or(
                 .run(.set(.exitNode(isAmbiguous ? "\(usable)" : name)), on: .thisMachine),
                 "if you trust the exit node \(name)")
+        }
+        if let id = exit.machine, exit.state == .unreached, let name = machines.settings.exitNode,
+            let successor = machines.member(named: name), successor != id
+        {
+            remedy = remedy.or(
+                .run(.forget(Remedy.Machine(id, name: "\(id)")), on: .admin),
+                "if you have reinstalled \(name), and all its clients should follow")
         }
         return remedy.or(.run(.set(.exitNode("off")), on: .thisMachine), "if you need no exit node")
     }

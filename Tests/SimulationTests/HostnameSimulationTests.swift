@@ -1,0 +1,125 @@
+import MeshBase
+import MeshNode
+import Prerequisites
+import Simulator
+import Testing
+
+@Suite("Contested hostnames", .needsReleaseBuild)
+struct HostnameSimulationTests {
+    /// Machine 1 holds the hostname n1, and machine 2 is about to start with the same one.
+    private func mesh(seed: UInt64, _ change: (inout SimulationOptions) -> Void = { _ in }) throws
+        -> AdministeredMesh
+    {
+        let mesh = try AdministeredMesh(seed: seed, machines: 2, spare: 1, change: change)
+        mesh.world.changeSettings(of: 2) { $0.hostname = "n1" }
+        mesh.run(seconds: 20)
+        return mesh
+    }
+
+    private func expectHolder(
+        _ holder: Int, on observers: [Int] = [0, 1, 2], in mesh: AdministeredMesh,
+        sourceLocation: SourceLocation = #_sourceLocation
+    ) throws {
+        try mesh.expect(within: 60, "n\(holder) has the name", sourceLocation: sourceLocation) {
+            try observers.allSatisfy { index in
+                let node = try mesh.node(index)
+                let others = try observers.filter { $0 != index }.map(mesh.id)
+                return try node.machines.member(named: "n1") == mesh.id(holder)
+                    && others.allSatisfy {
+                        node.members[$0]?.state == .alive && node.hostnames[$0] != nil
+                    }
+            }
+        }
+    }
+
+    private func finding(on index: Int, in mesh: AdministeredMesh) throws -> Diagnostic? {
+        try mesh.node(index).problems.first { $0.has(.duplicateHostname) }
+    }
+
+    @Test("The first holder keeps its hostname, whatever the IDs and the clocks")
+    func firstHolder() throws {
+        var cases: Set<[Bool]> = []
+        for seed: UInt64 in 1...40 where cases.count < 4 {
+            let mesh = try mesh(seed: seed) { $0.faults.wallClockError = 86_400 }
+            mesh.start(2)
+            let isBehind = mesh.world.clock(of: 2).wall < mesh.world.clock(of: 1).wall
+            cases.insert([isBehind, try mesh.id(2) < mesh.id(1)])
+            mesh.run(seconds: 20)
+            try expectHolder(1, in: mesh)
+            #expect(try finding(on: 1, in: mesh)?.level == .note)
+            let advice = try #require(try finding(on: 2, in: mesh))
+            #expect(advice.level == .problem && advice.remedy.text.hasSuffix("on this machine"))
+        }
+        #expect(cases.count == 4)
+    }
+
+    @Test("The first holder gets its hostname back after an outage, and keeps it across restarts")
+    func restarts() throws {
+        let mesh = try mesh(seed: 2)
+        mesh.start(2)
+        try expectHolder(1, in: mesh)
+        mesh.world.shutDown(1, downTime: .seconds(150))
+        try expectHolder(2, on: [0, 2], in: mesh)
+        mesh.run(seconds: 150)
+        for index in [2, 0, 1] {
+            try expectHolder(1, in: mesh)
+            mesh.start(index)
+        }
+        try expectHolder(1, in: mesh)
+    }
+
+    @Test("An older machine that is renamed does not take the hostname")
+    func rename() throws {
+        let mesh = try mesh(seed: 3)
+        mesh.world.changeSettings(of: 2) { $0.hostname = "n2" }
+        mesh.world.changeSettings(of: 1) { $0.hostname = "other" }
+        mesh.start(2)
+        mesh.world.changeSettings(of: 2) { $0.hostname = "n1" }
+        mesh.run(seconds: 20)
+        mesh.world.changeSettings(of: 1) { $0.hostname = "n1" }
+        mesh.run(seconds: 5)
+        try expectHolder(2, in: mesh)
+    }
+
+    @Test("After a partition, the machine that took the hostname first keeps it", arguments: 1...2)
+    func partition(first: Int) throws {
+        let mesh = try AdministeredMesh(seed: 4, machines: 3)
+        mesh.world.changeSettings(of: 1) { $0.hostname = "other" }
+        mesh.run(seconds: 20)
+        mesh.world.split([2])
+        for index in [first, 3 - first] {
+            mesh.world.changeSettings(of: index) { $0.hostname = "n1" }
+            mesh.run(seconds: 30)
+        }
+        mesh.world.rejoin()
+        mesh.run(seconds: 30)
+        try expectHolder(first, in: mesh)
+    }
+
+    @Test("A client follows a reinstalled exit node only once its predecessor is forgotten")
+    func reinstalledExitNode() throws {
+        let mesh = try mesh(seed: 5) {
+            $0.exits = [1, 2]
+            $0.exitNodes = [0: "n1"]
+        }
+        let exit = { mesh.world.status(of: 0)?.exit }
+        mesh.start(2)
+        try expectHolder(1, in: mesh)
+        mesh.start(0)
+        try expectHolder(1, in: mesh)
+        mesh.run(seconds: 2)
+        #expect(exit()?.machine == mesh.ids[1] && exit()?.state.families.isEmpty == false)
+
+        mesh.world.shutDown(1, downTime: .seconds(1_000_000))
+        try expectHolder(2, on: [0, 2], in: mesh)
+        mesh.run(seconds: 25)
+        #expect(try mesh.node(0).internetPath == .nowhere)
+        #expect(exit()?.remedy.text.contains("forget \(mesh.ids[1])") == true)
+
+        let version = try mesh.node(0).records.ledger.version(of: mesh.ids[1])
+        try mesh.submit(on: 0) { try $0.forget(mesh.ids[1], through: version) }
+        try mesh.expect(within: 5, "the client follows") {
+            try exit()?.machine == mesh.id(2) && exit()?.state.families.isEmpty == false
+        }
+    }
+}
