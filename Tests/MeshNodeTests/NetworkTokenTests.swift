@@ -20,6 +20,14 @@ private func makeToken(
     return try NetworkToken.make(request, random: &random)
 }
 
+@Test("The command for a replacement token keeps the network settings")
+func creationCommandKeepsSettings() throws {
+    #expect(
+        try makeToken().token.creationCommand(nodes: 2)
+            == "edgevpn-swift token new --nodes 2 --name test-mesh --cidr 10.1.0.0/16 --mtu 1400 "
+            + "--dht private --peer vpn.example:41641 --peer '[fd00::1]:7'")
+}
+
 @Test("A token round-trips through its text form")
 func tokenRoundTripsThroughText() throws {
     let (token, rootKey) = try makeToken()

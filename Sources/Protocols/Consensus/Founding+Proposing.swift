@@ -25,9 +25,7 @@ extension Founding {
             return "this machine has no IPv4 address in the mesh (see `edgevpn-swift status`)"
         }
         if hasForeignData {
-            return
-                "this machine already has datastore data; move it elsewhere, or join the cluster "
-                + "that it belongs to"
+            return "this machine already has datastore data" + renamingOfPreviousData
         }
         if hasDataToFence {
             return "the data of an abandoned bootstrap has not been moved to a backup directory yet"
@@ -77,11 +75,14 @@ extension Founding {
         }
         let occupied = freshReports(at: now).first { $0.status.hasLocalData }
         if let occupied, !operatorWantsInit {
-            return
-                "node \(occupied.node.short) already has datastore data; an operator must decide "
-                + "how to proceed"
+            return "node \(occupied.node.short) already has datastore data" + renamingOfPreviousData
         }
         return nil
+    }
+
+    /// After a reset, a machine that had joined the cluster reports its data until that is renamed.
+    private var renamingOfPreviousData: String {
+        record.generation > 1 ? ", which its node renames if it is the previous cluster's" : ""
     }
 
     /// The value that this node should propose now, if any.

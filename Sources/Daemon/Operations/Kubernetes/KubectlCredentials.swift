@@ -15,6 +15,11 @@ package struct GetKubectlCredential: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> KubectlCredentialModel {
+        // The servers would reject the caller for its missing grant first, which cannot help.
+        guard
+            await node.runtime.read({ $0.cluster.datastoreName($0.records) })
+                != DatastoreKind.etcd.name
+        else { throw .notKubernetes }
         let (user, servers, address) = await node.runtime.read {
             (
                 KubernetesUser($0.configuration.identity.node, in: $0),
@@ -100,11 +105,7 @@ struct SignKubectlRequest: NodeOperation, Codable {
     func perform(on node: RunningNode) async throws(APIError) -> KubernetesCertificate {
         guard let caller = node.caller, let access = node.serviceController?.access,
             let csr = [UInt8](base64: csrBase64)
-        else {
-            throw APIError(
-                .refused, "the cluster is not Kubernetes",
-                fix: "for etcd, run `edgevpn-swift cluster env` on a server")
-        }
+        else { throw .notKubernetes }
         let user = await node.runtime.read { KubernetesUser(caller, in: $0) }
         do throws(HostFailure) {
             return try await runBlocking { () throws(HostFailure) in
@@ -114,6 +115,14 @@ struct SignKubectlRequest: NodeOperation, Codable {
             throw APIError(
                 .unavailable, error.description, fix: "try again, or run `edgevpn-swift doctor`")
         }
+    }
+}
+
+extension APIError {
+    fileprivate static var notKubernetes: APIError {
+        APIError(
+            .refused, "the cluster is not Kubernetes",
+            fix: "for etcd, run `edgevpn-swift cluster env` on a server or an agent")
     }
 }
 

@@ -16,8 +16,8 @@ extension NetworkToken {
         guard policy?.mode == .voters else {
             throw CommandFailure.usageError(
                 "--token-file", "this token does not use a list of voters",
-                fix: "create one with `edgevpn-swift token new --genesis voters --nodes "
-                    + "COUNT --admin-key FILE`")
+                fix: "create one with `\(creationCommand(nodes: max(policy?.voterLimit ?? 3, 3))) "
+                    + "--genesis voters --admin-key FILE`")
         }
         let admin = try AdminKeyFile.read(adminKeyFile)
         let granted: NetworkToken

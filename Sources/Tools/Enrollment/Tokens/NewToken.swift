@@ -107,9 +107,10 @@ package struct NewToken {
             throw CommandFailure.operating("\(error)", fix: error.fix)
         }
         printError(
-            "note: this machine bootstraps the cluster, so start a node here with this "
-                + "token too. If you reinstall this machine before the cluster is ready, create "
-                + "a new token")
+            "note: this machine bootstraps the cluster and becomes its first server, so start a node "
+                + "here with this token too. If it should not be a server, such as a laptop, run "
+                + "`\(token.creationCommand(nodes: count, keepsRange: cidr != nil))` instead, with "
+                + "the number of your servers")
         printError(
             "note: leave \(founder.directory.path) out of disk images: it holds the founder's key, "
                 + "and copies that cannot reach each other would each bootstrap a cluster. For an "
