@@ -28,7 +28,15 @@ import Testing
             #expect(bytes.firstRange(of: Data("value of n1".utf8)) == nil)
             let shown = try await keeper.host.run(
                 [try Lab.binary(), "cluster", "backup", "verify", copy] + key)
-            #expect(shown.contains("by n1"))
+            #expect(shown.contains("by n1") && !shown.contains("suffice"))
+            let verify = ["cluster", "backup", "verify"] + key + ["--token-file"]
+            let proof = try await keeper.ask(verify + [cluster.tokenFile])
+            #expect(proof.status == 0 && proof.output.contains("suffice"), "\(proof.output)")
+            let foreign = try await MeshLab.newToken(cluster.lab)
+            for (token, status) in [(foreign, 3), (String(foreign.dropLast(9)), 2)] {
+                let result = try await keeper.ask(verify + [cluster.lab.file("other-token", token)])
+                #expect(result.status == status, "\(result.output)")
+            }
 
             // Neither file stops the running cluster.
             var altered = bytes

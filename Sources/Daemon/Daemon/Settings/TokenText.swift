@@ -35,10 +35,10 @@ package func parseToken(inFile file: String, path: String) throws(CommandFailure
         fix: "copy the file from a machine that has it: `scp MACHINE:\(file) \(file)`")
 }
 
-/// Returns the meshes that an edgevpn token may mean, with and without Kairos' `network_id`.
+/// Returns the meshes that a token may mean: an edgevpn token's depends on Kairos' `network_id`.
 ///
 /// - Parameter file: `nil` for the environment's token, or else the installed one if it is readable.
-package func edgevpnTokens(inFile file: String?, network: String?) throws(CommandFailure)
+package func candidateTokens(inFile file: String?, network: String?) throws(CommandFailure)
     -> [NetworkToken]
 {
     let text =
@@ -49,7 +49,10 @@ package func edgevpnTokens(inFile file: String?, network: String?) throws(Comman
                 ?? (try? tokenText(inFile: InstalledService.tokenFile, path: "")) ?? ""
         }
     let tokens = [network ?? "", ""].map { try? EdgevpnToken.token(inAnyStyle: text, network: $0) }
-    return (tokens + [file == nil ? CloudConfigInput.installedToken : nil]).compactMap(\.self)
+    let others = [
+        try? NetworkToken(anyFormat: text), file == nil ? CloudConfigInput.installedToken : nil,
+    ]
+    return (tokens + others).compactMap(\.self)
 }
 
 /// Reads a token from a file or a pipe, which can be read only once. `path` identifies the option

@@ -2,23 +2,78 @@ import ClusterHost
 import Glibc
 import LinuxIO
 import MeshBase
+import MeshNode
+import Operations
 import ProcessSupport
 
-/// What `cluster backup verify --load` shows: the fields of the summary, and `load`.
+/// What `cluster backup verify` shows: the fields of the summary, and the results of further checks.
 package struct DrillReport: Encodable, Sendable {
     private let summary: BackupSummary
-    private let load: LoadedSnapshot
+    private let load: LoadedSnapshot?
+    /// Whether the token was checked too.
+    private let sufficesForRebuild: Bool
 
-    private enum CodingKeys: CodingKey { case load }
+    private enum CodingKeys: CodingKey { case load, sufficesForRebuild }
+
+    package struct Checks {
+        let loadsSnapshot: Bool
+        let checksToken: Bool
+
+        package init(loadsSnapshot: Bool, checksToken: Bool) {
+            self.loadsSnapshot = loadsSnapshot
+            self.checksToken = checksToken
+        }
+    }
+
+    package init(path: String, keys: OwnerKeys, _ checks: Checks) throws {
+        let backup = try OpenedBackup(
+            path: path, keys: checks.checksToken ? keys.preferringGiven : keys)
+        if checks.checksToken { try Self.requireToken(of: backup.header.meshID, in: keys.tokens()) }
+        summary = backup.summary
+        sufficesForRebuild = checks.checksToken
+        load = checks.loadsSnapshot ? try Self.load(backup, at: path) : nil
+    }
+
+    /// Verifies a temporary copy of the backup that `save` writes to a path. The keys must also
+    /// include the present owner's, which the surviving members would require.
+    package init(
+        copying save: (String) async throws -> Void, trust: TrustModel, keys: OwnerKeys,
+        _ checks: Checks
+    ) async throws {
+        _ = try keys.preferringGiven.require(
+            nodeID(trust.owner, "owner"), of: trust.meshBytes, refusesOthers: true)
+        let path = "\(Self.scratch)/newest-\(UInt32.random(in: 0 ... .max)).backup"
+        try await save(path)
+        defer { unlink(path) }
+        try self.init(path: path, keys: keys, checks)
+    }
+
+    private static func requireToken(of meshID: [UInt8], in tokens: [NetworkToken])
+        throws(CommandFailure)
+    {
+        let fix =
+            "store the token that `token new` printed; a member has it in \(InstalledService.tokenFile)"
+        guard !tokens.isEmpty else {
+            throw .usageError("--token-file", "this file does not hold a complete token", fix: fix)
+        }
+        guard let token = tokens.first(where: { $0.meshID == meshID }) else {
+            throw .refused(
+                "the token belongs to another mesh than the backup",
+                fix: tokens.contains(where: \.isDerived)
+                    ? "add --network-id if the cloud-config has one, or use another token" : fix)
+        }
+        guard !token.isInvitation else {
+            throw .refused("this is an invitation, which can expire or be used up", fix: fix)
+        }
+    }
+
+    /// /tmp is often in memory, and a snapshot can have gigabytes.
+    private static var scratch: String { directories(in: "TMPDIR").first ?? "/var/tmp" }
 
     /// Loads the backup into a temporary etcd. A signal terminates the process after the cleanup.
-    package init(loading path: String, keys: OwnerKeys) throws {
-        let backup = try OpenedBackup(path: path, keys: keys)
-        summary = backup.summary
-        // /tmp is often in memory, and a snapshot can have gigabytes.
+    private static func load(_ backup: OpenedBackup, at path: String) throws -> LoadedSnapshot {
         let drill = BackupDrill(
-            in: Self.directories(in: "TMPDIR").first ?? "/var/tmp",
-            searchPath: Self.directories(in: "PATH") + ChildProcess.searchPath)
+            in: scratch, searchPath: directories(in: "PATH") + ChildProcess.searchPath)
         Interruption.watch()
         defer {
             // This thread blocks signals, so raising one again would not end the process.
@@ -26,7 +81,7 @@ package struct DrillReport: Encodable, Sendable {
             Interruption.unwatch()
         }
         do throws(HostFailure) {
-            load = try drill.load(path, fileKey: backup.fileKey) { Interruption.signal != nil }
+            return try drill.load(path, fileKey: backup.fileKey) { Interruption.signal != nil }
         } catch {
             throw CommandFailure.operating(
                 "\(path) is authentic, but did not load: \(error.description.printable)",
@@ -43,15 +98,25 @@ package struct DrillReport: Encodable, Sendable {
     package func encode(to encoder: any Encoder) throws {
         try summary.encode(to: encoder)
         var container = encoder.container(keyedBy: CodingKeys.self)
-        try container.encode(load, forKey: .load)
+        try container.encodeIfPresent(load, forKey: .load)
+        if sufficesForRebuild { try container.encode(true, forKey: .sufficesForRebuild) }
     }
 
     package var text: String {
+        let verdict =
+            sufficesForRebuild
+            ? "The owner key, the token and this backup suffice for a rebuild."
+            : "A rebuild also needs the token. To check your copy, add --token-file FILE."
+        return [summary.text, load.map(Self.text), verdict].compactMap(\.self)
+            .joined(separator: "\n")
+    }
+
+    private static func text(of load: LoadedSnapshot) -> String {
         guard load.isLoaded else {
-            return summary.text + "\nThe snapshot's checksum and format are valid, but it was not "
-                + "loaded: \(load.reason ?? "")."
+            return "The snapshot's checksum and format are valid, but it was not loaded: "
+                + "\(load.reason ?? "")."
         }
-        return summary.text + "\nA temporary etcd loaded the snapshot: revision "
-            + "\(load.revision ?? 0), \(counted(load.keys ?? 0, "key"))."
+        return "A temporary etcd loaded the snapshot: revision \(load.revision ?? 0), "
+            + "\(counted(load.keys ?? 0, "key"))."
     }
 }

@@ -7,7 +7,8 @@ import ProcessSupport
 /// from which every holder can derive it.
 package struct OwnerKeys {
     private var files: [String]
-    private let tokens: () throws -> [NetworkToken]
+    let tokens: () throws -> [NetworkToken]
+    private var usesStore: Bool = true
 
     /// - Parameter tokens: the tokens that may be this mesh's.
     package init(file: String?, tokens: @escaping () throws -> [NetworkToken]) {
@@ -15,6 +16,13 @@ package struct OwnerKeys {
     }
 
     package mutating func add(file: String?) { files += file.map { [$0] } ?? [] }
+
+    /// Without the key store if a file is specified, so that a stored key cannot hide a wrong copy.
+    var preferringGiven: OwnerKeys {
+        var keys = self
+        keys.usesStore = files.isEmpty
+        return keys
+    }
 
     /// The keys that the operator has specified.
     var given: [AdminKey] { get throws { try files.map { try AdminKeyFile.read($0) } } }
@@ -25,7 +33,7 @@ package struct OwnerKeys {
     }
 
     func all(of meshID: [UInt8]) throws -> [AdminKey] {
-        let stored = AdminKeyStore.current.keys(of: meshID)
+        let stored = usesStore ? AdminKeyStore.current.keys(of: meshID) : []
         let previous = (files + stored.map(\.path)).flatMap(AdminKeyFile.previousKeys)
         return try (given + stored.map(\.key) + derived(for: meshID) + previous).filter {
             $0.meshID == meshID

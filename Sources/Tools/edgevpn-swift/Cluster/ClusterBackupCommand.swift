@@ -35,13 +35,7 @@ extension ClusterCommand {
             @OptionGroup var output: OutputOptions
 
             func run() async throws {
-                let client = try await node.client(timeout: .seconds(630))
-                let saved = try await client.saveBackup(to: file, id: id, isRemote: node.on != nil)
-                if saved.isNewestCopy == true, let stored = try? await client.listBackups() {
-                    for warning in warnings(aboutCopy: saved.id, among: stored) {
-                        printError("warning: \(warning)")
-                    }
-                }
+                let saved = try await node.saveBackup(to: file, id: id)
                 try output.show(saved) { saved.path }
             }
         }
@@ -66,31 +60,68 @@ extension ClusterCommand {
         struct Verify: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "verify",
-                abstract: "Verify a backup and show what it holds. Requires the owner key.",
+                abstract:
+                    "Verify that a backup, the owner key and the token suffice for a rebuild.",
                 discussion: """
-                    The command needs neither a running node nor root, and changes nothing. With \
+                    Pass the copies that you keep for an emergency with --admin-key and \
+                    --token-file. The token is checked only if you pass it.
+
+                    With a file, the command needs neither a running node nor root, and changes \
+                    nothing. Without one, it verifies what `cluster backup save` would write. With \
                     --load, it unpacks the backup into a private directory in TMPDIR or /var/tmp, \
                     and deletes that directory afterward.
                     """)
 
-            @Argument(help: "The backup.")
-            var file: String
+            @Argument(help: "The backup. (default: the node's newest)")
+            var file: String?
 
             @Flag(help: "Also load the snapshot into a temporary etcd, if etcd is installed.")
             var load: Bool = false
 
             @OptionGroup var key: OwnerKeyOptions
+            @OptionGroup var node: MachineOptions
             @OptionGroup var output: OutputOptions
 
             func run() async throws {
-                let path = try absolutePath(file, option: "FILE")
-                if load {
-                    let report = try DrillReport(loading: path, keys: key.keys)
+                let checks = DrillReport.Checks(
+                    loadsSnapshot: load, checksToken: key.tokenFile != nil)
+                guard let file else {
+                    let report = try await DrillReport(
+                        copying: copyNewest, trust: node.local.ask(ShowTrust()), keys: key.keys,
+                        checks)
                     return try output.show(report) { report.text }
                 }
-                let summary = try OpenedBackup(path: path, keys: key.keys).summary
-                try output.show(summary) { summary.text }
+                guard node.on == nil else {
+                    throw CommandFailure.usageError(
+                        "--on", "this option selects a backup, and so does FILE",
+                        fix: "remove one of the two")
+                }
+                let path = try absolutePath(file, option: "FILE")
+                let report = try DrillReport(path: path, keys: key.keys, checks)
+                try output.show(report) { report.text }
+            }
+
+            private func copyNewest(to path: String) async throws {
+                guard try await node.saveBackup(to: path, id: nil).isNewestCopy != true else {
+                    return
+                }
+                printError(
+                    "note: a server has just written this backup; to verify a copy that outlives the "
+                        + "servers, pass its file, or --on with a machine that keeps backups")
             }
         }
+    }
+}
+
+extension MachineOptions {
+    fileprivate func saveBackup(to file: String, id: String?) async throws -> BackupModel {
+        let client = try await client(timeout: .seconds(630))
+        let saved = try await client.saveBackup(to: file, id: id, isRemote: on != nil)
+        if saved.isNewestCopy == true, let stored = try? await client.listBackups() {
+            for warning in warnings(aboutCopy: saved.id, among: stored) {
+                printError("warning: \(warning)")
+            }
+        }
+        return saved
     }
 }

@@ -21,7 +21,7 @@ struct OwnerKeyOptions: ParsableArguments {
 
     var keys: OwnerKeys {
         // A pipe can be read only once.
-        let tokens = Result { try edgevpnTokens(inFile: tokenFile, network: networkId) }
+        let tokens = Result { try candidateTokens(inFile: tokenFile, network: networkId) }
         return OwnerKeys(file: key.adminKey) { try tokens.get() }
     }
 }
