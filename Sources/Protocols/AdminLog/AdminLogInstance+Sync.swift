@@ -21,6 +21,10 @@ extension AdminLogInstance {
         var settled: DigestPair?
         var isSynchronized = false
         var served = RateLimit()
+        /// The owner of the peer's log, if this node has rejected the transfer to it.
+        var rejectedOwner: NodeID?
+        /// When the peer last had news or requested entries, or this node last had news for it.
+        var activeAt: BootInstant = .zero
     }
 
     /// Twice the number of members, which leaves room for sessions that only pull the log.
@@ -83,12 +87,14 @@ extension AdminLogInstance {
             send(.acknowledge(round: round, summary), to: peer, into: &actions)
             guard peers[peer]?.summary != theirs else { return }
             peers[peer]?.summary = theirs
+            peers[peer]?.activeAt = now
             // The frame may be a delayed one. Only an acknowledgment is known to be fresh.
             announce(to: peer, at: now, into: &actions)
             reconcile(with: peer, at: now, into: &actions)
         case .acknowledge(let round, let theirs):
             guard peers[peer]?.round == round, peers[peer]?.announcement != nil else { return }
             offerSecret(to: peer, theirs, isMember: isMember, into: &actions)
+            if peers[peer]?.summary != theirs { peers[peer]?.activeAt = now }
             peers[peer]?.summary = theirs
             // Repeating the announcement is what repeats the request for the secret.
             let canSupplySecret =
@@ -96,6 +102,7 @@ extension AdminLogInstance {
             if discoverySecret != nil || !canSupplySecret { peers[peer]?.announcement = nil }
             reconcile(with: peer, at: now, into: &actions)
         case .request(let parts):
+            peers[peer]?.activeAt = now
             for part in parts { serve(part, to: peer, at: now, into: &actions) }
         case .chunk(let part, let size, let bytes):
             guard peers[peer]?.pull?.receive(part, objectSize: size, bytes: bytes) == true else {
@@ -158,7 +165,10 @@ extension AdminLogInstance {
             || peer.settled == digests
         peers[node]?.isSynchronized = isSynchronized
         if isSynchronized, !peer.isSynchronized { actions.append(.synchronized(node)) }
-        if digests.local == digests.remote { peers[node]?.pull = nil }
+        if digests.local == digests.remote {
+            peers[node]?.pull = nil
+            peers[node]?.rejectedOwner = nil
+        }
         guard !isSynchronized, peer.pull == nil else { return }
         if let index = suspendedPulls.firstIndex(where: { $0.peer == node }) {
             var pull = suspendedPulls.remove(at: index).pull
@@ -200,6 +210,7 @@ extension AdminLogInstance {
         }
         guard isComplete || !entries.isEmpty else { return }
         _ = merge(entries, at: now, into: &actions)
+        if let owner = unpinnedOwner(in: entries) { peers[peer]?.rejectedOwner = owner }
         reconcile(with: peer, at: now, into: &actions)
     }
 

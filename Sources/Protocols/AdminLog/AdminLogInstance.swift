@@ -154,6 +154,7 @@ package struct AdminLogInstance: Sendable {
         }
         if hasChanged {
             actions.append(.changed)
+            for peer in peers.keys { peers[peer]?.activeAt = now }
             for peer in peers.keys.sorted() { announce(to: peer, at: now, into: &actions) }
             for peer in peers.keys.sorted() { reconcile(with: peer, at: now, into: &actions) }
         }

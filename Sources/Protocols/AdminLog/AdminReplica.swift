@@ -273,7 +273,7 @@ struct AdminReplica: Sendable {
 
 extension AdminAlarm {
     /// A checkpoint ends such an alarm. If it has freed too little, the next pull raises it again.
-    fileprivate var isAboutSpace: Bool {
+    package var isAboutSpace: Bool {
         switch self {
         case .quotaExceeded, .logFull: true
         case .rivalTransfer, .revocationVoided, .closingVoided, .awaitingOwner: false

@@ -30,7 +30,8 @@ struct OwnershipTests {
             try mesh.areConnected(0...2) && mesh.agree(0...2)
         }
         #expect(try mesh.node(1).trustReport.alarms == [.revocationVoided(mesh.ids[2])])
-        #expect(mesh.world.trace.contains { $0.contains("n1: alarm: a dismissal or transfer") })
+        let logged = "n1: alarm: node \(mesh.ids[2].short) is no longer revoked"
+        #expect(mesh.world.trace.contains { $0.contains(logged) })
         #expect(mesh.importEntries(forged, on: 1)?.rejected.values.first == .dismissed)
     }
 
@@ -109,6 +110,35 @@ struct OwnershipTests {
         try mesh.expect(within: 5, "the new owner revokes") { try mesh.areConnected(0...1) }
         #expect(try mesh.node(1).adminLog.state.owner == owner.publicKey)
         #expect(try mesh.node(1).trustReport.alarms == [])
+    }
+
+    @Test("Members that follow different owners both report it, until the advice is followed")
+    func ownerConflict() throws {
+        let mesh = try AdministeredMesh(seed: 18, machines: 1, spare: 1)
+        let owner = mesh.newKey()
+        func advice(on index: Int) throws -> String? {
+            try mesh.node(index).problems.first { $0.code == "owner-conflict" }?.remedy
+                .instructions.first
+        }
+        func configure(_ index: Int) {
+            mesh.world.changeSettings(of: index) { $0.owner = owner.publicKey }
+            mesh.start(index)
+        }
+        configure(0)
+        try mesh.transfer(from: nil, to: owner, on: 0)
+        mesh.start(1)
+        let command = "'owner: \(owner.publicKey)' > /etc/edgevpn/config.d/owner.yaml`"
+        try mesh.expect(within: 40, "both report the conflict") {
+            try advice(on: 0)?.contains("\(command) on n1") == true
+                && advice(on: 1)?.contains("\(command), then restart") == true
+        }
+        // Any holder of the token can sign such a transfer.
+        #expect(try mesh.node(1).adminLog.state.owner == mesh.token.root)
+
+        configure(1)
+        try mesh.expect(within: 10, "the logs agree") { try mesh.agree(0...1) }
+        mesh.run(seconds: 30)
+        #expect(try advice(on: 0) == nil && advice(on: 1) == nil)
     }
 
     @Test("A previous owner key captures neither a member nor a new node with the `owner` setting")

@@ -201,55 +201,9 @@ package struct AdminAlarmModel: Codable, Hashable, Sendable {
     package var text: String
     package var fix: String
 
-    private init(_ code: DoctorCode, _ text: String, fix: String) {
-        self.code = code.rawValue
-        self.text = text
-        self.fix = fix
-    }
-
     package init(_ alarm: AdminAlarm) {
-        switch alarm {
-        case .rivalTransfer(let previous, let rival):
-            self.init(
-                .rivalTransfer,
-                "the previous owner key \(previous.short) also transferred the mesh to key "
-                    + "\(rival.short), so it may have been stolen",
-                fix: "check the owner with `edgevpn-swift audit`; on each node that shows the "
-                    + "wrong one, set owner in the configuration file and restart the node")
-        case .revocationVoided(let node):
-            self.init(
-                .revocationVoided,
-                "node \(node.short) is no longer revoked, because the key that revoked it was "
-                    + "dismissed or replaced",
-                fix: "run `edgevpn-swift revoke \(node)`, or `edgevpn-swift admit \(node)` to "
-                    + "keep the node")
-        case .closingVoided(let credential):
-            let isToken = credential == .token
-            self.init(
-                .closingVoided,
-                "\(isToken ? "the token" : "an invitation") is open again, because the key that "
-                    + "closed it was dismissed or replaced",
-                fix: isToken
-                    ? "run `edgevpn-swift token close`"
-                    : "run `edgevpn-swift invite close \(credential.text)`")
-        case .quotaExceeded(let admin):
-            self.init(
-                .adminQuotaExceeded,
-                "admin key \(admin.short) has exceeded its quota, so nodes may hold different "
-                    + "entries", fix: "run `edgevpn-swift admin dismiss \(admin)`")
-        case .logFull:
-            self.init(
-                .adminLogFull, "the admin log is full and rejects new entries",
-                fix: "run `edgevpn-swift admin move FILE --keep ENTRIES` with only the entries "
-                    + "that you need")
-        case .awaitingOwner(let owner):
-            self.init(
-                .awaitingOwner,
-                "this node accepts no revocations until it receives the transfer to its "
-                    + "configured owner, \(owner.short)",
-                fix: "run `edgevpn-swift admin new` on the machine that has this key, or correct "
-                    + "the owner option")
-        }
+        let finding = alarm.diagnostic
+        (code, text, fix) = (finding.code, finding.text, finding.remedy.text)
     }
 }
 

@@ -64,17 +64,19 @@ struct Access: Sendable {
 
     func logPolicy(_ context: inout StepContext) {
         guard let entry, let evaluator else { return }
-        if let warning { return context.log(.error, warning) }
+        if let problem { return context.log(.error, problem.message) }
         context.log(
             .notice,
             "access policy version \(entry.version) is in force "
                 + "(rules: \(evaluator.policy.rules.count))")
     }
 
-    var warning: String? {
-        evaluator?.failure.map { _ in
-            "this release cannot read the mesh's access policy, so it denies all traffic: upgrade "
-                + "this node, or apply the policy again with this release"
-        }
+    var problem: Diagnostic? {
+        guard evaluator?.failure != nil else { return nil }
+        return Diagnostic(
+            .policyUnreadable, .problem,
+            "this release cannot read the mesh's access policy, so it denies all traffic",
+            remedy: Remedy(.manual("upgrade edgevpn-swift on this machine")).then(.restartNode())
+                .or(.manual("apply the policy file again with this release")))
     }
 }

@@ -47,7 +47,7 @@ extension IdentityCheck {
         case .cannotConcede(let clone) where phase != .checking:
             let isNew = unresolvedClone == nil
             unresolvedClone = clone
-            if isNew, let text = warning(paths) { context.log(.error, text) }
+            if isNew, let problem = problem(paths) { context.log(.error, problem.message) }
         case .outranked(let clone), .cannotConcede(let clone):
             phase = .conceded(to: clone)
             context.log(
@@ -64,11 +64,15 @@ extension IdentityCheck {
         }
     }
 
-    func warning(_ paths: PathFinder) -> String? {
-        unresolvedClone.map {
-            "\(describe($0, paths)) runs an earlier release with a copy of this machine's identity: "
-                + "upgrade edgevpn-swift on that machine and restart its node, which then gets a "
-                + "new identity"
+    func problem(_ paths: PathFinder) -> Diagnostic? {
+        unresolvedClone.map { clone in
+            // The copy has this machine's ID, and usually its hostname.
+            let copy = Remedy.Machine(nil, name: "\(paths.remote(of: clone.address).ip)")
+            return Diagnostic(
+                .duplicateIdentity, .problem,
+                "\(describe(clone, paths)) runs an earlier release with a copy of this machine's "
+                    + "identity",
+                remedy: Remedy(.upgrade([copy])).then(.restartNode(on: .machine(copy))))
         }
     }
 

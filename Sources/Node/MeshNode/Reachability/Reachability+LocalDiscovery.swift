@@ -130,10 +130,14 @@ extension Reachability {
         return true
     }
 
-    func differentMeshWarning(_ hostname: String) -> String? {
+    func differentMeshProblem(_ hostname: String) -> Diagnostic? {
         stranger.map {
-            "\(hostname) has no peers, and \($0) is in a different mesh: to join that mesh, copy "
-                + "its token to this machine"
+            Diagnostic(
+                .differentMesh, .problem,
+                "\(hostname) has no peers, and \($0) is in a different mesh",
+                remedy: Remedy(
+                    .manual("copy the token from \($0) to this machine"),
+                    "if this machine belongs in that mesh"))
         }
     }
 

@@ -89,11 +89,7 @@ extension Records {
 
     /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
     func addressProblem(_ mesh: RecordInputs) -> Diagnostic? {
-        guard lacksFreeAddress else {
-            return rangeConflict(mesh).map {
-                Diagnostic(.addressRange, address.ipv4 == nil ? .problem : .note, $0)
-            }
-        }
+        guard lacksFreeAddress else { return rangeConflict(mesh) }
         let absent = mesh.members.filter { !$1.isPresent && $1.ipv4 != nil }.keys.min()
         let machine = Remedy.Machine(
             absent, name: absent.flatMap { hostnames(among: mesh.members)[$0] } ?? "NAME")
@@ -105,22 +101,34 @@ extension Records {
                 "if \(absent == nil ? "a machine" : machine.name) is retired"))
     }
 
-    private func rangeConflict(_ mesh: RecordInputs) -> String? {
+    private func rangeConflict(_ mesh: RecordInputs) -> Diagnostic? {
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }
-            return "no IPv4 address in the mesh: \(fixed) is outside the mesh's address range "
-                + "\(plans.current); remove the address option and restart the node"
+            let change = freeAddress(for: node, mesh, at: .zero).map {
+                Remedy(.run(.set(.address("\($0)")), on: .thisMachine))
+            }
+            return Diagnostic(
+                .addressRange, .problem,
+                "no IPv4 address in the mesh: \(fixed) is outside the mesh's address range "
+                    + "\(plans.current)",
+                remedy: (change ?? Remedy()).or(.manual("remove the address option"))
+                    .then(.restartNode()))
         }
         let conflict =
             "this machine's route \(network) overlaps the mesh's address range \(plans.current)"
-        let remedy =
-            "remove that route if unused (`\(removal(of: network))`), or renumber that network"
-        if address.ipv4 != nil {
-            return
-                "\(conflict); the addresses of members stay in the tunnel, and other hosts there are "
-                + "reachable only if their subnet is attached or listed in trusted-network"
+        guard address.ipv4 == nil else {
+            return Diagnostic(
+                .addressRange, .note,
+                "\(conflict); the addresses of members stay in the tunnel, and other hosts there "
+                    + "are reachable only if their subnet is attached or listed in trusted-network",
+                remedy: Remedy())
         }
-        return "no IPv4 address in the mesh: \(conflict); \(remedy)" + otherRemedy(mesh)
+        let remedy = Remedy(.shell(removal(of: network)), "if you can remove that route")
+            .then(.manual("remove it from any network configuration that would restore it"))
+            .or(.manual("renumber that network"))
+        return Diagnostic(
+            .addressRange, .problem, "no IPv4 address in the mesh: \(conflict)",
+            remedy: remedy.or(rangeChange(mesh)))
     }
 
     /// Returns the command that removes the route. Removing a local address also removes its route.
@@ -134,21 +142,22 @@ extension Records {
             ?? "ip route delete \(network.block)\(device)"
     }
 
-    private func otherRemedy(_ mesh: RecordInputs) -> String {
-        if mesh.cluster.founding.readyCAHash != nil {
-            return " (the mesh has a cluster, so its address range cannot change)"
-        }
+    /// How the mesh can get another range. That is impossible once it has a cluster.
+    private func rangeChange(_ mesh: RecordInputs) -> Remedy {
+        guard mesh.cluster.founding.readyCAHash == nil else { return Remedy() }
         // Non-cluster machines do not affect the range, since they may move to another network.
         guard mesh.cluster.runsDatastore else {
-            return ", or create a new mesh by running `edgevpn-swift token new` on this machine"
+            let nodes = token.policy.flatMap { token.soleFounder == nil ? $0.voterLimit : nil }
+            let command = token.creationCommand(nodes: nodes, keepsRange: false)
+            return Remedy(.manual("create a new mesh by running `\(command)` on this machine"))
         }
-        let earlier = mesh.members.filter {
-            $0.value.isPresent && $0.value.facts.release < .movesAddresses
-        }.keys.sorted()
-        if earlier.isEmpty { return ", unless the cluster's founder selects another range" }
         let hostnames = hostnames(among: mesh.members)
-        let names = earlier.prefix(4).map { hostnames[$0] ?? $0.short }.joined(separator: ", ")
-        return ", or upgrade \(names), so that the mesh can switch to another range"
+        let earlier = mesh.members.filter { $1.isPresent && $1.facts.release < .movesAddresses }
+            .keys.sorted().map { Remedy.Machine($0, name: hostnames[$0] ?? $0.short) }
+        return earlier.isEmpty
+            ? Remedy(
+                .manual("start the other machines, so that the founder can select another range"))
+            : Remedy(.upgrade(earlier), "if the mesh should switch to another range")
     }
 }
 

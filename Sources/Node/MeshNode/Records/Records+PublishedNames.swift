@@ -132,15 +132,24 @@ extension Records {
         zoneContent.published.content(of: author, in: ledger, zone: names.zone)
     }
 
-    /// A warning that lists whose records are not served because the zone is full.
-    var zoneWarning: String? {
+    /// Reports whose records are not served because the zone is full.
+    func zoneProblem(among members: [NodeID: Member]) -> Diagnostic? {
         let authors = zoneContent.published.overBudgetAuthors
         guard let example = authors.contains(node) ? node : authors.min() else { return nil }
         let others = authors.count > 1 ? " and of \(authors.count - 1) more" : ""
-        return
-            "the DNS zone is full, so the records of member \(example.short)\(others) are not "
-            + "served: delete records on the node that added them (`edgevpn-swift dns rm`), or "
-            + "revoke unused members (`edgevpn-swift withdraw`)"
+        let name = hostnames(among: members)[example] ?? example.short
+        let remove = Remedy(
+            .manual(
+                "delete unused records with `edgevpn-swift dns rm` on the machines that added them")
+        )
+        return Diagnostic(
+            .dnsZoneFull, .problem,
+            "the DNS zone is full, so the records of member \(example.short)\(others) are not served",
+            remedy: example == node
+                ? remove
+                : remove.or(
+                    .shell("edgevpn-swift withdraw \(example)", on: .admin),
+                    "if you no longer use \(name)"))
     }
 
     /// The records of this machine and of all members that fit the budget, by name and then author.

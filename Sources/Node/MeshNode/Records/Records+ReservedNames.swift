@@ -38,27 +38,30 @@ extension Node {
         guard !owners.isEmpty else { return [] }
         let hostnames = hostnames
         var findings: [Diagnostic] = []
-        func report(_ name: String, of device: String, isOwn: Bool = false, fix: String) {
+        func report(_ name: String, of device: String, isOwn: Bool = false, rename: Remedy.Action) {
             guard let owner = owners[name.lowercased()] else { return }
             let isLost = names.owner(ofName: name) != nil
+            let other = Remedy(.manual("give \(owner) another name"))
             findings.append(
                 Diagnostic(
                     .nameConflict, isLost && isOwn ? .problem : .note,
                     "\(device) and \(owner) both use the name \(name), which resolves to "
                         + (isLost ? owner : device),
-                    fix: isLost ? fix : "give \(owner) another name"))
+                    remedy: isLost ? other.or(rename) : other))
         }
         for (machine, name) in hostnames.sorted(by: { $0.key < $1.key })
         where machine == id || members[machine]?.isInZone == true {
             report(
                 name, of: machine == id ? "this machine" : "machine \(machine.short)",
                 isOwn: machine == id,
-                fix: "change the machine's `hostname` option, or the name in the cluster")
+                rename: records.rename(
+                    Remedy.Machine(machine, name: name),
+                    to: "\(name.prefix(56))-\(machine.description.prefix(6))", cluster))
         }
         for name in records.guestNames(guests.book, besides: hostnames).values.sorted() {
             report(
                 name, of: "a guest",
-                fix: "add the guest again under another name, or change the name in the cluster")
+                rename: .manual("add the guest again under another name"))
         }
         return Array(findings.prefix(Self.nameConflictLimit))
     }

@@ -11,22 +11,18 @@ extension Node {
         let isJoining = trust.rules.isJoining && trust.exclusion == nil
         // A revoked machine announces itself with an outdated secret, which looks like another mesh.
         let isAlone = members.isEmpty && trust.rules.state.revoked.isEmpty
-        func problem(_ code: DoctorCode, _ text: String?) -> Diagnostic? {
-            text.map { Diagnostic(code, .problem, $0) }
-        }
         return [
             trust.exclusion,
             isJoining ? joins.problem(at: context.now.boot) : nil,
-            problem(.policyUnreadable, access.warning),
-            problem(.duplicateIdentity, identityCheck.warning(reachability.paths)),
+            ownerConflict,
+            access.problem,
+            identityCheck.problem(reachability.paths),
             records.addressProblem(mesh),
             records.addressChangeProblem(mesh, at: context.now.boot),
             records.duplicateHostnameProblem(mesh),
             unmanagedDatastoreProblem,
-            problem(.dnsZoneFull, records.zoneWarning),
-            problem(
-                .differentMesh, isAlone ? reachability.differentMeshWarning(settings.hostname) : nil
-            ),
+            records.zoneProblem(among: members),
+            isAlone ? reachability.differentMeshProblem(settings.hostname) : nil,
         ].compactMap(\.self)
     }
 
@@ -60,7 +56,7 @@ extension Node {
         }
         status.meshFindings =
             pendingFindings + sponsorFindings + historyFindings + capacityFindings + accessProblems
-            + relayLimitFindings
+            + relayLimitFindings + trustAlarms
         status.contact = MeshContact(self, status)
     }
 

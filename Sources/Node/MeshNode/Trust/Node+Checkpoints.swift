@@ -39,22 +39,24 @@ extension Node {
                     .membersOutdated, .note,
                     "these members run a release that cannot read the admin log's checkpoints, so they "
                         + "may be unable to sponsor a join or confirm a change: \(names)",
-                    fix: "upgrade them"))
+                    remedy: Remedy(.upgrade(blockers))))
         }
         guard let (key, savings) = largestSavings, savings >= AdminLimits.overdueSavings else {
             return findings
         }
-        let command =
-            "run `edgevpn-swift admin checkpoint` with "
-            + (key == log.owner ? "the owner key" : "admin key \(key.short)")
+        let command = Remedy.Action.shell("edgevpn-swift admin checkpoint", on: .admin)
+        let condition =
+            "if you have " + (key == log.owner ? "the owner key" : "admin key \(key.short)")
+        let remedy =
+            blockers.isEmpty
+            ? Remedy(command, condition)
+            : Remedy(.upgrade(blockers), condition).then(command)
+                .or(.manual("`forget` those that are gone")).then(command)
         return findings + [
             Diagnostic(
                 .adminLogHistory, .note,
                 "the admin log has about \(savings / 1_024) KiB of history, which every new machine "
-                    + "must download",
-                fix: blockers.isEmpty
-                    ? command : "upgrade \(names), or `forget` those that are gone; then \(command)"
-            )
+                    + "must download", remedy: remedy)
         ]
     }
 

@@ -87,7 +87,10 @@ extension Trust {
         switch rules.ownStatus {
         case .revoked:
             return Diagnostic(
-                .nodeRevoked, .problem, "this machine's certificate was revoked with the admin key")
+                .nodeRevoked, .problem, "this machine's certificate was revoked with the admin key",
+                remedy: Remedy(
+                    .manual("start this node with an empty state directory and a new invitation"),
+                    "if this machine should be a member again"))
         case .pending:
             let credential = rules.credential(of: rules.own.delegation)
             // An open invitation still lets this node join.

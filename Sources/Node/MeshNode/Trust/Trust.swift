@@ -86,7 +86,7 @@ package struct Trust: Sendable {
             case .changed:
                 hasChanges = true
             case .alarm(let alarm):
-                context.log(.error, "alarm: \(alarm.text)")
+                context.log(.error, "alarm: \(alarm.diagnostic.message)")
             case .send(let body, let peer):
                 context.emit(.frame(ControlFrame(kind: .adminLog, body: body), to: peer))
             case .synchronized:
@@ -156,7 +156,7 @@ package struct Trust: Sendable {
         rules.withdrawals = listed
         for node in former.subtracting(rules.revokedNodes).sorted().prefix(AdminLimits.alarms) {
             voidedWithdrawals.insert(node)
-            context.log(.error, "alarm: \(AdminAlarm.revocationVoided(node).text)")
+            context.log(.error, "alarm: \(AdminAlarm.revocationVoided(node).diagnostic.message)")
         }
     }
 

@@ -49,29 +49,3 @@ package struct TrustReport: Hashable, Sendable {
     package let ownStatus: MembershipStatus
     package let alarms: [AdminAlarm]
 }
-
-extension AdminAlarm {
-    /// The problem and its fix.
-    package var text: String {
-        switch self {
-        case .rivalTransfer(let previous, let rival):
-            "the previous owner key \(previous.short) also signed a transfer to \(rival.short), so "
-                + "it may be stolen: set `owner` to the correct public key on every node"
-        case .revocationVoided(let node):
-            "a dismissal or transfer voided the revocation of node \(node.short): revoke the node "
-                + "again, or admit it"
-        case .closingVoided(.token):
-            "a dismissal or transfer reopened the token: run `edgevpn-swift token close`"
-        case .closingVoided(.invitation(let issuer)):
-            "a dismissal or transfer reopened invitation \(issuer.short): close it again"
-        case .quotaExceeded(let admin):
-            "admin key \(admin.short) has exceeded its quota, so nodes may disagree on its "
-                + "entries: dismiss that key"
-        case .logFull:
-            "the admin log is full: transfer ownership and keep fewer entries"
-        case .awaitingOwner(let owner):
-            "the transfer to the configured owner key \(owner.short) has not arrived, so this node "
-                + "accepts no new revocation: import the transfer, or correct `owner`"
-        }
-    }
-}

@@ -10,10 +10,14 @@ extension AdminSession {
     ///
     /// A node accepts such a transfer only with the `owner` option, which it reads at startup. So
     /// the first call saves a key, and the call after the restart signs.
-    package static func newOwner(_ client: APIClient, prompt: Prompt) async throws
+    ///
+    /// - Parameter keys: may derive the present owner key from an edgevpn token. With its
+    ///   signature, a machine that later joins with that token follows the transfer by itself.
+    package static func newOwner(_ client: APIClient, keys: OwnerKeys, prompt: Prompt) async throws
         -> AdminOutcome
     {
         let trust = try await client.trust()
+        let previous = try? keys.derived(for: trust.meshBytes).first { "\($0.id)" == trust.owner }
         let store = AdminKeyStore.current
         if let present = try? store.find(meshID: trust.meshBytes, accepted: [trust.owner]) {
             throw CommandFailure.refused(
@@ -31,7 +35,7 @@ extension AdminSession {
             key = AdminKey(newIn: trust.meshBytes)
             var preview = prompt
             preview.isDryRun = true
-            let planned = try await transfer(to: key, "", client, trust, preview)
+            let planned = try await transfer(from: previous, to: key, "", client, trust, preview)
             guard !prompt.isDryRun else { return planned }
             try prompt.approve(
                 planned.plan?.lines ?? [], risks: planned.risks,
@@ -44,9 +48,15 @@ extension AdminSession {
         var outcome: AdminOutcome
         if trust.awaitedOwner == "\(key.id)" || prompt.isDryRun {
             outcome = try await transfer(
-                to: key, "the mesh's owner is the key in \(path); back it up", client, trust, prompt
+                from: previous, to: key, "the mesh's owner is the key in \(path); back it up",
+                client, trust, prompt
             )
             if !outcome.unconfirmed.isEmpty { outcome.notes = ["on those members, \(step)"] }
+            if previous == nil {
+                outcome.notes.append(
+                    "add machines with `edgevpn-swift invite` or `pair` from now on; one that joins "
+                        + "with the token needs `owner: \(key.id)` too")
+            }
         } else {
             outcome = AdminOutcome("saved the new owner key in \(path)")
             outcome.notes = [
@@ -59,7 +69,8 @@ extension AdminSession {
     }
 
     private static func transfer(
-        to key: AdminKey, _ summary: String, _ client: APIClient, _ trust: TrustModel,
+        from previous: AdminKey?, to key: AdminKey, _ summary: String, _ client: APIClient,
+        _ trust: TrustModel,
         _ prompt: Prompt
     ) async throws -> AdminOutcome {
         let session = try await AdminSession(
@@ -67,7 +78,8 @@ extension AdminSession {
             prompt: prompt)
         let command = try session.sign {
             try $0.takeOwnership(
-                from: nil, keeping: try session.ownerObjects(), appointing: [], secret: $1)
+                from: previous?.signingKey, keeping: try session.ownerObjects(), appointing: [],
+                secret: $1)
         }
         return try await session.perform(AdminRequest(summary, command))
     }

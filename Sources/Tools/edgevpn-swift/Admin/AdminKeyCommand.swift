@@ -1,5 +1,6 @@
 import Administration
 import ArgumentParser
+import Daemon
 import ProcessSupport
 
 struct AdminKeyCommand: AsyncParsableCommand {
@@ -92,8 +93,9 @@ struct AdminKeyCommand: AsyncParsableCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
+            let keys = OwnerKeys(file: nil) { try candidateTokens(inFile: nil, network: nil) }
             let outcome = try await AdminSession.newOwner(
-                node.client(), prompt: consent.prompt)
+                node.client(), keys: keys, prompt: consent.prompt)
             try output.show(outcome) { outcome.text }
         }
     }

@@ -1,0 +1,126 @@
+import AdminLog
+import MeshBase
+
+package enum TrustCode: String, FindingCode {
+    case ownerConflict = "owner-conflict"
+
+    package var section: String { DoctorCode.awaitingOwner.section }
+}
+
+/// The conditions of the admin log that need an operator.
+extension Node {
+    package var trustAlarms: [Diagnostic] { trust.alarms.map(\.diagnostic) }
+
+    /// Reports the neighbors that follow another owner, which differ in policy and membership.
+    var ownerConflict: Diagnostic? {
+        let log = trust.log
+        let conflicts = log.ownerConflicts(at: context.now.boot).filter { peer, conflict in
+            guard let member = members[peer], member.state == .alive else { return false }
+            // These also keep two logs apart, and have findings of their own.
+            let required: ProtocolRelease =
+                log.state.hasCheckpoint ? .readsCheckpoints : .hasAdminLog
+            return conflict != .ignoresOwner
+                || member.facts.release >= required && !log.alarms.contains(where: \.isAboutSpace)
+        }
+        // The most common conflict comes first, so that one member cannot hide that of the others.
+        let groups = Dictionary(grouping: conflicts.keys.sorted()) { conflicts[$0] }
+        guard
+            let (conflict, peers) = groups.max(by: {
+                $0.value.count < $1.value.count
+                    || $0.value.count == $1.value.count
+                        && $1.value.lexicographicallyPrecedes($0.value)
+            })
+        else { return nil }
+        let names = hostnames
+        let machines = peers.map { Remedy.Machine($0, name: names[$0] ?? $0.short) }
+        let (list, owner) = (machines.names(joinedBy: "and"), log.state.owner)
+        // A node never returns to the root key, so that cannot be set on the others.
+        let convert =
+            log.pinnedOwners.count == 1
+            ? Remedy() : Remedy(following: owner, on: .machine(machines[0]))
+        let effect = "so the revocations and the access policy of one owner do not apply everywhere"
+        guard case .follows(let other)? = conflict else {
+            return Diagnostic(
+                code: TrustCode.ownerConflict, .problem,
+                "\(list) \(peers.count == 1 ? "does" : "do") not follow the owner key "
+                    + "\(owner.short), \(effect)", remedy: convert)
+        }
+        let follow = Remedy(
+            following: other, on: .thisMachine,
+            "if `edgevpn-swift audit` shows that owner on a machine that you trust")
+        let revoke = Remedy(
+            .shell("edgevpn-swift revoke \(peers[0])", on: .admin),
+            "if you do not know that key, because any member can create one")
+        return Diagnostic(
+            code: TrustCode.ownerConflict, .problem,
+            "this machine follows the owner key \(owner.short), and \(list) "
+                + "\(peers.count == 1 ? "follows" : "follow") \(other.short), \(effect)",
+            remedy: (log.needsOwnerSetting ? convert.or(follow) : follow.or(convert)).or(revoke))
+    }
+}
+
+extension Remedy {
+    /// `set` cannot store this option, so that access to the API does not confer ownership.
+    fileprivate init(following owner: NodeID, on target: Target, _ condition: String? = nil) {
+        let directory = "/etc/edgevpn/config.d"
+        let command = "mkdir -p \(directory) && echo 'owner: \(owner)' > \(directory)/owner.yaml"
+        self = Remedy(.shell(command, on: target), condition).then(.restartNode(on: target))
+    }
+}
+
+extension AdminAlarm {
+    package var diagnostic: Diagnostic {
+        func admin(_ command: String) -> Remedy.Action {
+            .shell("edgevpn-swift \(command)", on: .admin)
+        }
+        switch self {
+        case .rivalTransfer(let previous, let rival):
+            return Diagnostic(
+                .rivalTransfer, .problem,
+                "the previous owner key \(previous.short) also transferred the mesh to key "
+                    + "\(rival.short), so it may have been stolen",
+                remedy: Remedy(
+                    .restartNode(), "if `edgevpn-swift audit` shows your owner key on every machine"
+                ).or(Remedy(following: rival, on: .thisMachine, "if \(rival.short) is your key"))
+                    .or(.manual("run `edgevpn-swift doctor` on the machines that show another key"))
+            )
+        case .revocationVoided(let node):
+            return Diagnostic(
+                .revocationVoided, .problem,
+                "node \(node.short) is no longer revoked, because the key that revoked it was "
+                    + "dismissed or replaced",
+                remedy: Remedy(admin("revoke \(node)"))
+                    .or(admin("admit \(node)"), "if you want to keep the node"))
+        case .closingVoided(let credential):
+            let (subject, command) =
+                switch credential {
+                case .token: ("the token", "token close")
+                case .invitation(let issuer): ("an invitation", "invite close \(issuer)")
+                }
+            return Diagnostic(
+                .closingVoided, .problem,
+                "\(subject) is open again, because the key that closed it was dismissed or replaced",
+                remedy: Remedy(admin(command)))
+        case .quotaExceeded(let key):
+            return Diagnostic(
+                .adminQuotaExceeded, .problem,
+                "admin key \(key.short) has exceeded its quota, so nodes may hold different entries",
+                remedy: Remedy(admin("admin dismiss \(key)")))
+        case .logFull:
+            return Diagnostic(
+                .adminLogFull, .problem, "the admin log is full and rejects new entries",
+                remedy: Remedy(admin("admin checkpoint")).or(
+                    .manual(
+                        "run `edgevpn-swift admin move FILE --keep ENTRIES` with only the entries "
+                            + "that you need")))
+        case .awaitingOwner(let owner):
+            return Diagnostic(
+                .awaitingOwner, .problem,
+                "this node accepts no revocations until it receives the transfer to its "
+                    + "configured owner, \(owner.short)",
+                remedy: Remedy(admin("admin new"), "if you have just created that key").or(
+                    .manual("set `owner` to the key that `edgevpn-swift audit` shows on a member")
+                ).then(.restartNode()))
+        }
+    }
+}
