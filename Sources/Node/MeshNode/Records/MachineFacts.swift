@@ -72,7 +72,14 @@ package struct MachineFacts: Hashable, Sendable {
         }
     }
 
+    /// The longest lists of routes and resolvers fill the entry. It then has no hostname claim.
     package var encoded: [UInt8] {
+        let all = encode(values)
+        guard all.count > Self.encodedLimit else { return all }
+        return encode(values.filter { $0.key != Tag.hostnameClaim.rawValue })
+    }
+
+    private func encode(_ values: [UInt8: [UInt8]]) -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
         for (tag, value) in values.sorted(by: { $0.key < $1.key }) {
             writer.write(tag)
