@@ -143,7 +143,7 @@ import Testing
         let status = try host.converge(to: intent) {
             if case .addRoute = $0 { .duplicate } else { nil }
         }.status
-        #expect(status.failures.map(\.subject) == [.routes])
+        #expect(status.failures.map(\.section) == ["routes"])
     }
 
     @Test("A rejected change is reported with its cause")

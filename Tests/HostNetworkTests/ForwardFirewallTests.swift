@@ -1,4 +1,5 @@
 import HostNetwork
+import MeshBase
 import MeshNode
 import Testing
 
@@ -6,7 +7,7 @@ import Testing
 @Suite("Other firewalls are opened, or named as the cause") struct ForwardFirewallTests {
     private func outcome(
         _ filter: String, raw: String = "", nftables: String = "", route: String = "192.168.7.0/24"
-    ) throws -> (commands: [String], findings: [HostFinding]) {
+    ) throws -> (commands: [String], findings: [Diagnostic]) {
         var host = try HostState.home()
         host.firewall?.read(iptables: filter, program: "iptables")
         host.firewall?.read(iptables: raw, program: "iptables", table: "raw")
@@ -139,6 +140,6 @@ import Testing
                 ])
         #expect(try outcome("-P FORWARD DROP", isOwn: false).changes.commandLines == [])
         let finding = try outcome("-P FORWARD ACCEPT\n-A FORWARD -j REJECT").status.findings.first
-        #expect(finding?.subject == .pods && finding?.isProblem == true)
+        #expect(finding?.section == "pods" && finding?.isProblem == true)
     }
 }

@@ -43,7 +43,8 @@ import Testing
             let stopped = HostIntent(interface: intent.interface)
             if port == nil { intent.opensInput = .anyDrop }
             remedies = firewall.remedies(
-                for: port.map(Flow.input(toUDPPort:)) ?? .input(from: "edgevpn0", policy: .never))
+                for: port.map(Flow.input(toUDPPort:)) ?? .input(from: "edgevpn0", policy: .never)
+            ).map { $0.lastingLine ?? $0.line }
             let changes = DesiredState(intent, on: host).changes(from: host)
             openings = changes.filter { if case .open = $0 { true } else { false } }.commandLines
             for case .claim(let name) in changes { host.journal.claims.insert(name) }
@@ -117,7 +118,10 @@ import Testing
             (
                 "firewalld",
                 ["-P INPUT ACCEPT", "-N INPUT_ZONES", "-A INPUT -j INPUT_ZONES", reject],
-                ["firewall-cmd --zone=trusted --change-interface=edgevpn0"]
+                [
+                    "firewall-cmd --permanent --zone=trusted --change-interface=edgevpn0 && "
+                        + "firewall-cmd --zone=trusted --change-interface=edgevpn0"
+                ]
             ),
         ]
         for (label, lines, remedies) in cases {

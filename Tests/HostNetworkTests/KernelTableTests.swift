@@ -44,6 +44,14 @@ import Testing
         for (line, expected) in zip(ours, reference) { #expect(line == expected) }
     }
 
+    @Test("A probe finds the features that this kernel has, and leaves no table")
+    func probes() async throws {
+        let (missing, tables) = try await inNewNamespace {
+            (KernelFeature.allCases.filter { $0.isMissing() }, NFTable.allNames())
+        }
+        #expect(missing == [] && tables == [])
+    }
+
     @Test(
         "Any edit by another program changes a table's outline",
         arguments: [

@@ -61,7 +61,7 @@ import Testing
         let commands = rules.map { "nft insert rule inet filter input \($0)" }
         let comment = #" comment "edgevpn-swift mdns:evpn""#
         var closed = try host(["input": ["drop"]])
-        #expect(MulticastBlock(on: closed, mesh: "evpn")?.commands == commands)
+        #expect(MulticastBlock(on: closed, mesh: "evpn")?.commands.map(\.line) == commands)
         #expect(
             try closed.converge(to: opening()).changes.commandLines == commands.map { $0 + comment }
         )
@@ -92,9 +92,11 @@ import Testing
                 == MulticastBlock(
                     interfaces: ["eth0"], isTotal: true,
                     commands: [
-                        "firewall-cmd --zone=work --add-service=mdns",
-                        "firewall-cmd --permanent --zone=work --add-service=mdns",
-                    ], areCommandsPermanent: true))
+                        FirewallCommand(
+                            "firewall-cmd --zone=work --add-service=mdns",
+                            lasting: "firewall-cmd --permanent --zone=work --add-service=mdns && "
+                                + "firewall-cmd --zone=work --add-service=mdns")
+                    ]))
         for (intent, action) in [(opening(), "add"), (.stopped, "remove")] {
             #expect(
                 try host.converge(to: intent).changes.commandLines == [
@@ -119,7 +121,7 @@ import Testing
                 -A ufw-not-local -j DROP
                 """, program: "iptables")
         #expect(
-            MulticastBlock(on: host, mesh: "evpn")?.commands
+            MulticastBlock(on: host, mesh: "evpn")?.commands.map(\.lastingLine)
                 == (hasDefaultRule ? nil : ["ufw allow to 224.0.0.251/32 port 5353 proto udp"]))
     }
 }

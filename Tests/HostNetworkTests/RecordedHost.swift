@@ -1,5 +1,6 @@
 import HostNetwork
 import LinuxIO
+import MeshBase
 import NetAddress
 import Testing
 
@@ -99,7 +100,7 @@ extension HostState {
                 from: self, skipping: Set(failures.keys).union(done.commands))
             if changes.isEmpty { return (done, desired.status(of: self, failures: failures)) }
             for change in changes {
-                failures[change] = failure(change)
+                failures[change] = failure(change) ?? rejection(of: change)
                 guard failures[change] == nil else { continue }
                 apply(change)
                 done.append(change)
@@ -115,6 +116,16 @@ extension HostState {
             \.chains
         )
         .filter { $0.name == chain }.flatMap(\.rules).map(\.text)
+    }
+
+    private func rejection(of change: HostChange) -> ChangeFailure? {
+        let needed: [KernelFeature] =
+            switch change {
+            case .loadTables(let tables): tables.flatMap(\.features)
+            case .addRule(let rule): [.policyRouting(rule.isIPv4 ? .ipv4 : .ipv6)]
+            default: []
+            }
+        return missingFeatures.isDisjoint(with: needed) ? nil : .other("Operation not supported")
     }
 
     private mutating func apply(_ change: HostChange) {
@@ -169,6 +180,11 @@ extension [HostChange] {
             }
         }
     }
+}
+
+extension Diagnostic {
+    var isProblem: Bool { level >= .problem }
+    var fix: String { remedy.text }
 }
 
 extension HostIntent {

@@ -165,10 +165,22 @@ import Testing
         #expect(ResolverPlan(goal, host).outcome == .success(.file))
         host.environment?.isBooting = true
         #expect(ResolverPlan(goal, host).outcome == .failure(.booting))
+        host.environment?.inPlaceWriters = ["dhclient"]
+        #expect(ResolverPlan(goal, host).outcome == .success(.file))
         host.environment?.isBooting = false
         host.environment?.writers = ["dhclient"]
         host.mounted = Self.mounted
         #expect(ResolverPlan(goal, host).steps == [.unmount(replacement: nil)])
+    }
+
+    @Test("The mounted file follows the search domains and options of NetworkManager")
+    func announcedSettings() {
+        var host = Self.host(mounted: Self.mounted)
+        host.announced = ResolvConf(
+            "search cafe.example\nnameserver 192.0.2.99\n", realPath: ResolvConf.networkManagerPath)
+        let text = Self.mounted.replacing("corp", with: "cafe").replacing(
+            "options edns0\n", with: "")
+        #expect(ResolverPlan(goal, host).steps == [.rewriteMounted(text)])
     }
 
     @Test("A truncated D-Bus reply reads as empty values")

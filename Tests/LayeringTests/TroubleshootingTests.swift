@@ -18,8 +18,8 @@ struct TroubleshootingTests {
         let table: String = try capture(#"var section: String \{([^}]+)\}"#, inFile: doctorCodes)
         var sections: Set<String> = Set(try captures(#""([^"]+)""#, in: table))
         let subjects: String = try capture(
-            #"enum Subject: String[^{]*\{([^}]+)\}"#,
-            inFile: "Platform/HostNetwork/HostStatus.swift")
+            #"enum HostSection: String[^{]*\{([^}]+)\}"#,
+            inFile: "Platform/HostNetwork/HostCode.swift")
         sections.formUnion(try captures(#"(?:case|,) (\w+)"#, in: subjects))
         try expectTable(under: "Doctor sections", toList: sections)
     }

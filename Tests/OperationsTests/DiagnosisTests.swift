@@ -67,7 +67,7 @@ struct DiagnosisTests {
         details.contact = MeshContact()
         var alone = try diagnosis(details: details)
         alone.probes.multicastBlock = MulticastBlock(
-            interfaces: ["eth0"], isTotal: true, commands: ["nft"], areCommandsPermanent: false)
+            interfaces: ["eth0"], isTotal: true, commands: [FirewallCommand("nft", lasting: nil)])
         func level(_ edit: (inout Diagnosis) -> Void) -> DoctorFinding.Level? {
             var diagnosis = alone
             edit(&diagnosis)
@@ -190,7 +190,7 @@ struct DiagnosisTests {
             """
         let node = #", "exit": ["IPv4"]"#
         #expect(try finding(.exitAdvertised, in: diagnosis(node: node)).level == .good)
-        let findings = try diagnosis(node: node, host).report.findings
+        let findings = try diagnosis(node: node, host, details: nil).report.findings
         #expect(findings.filter { $0.section == "exit" }.map(\.code) == ["exit-no-default-route"])
         #expect(!findings.drop { $0.level == .problem }.contains { $0.level == .problem })
     }

@@ -21,7 +21,7 @@ extension RunningNode {
     func statusModel(_ status: NodeStatus) async -> StatusModel {
         let cluster = await clusterModel(status)
         var model = StatusModel(status, version: version, cluster: cluster)
-        let host = (runtime.host?.status.findings ?? []).map(HostFindingModel.init)
+        let host = (runtime.host?.status.findings ?? []).compactMap(HostFindingModel.init)
         if !host.isEmpty { model.host = host }
         let options = await settings?.findings.filter { $0.level >= .problem } ?? []
         let warnings =

@@ -29,7 +29,7 @@ package protocol NodePrivileges: Sendable {
     /// - Parameter intent: `nil` for a node without an interface.
     func makeHost(_ intent: HostIntent?, logger: Logger) throws(SystemCallError) -> any HostControl
     /// The commands that would let the interface's traffic in; `nil` if the rules cannot be read.
-    func firewallRemedies(interface: String) -> [String]?
+    func firewallRemedies(interface: String) -> [FirewallCommand]?
     /// `nil` if the firewall accepts multicast DNS, or the rules cannot be read.
     func multicastBlock(interface: String?) -> MulticastBlock?
     func resolverReport() -> ResolverReport?
@@ -80,7 +80,7 @@ package struct OwnPrivileges: NodePrivileges {
         }
     }
 
-    package func firewallRemedies(interface: String) -> [String]? {
+    package func firewallRemedies(interface: String) -> [FirewallCommand]? {
         HostFirewall.read()?.remedies(for: .input(from: interface, policy: .never))
     }
 

@@ -37,7 +37,7 @@ extension NodeRuntime {
         step(.internet(status.internet))
         step(.forwardable(status.forwardable))
         publish()
-        let isWorking = !status.findings.contains(where: \.isProblem)
+        let isWorking = !status.hasProblems
         let offers =
             node.configuration.offeredNetworks.map(\.description)
             + (node.configuration.offersExit ? ["the Internet"] : [])

@@ -76,11 +76,9 @@ extension NodeRuntime {
         (trial.exitNode, trial.exitFallback) = (new.exitNode, new.exitFallback)
         trial.offersExit = false
         try await switchOptions(to: trial)
-        guard let failure = host?.status.failures.first(where: { $0.subject == .exit }) else {
-            return
-        }
+        guard let failure = host?.status.exitFailure else { return }
         try? await switchOptions(to: former)
-        throw .noExit(failure.text, fix: failure.fix)
+        throw .noExit(failure.text, fix: failure.remedy.text)
     }
 
     /// Throws only before it has changed anything.

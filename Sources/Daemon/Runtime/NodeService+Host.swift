@@ -41,8 +41,8 @@ extension NodeService {
         let status = try wrapSystem { () throws(SystemCallError) in
             try host.start(cleansUpAfterCrash: config.cleansUpAfterCrash)
         }
-        if usesExit, let failure = status.failures.first(where: { $0.subject == .exit }) {
-            throw .noExit(failure.text, fix: failure.fix)
+        if usesExit, let failure = status.exitFailure {
+            throw .noExit(failure.text, fix: failure.remedy.text)
         }
         try wrapSystem { () throws(SystemCallError) in
             try host.watch { [runtime] in Task { await runtime.hostChanged() } }

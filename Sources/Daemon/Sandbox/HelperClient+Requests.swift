@@ -25,7 +25,7 @@ extension HelperClient: NodeSandbox, KernelBroker {
     func hardwareFingerprint() -> Bytes32 { query(.hardwareFingerprint) ?? .zero }
     func podNetworks(stateDirectory: String) -> [IPPrefix] { query(.podNetworks) ?? [] }
     func clusterAddress(stateDirectory: String) -> IPAddress? { query(.clusterAddress) }
-    func firewallRemedies(interface: String) -> [String]? { query(.firewallRemedies) }
+    func firewallRemedies(interface: String) -> [FirewallCommand]? { query(.firewallRemedies) }
     func multicastBlock(interface: String?) -> MulticastBlock? { query(.multicastBlock) }
     func resolverReport() -> ResolverReport? { query(.resolverReport) }
     func removeAPISocket(at path: String) { _ = try? call(.removeAPISocket) }

@@ -15,6 +15,8 @@ package struct HostState: Sendable {
     /// The interface through which the kernel would send a packet to the Internet.
     package var internetInterfaces: [IPFamily: UInt32] = [:]
     package var journal: Journal = Journal()
+    /// The features that a probe found missing. A feature is probed when a plan first uses it.
+    package var missingFeatures: Set<KernelFeature> = []
 
     package init() {}
 
@@ -70,6 +72,10 @@ package struct Sysctl: Hashable, Sendable {
 
     static func forwarding(_ family: IPFamily, _ interface: String) -> String {
         "net/\(family.rawValue)/conf/\(interface)/forwarding"
+    }
+
+    static func reversePathFilter(_ interface: String) -> String {
+        "net/ipv4/conf/\(interface)/rp_filter"
     }
 
     static func acceptRA(_ interface: String) -> String { "net/ipv6/conf/\(interface)/accept_ra" }

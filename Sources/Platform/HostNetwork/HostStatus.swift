@@ -1,11 +1,14 @@
+import MeshBase
 import MeshNode
 import NetAddress
 
 /// What the reconciler observed at the end of a pass.
 package struct HostStatus: Codable, Hashable, Sendable {
-    package var findings: [HostFinding] = []
-    /// The problems among the findings that are about a change that failed.
-    package var failures: [HostFinding] = []
+    @CodedDiagnostics package var findings: [Diagnostic] = []
+    /// The problems among the findings that are about a change that failed or is impossible.
+    @CodedDiagnostics package var failures: [Diagnostic] = []
+    /// Whether the system resolver uses the node, and if not, why. Empty if the integration is off.
+    @CodedDiagnostics package var resolver: [Diagnostic] = []
     /// The families in which the machine has a route to the Internet without the mesh.
     package var internet: InternetFamilies = []
     /// The families in which everything that forwarding needs is in place.
@@ -17,24 +20,9 @@ package struct HostStatus: Codable, Hashable, Sendable {
     package var isInterfaceDeleted: Bool = false
 
     package init() {}
-}
 
-/// Something about the host's network configuration that the operator should know.
-package struct HostFinding: Codable, Hashable, Sendable {
-    /// The section of `doctor` that reports the finding.
-    package enum Subject: String, Codable, Hashable, Sendable {
-        case interface, routes, exit, firewall, pods
-    }
+    package var hasProblems: Bool { findings.contains { $0.level >= .problem } }
 
-    package enum Kind: Codable, Hashable, Sendable {
-        case changeFailed, unreadable, ipv6Disabled, firewallDrops, noSubnetRoute
-        case noDefaultRoute, noExitDNS, uplinkNotForwarded, policyRule, staticRoute
-    }
-
-    package var kind: Kind
-    package var subject: Subject
-    /// `false` if the configuration works, or may be intended.
-    package var isProblem: Bool = true
-    package var text: String
-    package var fix: String
+    /// Why the machine cannot use an exit node.
+    package var exitFailure: Diagnostic? { failures.first { $0.concerns(.exit) } }
 }

@@ -1,5 +1,6 @@
 import CNetlink
 import Glibc
+import NetAddress
 
 /// A policy routing rule that selects a table by firewall mark (ip-rule(8)). Other selectors are not
 /// read.
@@ -60,6 +61,15 @@ extension Netlink {
             throw NetlinkError("list policy rules", nl_syserr2nlerr(code))
         }
         return rules
+    }
+
+    /// A kernel without rules has only the main table, and puts the routes of any table there.
+    static func supportsRules(_ family: IPFamily) -> Bool {
+        var header = [UInt8](repeating: 0, count: ruleHeaderSize)
+        header[0] = UInt8(family == .ipv4 ? AF_INET : AF_INET6)
+        let code = NetlinkRequest(type: UInt16(RTM_GETRULE), flags: NLM_F_DUMP, payload: header)
+            .send(to: NETLINK_ROUTE) { _ in }
+        return code != EOPNOTSUPP && code != EAFNOSUPPORT
     }
 
     package func add(_ rule: KernelRule) throws(NetlinkError) {

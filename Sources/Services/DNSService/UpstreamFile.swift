@@ -25,7 +25,7 @@ package struct UpstreamFile {
     /// NetworkManager's list follows network changes, whereas the integration's backup dates from
     /// the node's start.
     package static let defaultPaths = [
-        ResolvConf.path, "/run/NetworkManager/no-stub-resolv.conf",
+        ResolvConf.path, ResolvConf.networkManagerPath,
         ResolvConfMount.originalFile, ResolvConf.uplinkPath,
     ]
 

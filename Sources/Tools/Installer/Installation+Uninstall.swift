@@ -56,7 +56,7 @@ extension Installation {
         }
         for name in result.cleaned { print("removed the routes and firewall rules of \(name)") }
         for name in result.running { print("left: \(name), which a running process uses") }
-        for failure in result.failures { printError("warning: \(failure.text); \(failure.fix)") }
+        for failure in result.failures { printError("warning: \(failure.message)") }
         return !result.cleaned.isEmpty
     }
 

@@ -24,7 +24,7 @@ extension TunnelRuntime {
             }
             // As in wg-quick(8), the tunnel works without its firewall rules.
             for failure in status.failures {
-                guard failure.subject == .firewall else { throw .host(failure) }
+                guard failure.concerns(.firewall) else { throw .host(failure) }
                 report(.hostWarning(failure))
             }
             if hasDNS { try registerDNS(configuration, interface: interface, report) }

@@ -79,7 +79,7 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
     /// `wg show` cannot query this tunnel.
     case controlSocketUnavailable(SystemCallError)
     /// The tunnel runs, but a change to the host failed.
-    case hostWarning(HostFinding)
+    case hostWarning(Diagnostic)
     case stopped
 
     package var isProblem: Bool {
@@ -106,7 +106,7 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
             "cannot set the DNS servers \(servers.map { "\($0)" }.joined(separator: ", ")): "
                 + "neither resolvconf nor systemd-resolved is available"
         case .controlSocketUnavailable(let error): "`wg show` will not list this tunnel: \(error)"
-        case .hostWarning(let finding): "\(finding.text); \(finding.fix)"
+        case .hostWarning(let finding): finding.message
         case .stopped: "stopped"
         }
     }
@@ -128,7 +128,7 @@ package enum TunnelError: Error, Hashable, Sendable, CustomStringConvertible {
     case noPrivateKey
     case system(SystemCallError)
     case netlink(NetlinkError)
-    case host(HostFinding)
+    case host(Diagnostic)
     /// The host's resolver rejected the tunnel's DNS servers, with its message.
     case resolver(String)
 
@@ -157,7 +157,7 @@ package enum TunnelError: Error, Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .notRoot: "run as root"
         case .missingCapability: "in a container, pass --cap-add NET_ADMIN --device /dev/net/tun"
-        case .host(let finding): finding.fix
+        case .host(let finding): finding.remedy.text
         case .resolver: "fix the resolver, or remove DNS from the file"
         case .noTunDevice: "load the tun module (modprobe tun)"
         case .badInterfaceName: "use 1 to 15 letters, digits, - and _"

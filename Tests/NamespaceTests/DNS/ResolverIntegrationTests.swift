@@ -238,7 +238,8 @@ extension MeshTests {
                     try await world.lookUp("a.example.com") == ResolverLab.elsewhere
                 }
                 for words in [
-                    "connection modify net0 ipv4.dns 127.0.0.54", "device reapply net0",
+                    "connection modify net0 ipv4.dns 127.0.0.54 ipv4.dns-search cafe.example",
+                    "device reapply net0",
                 ] {
                     let done = try await world.run(
                         ["nmcli"] + words.split(separator: " ").map(String.init))
@@ -246,6 +247,9 @@ extension MeshTests {
                 }
                 try await eventually("the next network's server is asked") {
                     try await world.lookUp("b.example.com") == "2001:db8::54"
+                }
+                try await eventually("the next network's search domain is used") {
+                    try await world.resolvConf.contains("search lab.internal cafe.example")
                 }
                 let own = try await world.machine.status().node
                 let found = try await world.lookUp("alpha")

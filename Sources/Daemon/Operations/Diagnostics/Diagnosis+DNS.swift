@@ -16,17 +16,21 @@ extension Diagnosis {
         if status.proxy?.address != nil {
             return [
                 resolver,
-                Diagnostic(.dnsThroughProxy, .good, "the proxy resolves mesh hostnames"),
+                Diagnostic(
+                    .dnsThroughProxy, .good, "the proxy resolves mesh hostnames", remedy: Remedy()),
             ]
         }
         guard let servedName, let dnsUpstreams else {
             // Without an interface, the mesh addresses cannot be bound.
-            let value = details?.hasInterface == false ? "ADDRESS:PORT" : "on"
+            let action: Remedy.Action =
+                details?.hasInterface == false
+                ? .manual("set the dns option to a local address and port")
+                : .shell("edgevpn-swift set --dns on")
             return [
                 resolver,
                 Diagnostic(
-                    .dnsOff, .note, "this node's DNS server is off",
-                    fix: "run `edgevpn-swift set --dns \(value)`"),
+                    .dnsOff, .detail, "this node's DNS server is off",
+                    remedy: Remedy(action, "if this machine needs mesh names")),
             ]
         }
         return [resolver, upstreams(dnsUpstreams), systemResolver(servedName)]
@@ -36,33 +40,41 @@ extension Diagnosis {
         guard !servers.isEmpty else {
             return Diagnostic(
                 .upstreamsMissing, .problem, "no upstream DNS server is configured",
-                fix: "run `edgevpn-swift set --dns-upstream ADDRESS`, or add a "
-                    + "nameserver line to /etc/resolv.conf")
+                remedy: Remedy(.manual("add a nameserver line to /etc/resolv.conf"))
+                    .or(Self.publicUpstream))
         }
         let unresponsive = probes.unresponsiveUpstreams
         guard !unresponsive.isEmpty else {
             return Diagnostic(
-                .upstreamsRespond, .good, "upstream DNS: \(servers.joined(separator: ", "))")
+                .upstreamsRespond, .good, "upstream DNS: \(servers.joined(separator: ", "))",
+                remedy: Remedy())
         }
         let names = unresponsive.joined(separator: ", ")
         guard unresponsive.count == servers.count else {
             return Diagnostic(
-                .upstreamsDegraded, .note, "no response from upstream DNS server \(names)")
+                .upstreamsDegraded, .detail, "no response from upstream DNS server \(names)",
+                remedy: Remedy())
         }
+        let repair: Remedy =
+            details?.dnsUpstreams.isEmpty == false
+            ? Remedy(.shell("edgevpn-swift unset dns-upstream"), "if `set` selected that server")
+                .or(.manual("correct dns-upstream in the node's configuration"))
+            : Remedy(.manual("reconnect that server, or put a working one in /etc/resolv.conf"))
         return Diagnostic(
             .upstreamsDown, .problem,
             "names outside the mesh do not resolve: no response from upstream DNS server "
                 + "\(names)",
-            fix: "put a working server in /etc/resolv.conf, or run "
-                + "`edgevpn-swift set --dns-upstream ADDRESS`")
+            remedy: repair.or(Self.publicUpstream))
     }
+
+    private static let publicUpstream: Remedy = Remedy(
+        .shell("edgevpn-swift set --dns-upstream 9.9.9.9"), "if Quad9 may receive your queries")
 
     static func finding(for report: ResolverReport?) -> Diagnostic {
         guard let report else {
             return Diagnostic(
                 .resolvConfMissing, .problem, "/etc/resolv.conf is missing or is a broken symlink",
-                fix: "applications fall back to 127.0.0.1; create the file, or start the "
-                    + "service that manages it")
+                remedy: Remedy(.manual("create the file, or start the service that manages it")))
         }
         let servers =
             report.nameServers.isEmpty
@@ -80,30 +92,46 @@ extension Diagnosis {
             return Diagnostic(
                 .resolvedWithoutDBus, .problem,
                 "resolv.conf \(management), but the system D-Bus does not respond",
-                fix: "start dbus and systemd-resolved; the node needs D-Bus to configure "
-                    + "systemd-resolved")
+                remedy: Remedy(
+                    .shell("systemctl start dbus && systemctl enable --now systemd-resolved")))
         case .networkManager:
             return Diagnostic(
-                .resolvConfNetworkManager, .note, "resolv.conf \(management)",
-                fix: "--dns-integration overrides this file until the node stops and follows "
-                    + "NetworkManager's upstream servers; alternatively, configure "
-                    + "NetworkManager to use systemd-resolved")
-        default: return Diagnostic(.resolvConf, .good, "resolv.conf \(management)")
+                .resolvConfNetworkManager, .detail, "resolv.conf \(management)", remedy: Remedy())
+        default:
+            return Diagnostic(.resolvConf, .good, "resolv.conf \(management)", remedy: Remedy())
         }
     }
 
     private func systemResolver(_ own: NameModel) -> Diagnostic {
         if probes.ownAddresses.contains(where: own.addresses.contains) {
             return Diagnostic(
-                .hostnameResolves, .good, "programs of this machine can resolve \(own.name)")
+                .hostnameResolves, .good, "programs of this machine can resolve \(own.name)",
+                remedy: Remedy())
+        }
+        let text =
+            probes.ownAddresses.isEmpty
+            ? "programs of this machine cannot resolve \(own.name)"
+            : "programs of this machine resolve \(own.name) to the wrong address"
+        guard let integration = details?.resolver.first else {
+            // A node of an earlier release does not report whether the integration is on.
+            let servers = own.addresses.joined(separator: " or ")
+            return Diagnostic(
+                .hostnameUnresolved, details == nil ? .note : .detail, text,
+                remedy: Remedy(.setIntegration(.auto), "if this machine needs mesh names")
+                    .or(.manual("set the system's DNS server to \(servers)")))
+        }
+        guard integration.level == .good else {
+            return Diagnostic(
+                .hostnameUnresolved, integration.level, "\(text): \(integration.text)",
+                remedy: integration.remedy)
         }
         return Diagnostic(
-            .hostnameUnresolved, .note,
-            !probes.ownAddresses.isEmpty
-                ? "programs of this machine resolve \(own.name) to the wrong address"
-                : "programs of this machine cannot resolve \(own.name)",
-            fix: "run `edgevpn-swift set --dns-integration auto`, or set the "
-                + "system's DNS server to "
-                + own.addresses.joined(separator: " or "))
+            .hostnameUnresolved, .problem, "\(text), although the node has \(integration.text)",
+            remedy: Remedy(.restartNode())
+                .or(
+                    .manual(
+                        "check /etc/hosts, and that the hosts line of /etc/nsswitch.conf has dns")
+                )
+                .or(.withoutMeshNames))
     }
 }

@@ -1,7 +1,6 @@
 import HostNetwork
 import MeshBase
 import MeshNode
-import ProcessSupport
 
 /// Whether the host's firewall keeps the node from discovering peers on its LAN.
 extension Diagnosis {
@@ -14,24 +13,15 @@ extension Diagnosis {
         guard awaitsLocalPeers, let details, let block = probes.multicastBlock else { return [] }
         let hasDHT = status.dht.map { $0.nodesIPv4 + $0.nodesIPv6 > 0 } ?? false
         let hasOtherDiscovery = hasDHT || details.contact?.hasConfiguredPeers == true
-        var remedy = Remedy(
-            .manual(
-                "run `\(block.commands.joined(separator: "; "))`"
-                    + (block.areCommandsPermanent
-                        ? "" : ", and add that to the firewall's configuration")))
-        if details.hasInterface, !details.opensFirewall {
-            remedy = remedy.or(
-                .manual(
-                    "run `edgevpn-swift set --open-firewall`, then \(probes.service.restartAdvice)"),
-                "if the node should maintain the rule")
-        }
+        let remedy = Remedy(
+            running: block.commands, nodeCanOpen: details.hasInterface && !details.opensFirewall)
         return [
             Diagnostic(
                 .multicastBlocked, block.isTotal && !hasOtherDiscovery ? .problem : .note,
                 "the firewall drops inbound mDNS (UDP port 5353) on "
                     + "\(block.interfaces.joined(separator: ", ")), which hides the peers on that LAN",
                 remedy: remedy.or(
-                    .manual("run `edgevpn-swift set --no-mdns`"), "if no peer is on that LAN"))
+                    .shell("edgevpn-swift set --no-mdns"), "if no peer is on that LAN"))
         ]
     }
 }

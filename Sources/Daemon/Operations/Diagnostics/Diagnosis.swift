@@ -36,6 +36,8 @@ package struct Diagnosis: Sendable {
         package var opensFirewall: Bool = false
         package var ingress: IngressIntent?
         var dnsUpstreams: [DNSUpstream] = []
+        /// See ``HostStatus/resolver``.
+        package var resolver: [Diagnostic] = []
         var httpProxyFailure: String?
         var tlsListenerFailure: String?
         package var transport: TransportMode = .auto
@@ -79,7 +81,7 @@ package struct Diagnosis: Sendable {
         // A section is not reported as good if the host contradicts what the node intends.
         let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
         let findings =
-            nodeFindings + hostFindings
+            nodeFindings + (details == nil ? hostFindings : [])
             + sections.joined().filter { $0.level != .good || !broken.contains($0.section) }
         return DoctorReport(
             hostname: status.node.hostname, findings: findings.map(DoctorFinding.init))

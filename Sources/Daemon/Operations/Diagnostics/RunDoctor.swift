@@ -65,6 +65,10 @@ extension RunningNode {
         details.nameConflicts = await runtime.read { $0.nameConflicts }
         details.clusterPorts = options.clusterPorts
         details.dnsUpstreams = options.dnsUpstreams ?? []
+        if options.dns == .overlay || options.dnsIntegration != nil {
+            details.resolver = runtime.host?.status.resolver ?? []
+        }
+        details.warnings += runtime.host?.status.findings ?? []
         details.httpProxyFailure = runtime.httpProxyFailure
         details.tlsListenerFailure = runtime.tlsListenerFailure
         details.serviceFailure = await serviceController?.failure

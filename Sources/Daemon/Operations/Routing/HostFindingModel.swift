@@ -1,7 +1,6 @@
-import HostNetwork
-import MeshNode
+import MeshBase
 
-/// Something that the node observed in the host's routes, sysctls or firewall.
+/// The form in which `status` publishes a ``Diagnostic`` about the host's routes, sysctls or firewall.
 package struct HostFindingModel: Codable, Hashable, Sendable {
     /// A stable identifier; absent in responses from older nodes.
     package var code: String?
@@ -12,32 +11,16 @@ package struct HostFindingModel: Codable, Hashable, Sendable {
     package var text: String
     package var fix: String
 
-    init(_ finding: HostFinding) {
-        code = DoctorCode(finding.kind).rawValue
-        subject = finding.subject.rawValue
-        isProblem = finding.isProblem
+    /// Returns `nil` for a finding that asks for no action.
+    init?(_ finding: Diagnostic) {
+        guard finding.level > .detail else { return nil }
+        code = finding.code
+        subject = finding.section
+        isProblem = finding.level >= .problem
         text = finding.text
-        fix = finding.fix
+        fix = finding.remedy.text
     }
 
     /// The finding as an element of ``NodeModel/warnings``.
     package var warning: String { "\(text): \(fix)" }
-}
-
-extension DoctorCode {
-    fileprivate init(_ kind: HostFinding.Kind) {
-        self =
-            switch kind {
-            case .changeFailed: .hostChangeFailed
-            case .unreadable: .hostUnreadable
-            case .ipv6Disabled: .ipv6Disabled
-            case .firewallDrops: .forwardingBlocked
-            case .noSubnetRoute: .subnetRouteMissing
-            case .noDefaultRoute: .exitNoDefaultRoute
-            case .noExitDNS: .exitNoDNS
-            case .uplinkNotForwarded: .exitUplinkHosts
-            case .policyRule: .exitPolicyRule
-            case .staticRoute: .exitStaticRoute
-            }
-    }
 }

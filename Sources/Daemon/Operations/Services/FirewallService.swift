@@ -101,25 +101,25 @@ package actor FirewallService: Service {
                 code: FirewallReport.key, level: .problem,
                 machine: Remedy.Machine(nil, name: hostname),
                 text: text(dropped, of: hostname),
-                remedy: Remedy(.manual(FirewallService.remedy(remedies, interface: interface))))
+                remedy: remedy(running: remedies))
         }
         let former = finding.withLock { exchange(&$0, with: found) }
         guard found != former else { return }
         guard let found else { return logger.notice("the firewall accepts traffic from the mesh") }
-        let advice =
-            "; to let the node add the rule, run `edgevpn-swift set --open-firewall` and "
-            + ServiceCommands.current.restartAdvice
-        logger.warning("\(found.message)\(config.opensFirewall ? "" : advice)")
+        logger.warning("\(found.message)")
     }
 
-    private static func remedy(_ remedies: [String]?, interface: String) -> String {
-        guard let remedies else {
-            return "add a rule that accepts traffic from \(interface); neither nft nor "
-                + "iptables is available to find the chain"
+    /// - Parameter commands: `nil` if neither nft nor iptables can list the rules.
+    private func remedy(running commands: [FirewallCommand]?) -> Remedy {
+        guard let commands else {
+            return Remedy(
+                .manual(
+                    "add a rule that accepts traffic from \(interface); neither nft nor iptables "
+                        + "is available to find the chain"))
         }
-        return remedies.isEmpty
-            ? "no input chain drops the traffic; check the prerouting chains and rp_filter"
-            : "run `\(remedies.joined(separator: "; "))`"
+        return commands.isEmpty
+            ? Remedy(.manual("check the prerouting chains and rp_filter; no input chain drops it"))
+            : Remedy(running: commands, nodeCanOpen: !config.opensFirewall)
     }
 
     /// Publishes the result to peers, unless no port has ever been blocked.

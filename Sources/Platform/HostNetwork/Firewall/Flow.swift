@@ -32,7 +32,9 @@ package struct Flow: Hashable, Sendable {
     var opening: Opening
     var policy: OpeningPolicy = .defaultDeny
     /// Where a drop is reported; `nil` if the caller reports it.
-    var subject: HostFinding.Subject?
+    var subject: HostSection?
+    /// Whether hosts outside the mesh open the connections.
+    var isFromLAN: Bool = false
 
     var isForwarded: Bool { output != nil }
 
@@ -79,7 +81,7 @@ package struct Flow: Hashable, Sendable {
     static func fromMesh(
         _ mesh: String, to link: String, _ network: IPPrefix?, _ family: IPFamily
     ) -> [Flow] {
-        let subject: HostFinding.Subject = network == nil ? .exit : .routes
+        let subject: HostSection = network == nil ? .exit : .routes
         return [
             Flow(
                 family: family, input: mesh, output: link, destination: network,
@@ -96,7 +98,8 @@ package struct Flow: Hashable, Sendable {
     ) -> Flow {
         Flow(
             family: family, input: link, output: mesh, source: network,
-            opening: Opening("outbound-\(mesh)", [.output([mesh])]), subject: .routes)
+            opening: Opening("outbound-\(mesh)", [.output([mesh])]), subject: .routes,
+            isFromLAN: true)
     }
 
     /// Connections that hosts behind this machine open to the Internet, and their replies.
@@ -107,7 +110,7 @@ package struct Flow: Hashable, Sendable {
             Flow(
                 family: family, input: link, output: mesh, formerOutput: uplink,
                 opening: Opening("outbound-\(mesh)", [.input([link]), .output([mesh])]),
-                subject: .exit),
+                subject: .exit, isFromLAN: true),
             Flow(
                 family: family, input: mesh, output: link, isReply: true,
                 opening: Opening("answers-\(mesh)", [.input([mesh]), .reply]), subject: .exit),

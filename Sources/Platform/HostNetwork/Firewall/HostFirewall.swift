@@ -1,3 +1,5 @@
+import MeshBase
+import MeshNode
 import NetAddress
 
 /// The packet filter rules of other programs, and what they do to our traffic.
@@ -7,6 +9,9 @@ import NetAddress
 package struct HostFirewall: Sendable {
     private var tables: [FirewallChain.Table: [String: FirewallChain]] = [:]
     private var baseChains: [FirewallChain] = []
+
+    /// The files from which the host loads its rules, by path.
+    package var savedRules: [String: String] = [:]
 
     package init() {}
 
@@ -116,10 +121,10 @@ package struct HostFirewall: Sendable {
     // MARK: - Advice
 
     /// The shell commands that let an input flow pass; none if no input chain drops it.
-    package func remedies(for flow: Flow) -> [String] {
+    package func remedies(for flow: Flow) -> [FirewallCommand] {
         let traces = traces(of: flow).filter { $0.chain.hook == "input" }
         let dropping = traces.filter(\.trace.isDropped)
-        var seen: Set<String> = []
+        var seen: Set<FirewallCommand> = []
         return (dropping.isEmpty ? traces.filter(\.trace.isPartlyDropped) : dropping)
             .map { remedy(for: flow, in: $0.chain) }.filter { seen.insert($0).inserted }
     }
@@ -128,28 +133,30 @@ package struct HostFirewall: Sendable {
     struct Drop {
         /// `false` if an earlier rule may accept the packets.
         let isCertain: Bool
-        let commands: [String]
-        let areCommandsPermanent: Bool
+        let command: FirewallCommand
     }
 
     func inputDrops(ofMulticastDNS flow: Flow) -> [Drop] {
         traces(of: flow).filter { $0.chain.hook == "input" && $0.trace.isDropped }.map {
             chain, trace in
-            let zone = trace.firewalldZone.map { " --zone=\($0)" } ?? ""
+            let zone = trace.firewalldZone.map { "--zone=\($0) " } ?? ""
             return Drop(
                 isCertain: !trace.isPartlyAccepted,
-                commands: isFirewalld(chain.table)
-                    ? ["", " --permanent"].map { "firewall-cmd\($0)\(zone) --add-service=mdns" }
-                    : [remedy(for: flow, in: chain)],
-                areCommandsPermanent: isFirewalld(chain.table) || isUFW(chain.table))
+                command: isFirewalld(chain.table)
+                    ? FirewallCommand(firewalld: "\(zone)--add-service=mdns")
+                    : remedy(for: flow, in: chain))
         }
     }
 
-    private func remedy(for flow: Flow, in chain: FirewallChain) -> String {
-        if isUFW(chain.table) { return flow.opening.ufw(isForwarded: flow.isForwarded) }
+    private func remedy(for flow: Flow, in chain: FirewallChain) -> FirewallCommand {
+        if isUFW(chain.table) {
+            let line = flow.opening.ufw(isForwarded: flow.isForwarded)
+            return FirewallCommand(line, lasting: line)
+        }
         if isFirewalld(chain.table) {
-            return flow.input.map { "firewall-cmd --zone=trusted --change-interface=\($0)" }
-                ?? "firewall-cmd --add-port=\(flow.port ?? 0)/udp"
+            return FirewallCommand(
+                firewalld: flow.input.map { "--zone=trusted --change-interface=\($0)" }
+                    ?? "--add-port=\(flow.port ?? 0)/udp")
         }
         var opening = opening(for: flow, in: chain)
         if chain.hook == "prerouting", let input = flow.input {
@@ -157,11 +164,11 @@ package struct HostFirewall: Sendable {
             opening.conditions = [.input([input])]
             if let network = flow.destination { opening.conditions.append(.destination([network])) }
         }
-        return opening.command(for: chain, isOwn: false).joined(separator: " ")
+        return FirewallCommand(opening, in: chain, saved: savedRules)
     }
 
     /// Names each rule that keeps a flow from passing.
-    func findings(for flow: Flow) -> [HostFinding] {
+    func findings(for flow: Flow) -> [Diagnostic] {
         guard let subject = flow.subject, isWanted(flow) else { return [] }
         return traces(of: flow).compactMap { chain, trace in
             guard trace.isDropped || trace.destinationDrop != nil else { return nil }
@@ -170,14 +177,20 @@ package struct HostFirewall: Sendable {
             let isWhole = trace.isDropped && !trace.isPartlyAccepted
             // Docker 28 protects each container with such a rule in the raw table.
             let isDocker = !trace.isDropped && chain.hook == "prerouting"
-            return HostFinding(
-                kind: .firewallDrops, subject: subject, isProblem: isWhole || isDocker,
-                text: "the firewall drops \(isWhole ? "" : "some ")\(flow.summary): "
+            var remedy = Remedy(running: [remedy(for: flow, in: chain)], nodeCanOpen: false)
+            if isFirewalld(chain.table), flow.isFromLAN, let link = flow.input {
+                // The trusted zone would open all of the machine's ports to the LAN.
+                remedy = Remedy(
+                    .manual(
+                        "add a permanent firewalld policy that accepts forwarding from the zone of "
+                            + "\(link) to that of \(flow.output ?? "")"))
+            }
+            return Diagnostic(
+                .forwardingBlocked, isWhole || isDocker ? .problem : .note,
+                "the firewall drops \(isWhole ? "" : "some ")\(flow.summary): "
                     + "\(cause) in \(chain.description)"
-                    + (isDocker ? ", which Docker adds for each container" : ""),
-                fix:
-                    "run `\(remedy(for: flow, in: chain))`, and add it to the firewall's configuration"
-            )
+                    + (isDocker ? ", which Docker adds for each container" : ""), remedy: remedy
+            ).listed(under: subject)
         }
     }
 }

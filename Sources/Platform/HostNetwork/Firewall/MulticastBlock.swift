@@ -10,17 +10,12 @@ package struct MulticastBlock: Codable, Hashable, Sendable {
     /// Whether the machine has a private network, and certainly receives it on none of them.
     package var isTotal: Bool
     /// The shell commands that let it pass.
-    package var commands: [String]
-    /// Whether their effect survives a reboot.
-    package var areCommandsPermanent: Bool
+    package var commands: [FirewallCommand]
 
-    package init(
-        interfaces: [String], isTotal: Bool, commands: [String], areCommandsPermanent: Bool
-    ) {
+    package init(interfaces: [String], isTotal: Bool, commands: [FirewallCommand]) {
         self.interfaces = interfaces
         self.isTotal = isTotal
         self.commands = commands
-        self.areCommandsPermanent = areCommandsPermanent
     }
 
     /// Reads the host. Returns `nil` if nothing is dropped, or the rules cannot be read. Blocks.
@@ -46,13 +41,12 @@ package struct MulticastBlock: Codable, Hashable, Sendable {
         let names = blocked.keys.sorted()
         let drops = names.flatMap { blocked[$0] ?? [] }
         let lans = links.filter(\.isOnPrivateNetwork)
-        var seen: Set<String> = []
+        var seen: Set<FirewallCommand> = []
         self.init(
             interfaces: names,
             isTotal: !lans.isEmpty
                 && lans.allSatisfy { blocked[$0.name]?.allSatisfy(\.isCertain) == true },
-            commands: drops.flatMap(\.commands).filter { seen.insert($0).inserted },
-            areCommandsPermanent: drops.allSatisfy(\.areCommandsPermanent))
+            commands: drops.map(\.command).filter { seen.insert($0).inserted })
     }
 }
 

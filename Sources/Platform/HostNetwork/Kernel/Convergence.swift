@@ -22,6 +22,8 @@ struct Convergence {
     /// Whether the last pass restored tables that another program had changed.
     private(set) var hasRepairedTables: Bool = false
     private var watch: TableWatch = TableWatch()
+    /// Whether each feature that was probed is missing.
+    private var probes: [KernelFeature: Bool] = [:]
 
     var hasTables: Bool { desired?.tables.isEmpty == false }
 
@@ -30,6 +32,17 @@ struct Convergence {
 
     /// Whether they still have their values. The kernel announces changes of only some sysctls.
     var sysctlsHold: Bool { sysctls.allSatisfy { Sysctl.read($0.name) == $0.value } }
+
+    /// Probes each feature when a plan first uses it, because a probe can load a kernel module.
+    private mutating func plan(_ intent: HostIntent, on host: inout HostState) -> DesiredState {
+        while true {
+            host.missingFeatures = Set(probes.filter(\.value).keys)
+            let desired = DesiredState(intent, on: host)
+            let unknown = desired.usedFeatures.subtracting(probes.keys)
+            for feature in unknown { probes[feature] = feature.isMissing() }
+            if !unknown.contains(where: { probes[$0] == true }) { return desired }
+        }
+    }
 
     /// - Parameter readsFirewall: `false` leaves the firewalls of other programs to the next pass.
     mutating func run(_ intent: HostIntent, readsFirewall: Bool = true) throws(NetlinkError)
@@ -46,7 +59,7 @@ struct Convergence {
             var host = try HostState(readingFor: intent, netlink)
             host.tables = tables ?? NFTable.outlines(of: NFTable.names(for: intent.interface))
             tables = host.tables
-            let desired = DesiredState(intent, on: host)
+            let desired = plan(intent, on: &host)
             self.desired = desired
             let isDisturbed = watch.observe(host, desired: desired)
             usesFirewall = usesFirewall || !desired.flows.isEmpty
@@ -61,8 +74,8 @@ struct Convergence {
                 sysctls = (desired.sysctls + desired.forwardingSysctls).filter {
                     host.sysctls[$0.name] == $0.value
                 }
-                if !desired.isConfined(on: host), failures[.loadTables(desired.tables)] == nil {
-                    failures[.loadTables(desired.tables)] = .other(
+                for load in desired.pendingLoads(on: host) where failures[load] == nil {
+                    failures[load] = .other(
                         "the kernel has other rules than were loaded; another process may be changing them"
                     )
                 }

@@ -1,5 +1,6 @@
 import Glibc
 import LinuxIO
+import MeshBase
 
 /// Removes what a process left on the host because it was killed.
 package enum HostCleanup {
@@ -13,7 +14,7 @@ package enum HostCleanup {
         package var cleaned: [String] = []
         /// The interfaces that a running process still uses.
         package var running: [String] = []
-        package var failures: [HostFinding] = []
+        package var failures: [Diagnostic] = []
     }
 
     static func lockPath(_ interface: String) -> String {

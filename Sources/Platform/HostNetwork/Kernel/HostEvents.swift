@@ -8,24 +8,30 @@ struct HostEvents: ~Copyable {
         let network: Bool
         let ownTables: Bool
         let otherTables: Bool
+        let resolverFiles: Bool
     }
 
     private let bell: Doorbell
     private let routing: NetlinkEvents
     /// `nil` if the kernel has no nftables.
     private let filter: NetlinkEvents?
+    private let files: FileWatch?
     private let ownTables: Set<String>
     private let poller: Poller
 
-    init(_ bell: Doorbell, interface: String) throws {
+    init(_ bell: Doorbell, interface: String, files: FileWatch?) throws {
         let routing = try NetlinkEvents(.routing)
         let filter = try? NetlinkEvents(.nftables)
         let poller = try Poller()
-        for case let descriptor? in [bell.descriptor, routing.descriptor, filter?.descriptor] {
+        let descriptors = [
+            bell.descriptor, routing.descriptor, filter?.descriptor, files?.descriptor,
+        ]
+        for case let descriptor? in descriptors {
             try poller.add(descriptor, token: 0)
         }
         (self.bell, self.routing, self.filter) = (bell, routing, filter)
         ownTables = Set(NFTable.names(for: interface))
+        self.files = files
         self.poller = poller
     }
 
@@ -38,6 +44,7 @@ struct HostEvents: ~Copyable {
         let tables: Set<String>? = if let filter { filter.drainTables() } else { [] }
         return Changes(
             network: isRung || isRouted, ownTables: tables?.isDisjoint(with: ownTables) != true,
-            otherTables: tables?.isSubset(of: ownTables) != true)
+            otherTables: tables?.isSubset(of: ownTables) != true,
+            resolverFiles: files?.drain() ?? false)
     }
 }

@@ -1,6 +1,7 @@
 import Glibc
 import LinuxIO
 import MeshBase
+import MeshNode
 import NetAddress
 import Synchronization
 
@@ -24,6 +25,7 @@ package final class HostReconciler: Sendable {
     /// Held for a whole pass, so the control thread never takes it.
     private let convergence: Mutex<Convergence> = Mutex(Convergence())
     private let bell: Doorbell
+    private let resolverFiles: FileWatch? = FileWatch()
     private let log: @Sendable (_ text: String, _ isWarning: Bool) -> Void
 
     /// - Parameter intent: `nil` for a node without an interface, which manages only the resolver.
@@ -64,7 +66,11 @@ package final class HostReconciler: Sendable {
     package func replaceResolver(with make: () -> ResolverIntegration?) {
         resolver?.undo()
         let next = make()
-        shared.withLock { $0.resolver = next }
+        shared.withLock { shared in
+            shared.resolver = next
+            shared.status.resolver = next == nil ? [] : [IntegrationProblem.pending.finding]
+        }
+        bell.ring()
     }
 
     /// Runs a pass, and returns when the current intent and DNS servers are in effect. Blocks.
@@ -73,7 +79,19 @@ package final class HostReconciler: Sendable {
             let intent = shared.withLock { $0.hasStopped ? nil : $0.intent }
             if let intent { pass(&convergence, intent) }
         }
-        _ = resolver?.converge()
+        _ = convergeResolver()
+    }
+
+    /// Returns the delay until the next pass, if the integration is waiting for something.
+    private func convergeResolver() -> Duration? {
+        guard let resolver, let outcome = resolver.converge() else { return nil }
+        shared.withLock { if $0.resolver === resolver { $0.status.resolver = [outcome.finding] } }
+        if outcome == .success(.file) {
+            resolverFiles?.add(ResolvConf.path)
+            resolverFiles?.add(ResolvConf.networkManagerDirectory)
+        }
+        guard case .failure(let problem) = outcome else { return nil }
+        return problem.retryDelay
     }
 
     /// Repairs the host from now on.
@@ -158,21 +176,28 @@ package final class HostReconciler: Sendable {
     }
 
     private func loop(_ onChange: () -> Void) throws {
-        let events = try HostEvents(bell, interface: shared.withLock { $0.intent?.interface } ?? "")
+        let interface = shared.withLock { $0.intent?.interface } ?? ""
+        let events = try HostEvents(bell, interface: interface, files: resolverFiles)
+        var reported = status
         var schedule = PassSchedule()
         var wake = BootInstant.zero
         while true {
             let changes = events.wait(until: wake)
             let duePoll = schedule.nextPoll
-            let before = status
             guard let next = convergence.withLock({ handle(changes, &$0, &schedule) }) else {
                 return
             }
-            if status != before { onChange() }
+            func report() {
+                let current = status
+                if exchange(&reported, with: current) != current { onChange() }
+            }
+            report()
             let hasPolled = duePoll <= SystemClock.boot()
-            if changes.network || hasPolled, let delay = resolver?.converge() {
+            if changes.network || changes.resolverFiles || hasPolled, let delay = convergeResolver()
+            {
                 schedule.poll(by: SystemClock.boot() + delay)
             }
+            report()
             wake = min(next, schedule.nextPoll)
             usleep(UInt32(clamping: Int(schedule.pause / .microseconds(1))))
         }
@@ -195,7 +220,7 @@ package final class HostReconciler: Sendable {
             schedule.recordPass(
                 from: start, to: SystemClock.boot(), madeChanges: !convergence.applied.isEmpty)
         }
-        if status.findings.contains(where: \.isProblem)
+        if status.hasProblems
             || intent != nil && convergence.usesFirewall && HostFirewall.usesLegacyTables
         {
             schedule.pollQuickly(from: start)
@@ -212,12 +237,13 @@ package final class HostReconciler: Sendable {
             after = try convergence.run(intent, readsFirewall: readsFirewall)
         } catch {
             after.findings = [
-                HostFinding(
-                    kind: .unreadable, subject: .interface, text: "\(error)",
-                    fix: "check `dmesg` for details")
+                Diagnostic(.hostUnreadable, .problem, "\(error)", remedy: .readKernelLog)
             ]
         }
-        shared.withLock { $0.status = after }
+        shared.withLock { shared in
+            after.resolver = shared.status.resolver
+            shared.status = after
+        }
         for case .open(let command) in convergence.applied {
             log("opened the firewall: \(command.joined(separator: " "))", false)
         }
@@ -225,7 +251,7 @@ package final class HostReconciler: Sendable {
             log("another program changed the node's firewall rules; restored them", true)
         }
         for finding in after.findings where !before.findings.contains(finding) {
-            log("\(finding.text); \(finding.fix)", true)
+            log(finding.message, finding.level > .detail)
         }
     }
 }

@@ -14,6 +14,8 @@ extension HostState {
             Sysctl.validMark, Sysctl.disableIPv6(intent.interface), Sysctl.acceptRA("default"),
         ]
         names += links.flatMap { [Sysctl.forwarding(.ipv4, $0.name), Sysctl.acceptRA($0.name)] }
+        let standby = standbyUplinks
+        if !standby.isEmpty { names += (["all"] + standby).map(Sysctl.reversePathFilter) }
         for name in names { sysctls[name] = Sysctl.read(name) }
         guard intent.exit != nil else { return }
         // Any public address serves, since this is only a lookup in the routing tables.
@@ -63,6 +65,16 @@ extension HostFirewall {
             }
         }
         firewall.read(nftables: ruleset ?? "", except: readThroughIPTables)
+        // Debian installs /etc/nftables.conf, but does not enable the service that loads it.
+        let loadsNFTables = [
+            "/etc/systemd/system/sysinit.target.wants/nftables.service",
+            "/etc/systemd/system/multi-user.target.wants/nftables.service",
+            "/etc/runlevels/boot/nftables", "/etc/runlevels/default/nftables",
+        ].contains { FileStamp($0) != nil }
+        for path in FirewallCommand.savedRulePaths where loadsNFTables || !path.contains("nftables")
+        {
+            firewall.savedRules[path] = SystemFile.text(path)
+        }
         return isKnown ? firewall : nil
     }
 

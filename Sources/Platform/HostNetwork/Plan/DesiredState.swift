@@ -1,4 +1,5 @@
 import LinuxIO
+import MeshBase
 import NetAddress
 
 /// The state that the host should be in. It is a pure function of the intent and the observed host.
@@ -21,12 +22,20 @@ package struct DesiredState: Sendable {
     /// The addresses in the mesh's ranges that ``routes`` take out of the tunnel.
     var outsideServers: [IPAddress] = []
     /// Problems that no change of ours can fix.
-    var findings: [HostFinding] = []
+    var findings: [Diagnostic] = []
+    /// What the plan leaves out because the kernel lacks a feature.
+    var unsupported: [Diagnostic] = []
+    /// The features on whose presence the plan depends.
+    package internal(set) var usedFeatures: Set<KernelFeature> = []
+    /// `false` if the kernel lacks what the configured subnet routes or exit node need.
+    private(set) var canRoute: Bool = true
+    let missingFeatures: Set<KernelFeature>
     let topology: HostTopology
 
     package init(_ intent: HostIntent, on host: HostState) {
         self.intent = intent
         topology = HostTopology(host, intent)
+        missingFeatures = host.missingFeatures
         // The kernel adds a route for each address, but does not restore one that was deleted.
         let onLink = intent.addresses.filter { $0.prefixLength < $0.ip.bitWidth }.map(\.prefix)
         routes = ((intent.isRunning ? onLink : []) + intent.routes).compactMap {
@@ -36,20 +45,26 @@ package struct DesiredState: Sendable {
         let families = IPFamily.allCases.filter {
             $0 == .ipv4 || host.sysctls[Sysctl.forwarding(.ipv6, "all")] != nil
         }
+        let networks = intent.ingress.map { GuardedNetworks($0, intent, host, topology) }
+        let canDivert = PolicyRouting.isSupported(families, in: &self)
+        let forwarding = supportedForwarding()
         for family in families {
             let policy = PolicyRouting(
                 family: family, intent: intent, host: host, topology: topology)
-            policy.add(to: &self)
-            guard let forwarding = intent.forwarding else { continue }
-            ForwardingPlan(family, forwarding, intent, host, topology).add(to: &self)
+            if canDivert { policy.add(to: &self) } else { policy.addKillSwitch(to: &self) }
+            guard let forwarding else { continue }
+            ForwardingPlan(
+                family, forwarding, intent, host, topology, remotePods: networks?.remotePods ?? [],
+                hasExitRoutes: canDivert
+            ).add(to: &self)
         }
-        if let ingress = intent.ingress {
-            let networks = GuardedNetworks(ingress, intent, host, topology)
-            let plan = IngressPlan(
-                wanted: ingress, intent: intent, networks: networks, topology: topology)
-            tables.append(plan.table(families))
+        if let ingress = intent.ingress, let networks {
+            IngressPlan(wanted: ingress, intent: intent, networks: networks, topology: topology)
+                .add(families, to: &self)
             PinnedRoutes(wanted: ingress, networks: networks).add(to: &self)
+            findings += host.standbyFindings
         }
+        adaptTables(to: host)
         if intent.opensInput != .never {
             flows.append(.input(from: intent.interface, policy: intent.opensInput))
         }
@@ -59,6 +74,24 @@ package struct DesiredState: Sendable {
             }
         }
         if let port = intent.openPort { flows.append(.input(toUDPPort: port)) }
+    }
+
+    private mutating func supportedForwarding() -> ForwardingIntent? {
+        guard var forwarding = intent.forwarding, forwarding.isRouter else {
+            return intent.forwarding
+        }
+        let role = forwarding.offersExit ? "be an exit node" : "advertise subnet routes"
+        let change = forwarding.offersExit ? "--no-offer-exit" : "--route none"
+        canRoute = supports(
+            forwarding.features, else: "this machine cannot \(role)", .problem,
+            under: forwarding.offersExit ? .exit : .routes,
+            alternative: Remedy(
+                .shell("edgevpn-swift set \(change)"), "if another machine can do that"))
+        if !canRoute {
+            forwarding.subnets = []
+            forwarding.offersExit = false
+        }
+        return forwarding
     }
 
     func routeToInterface(

@@ -1,4 +1,5 @@
 import LinuxIO
+import MeshBase
 import MeshNode
 import NetAddress
 
@@ -38,70 +39,75 @@ extension DesiredState {
             let isEnabled = forwardingSysctls.allSatisfy {
                 !$0.name.hasPrefix("net/\(family.rawValue)/") || host.sysctls[$0.name] == $0.value
             }
-            if isConfined, isEnabled { status.forwardable.insert(family.option) }
+            if isConfined, isEnabled, canRoute { status.forwardable.insert(family.option) }
         }
         let explained = failures.map { explain($0.key, $0.value, on: host) }
             .sorted { $0.text < $1.text }
-        status.failures = explained.filter(\.isProblem)
+        status.failures = (unsupported + explained).filter { $0.level >= .problem }.distinct
         let blocked = isConfined ? flows.flatMap { host.firewall?.findings(for: $0) ?? [] } : []
-        var seen: Set<String> = []
-        status.findings = (explained + findings + blocked)
-            .filter { seen.insert($0.text).inserted }
+        status.findings = (unsupported + explained + findings + blocked).distinct
         return status
     }
 
     private func explain(
         _ change: HostChange, _ failure: ChangeFailure, on host: HostState
-    ) -> HostFinding {
+    ) -> Diagnostic {
         let name = intent.interface
         if change.isIPv6, host.sysctls[Sysctl.disableIPv6(name)] != "0" {
             // A node works with IPv4 alone, but a tunnel's configuration demands its addresses.
-            return HostFinding(
-                kind: .ipv6Disabled, subject: .interface, isProblem: intent.forwarding == nil,
-                text: "\(name) cannot use IPv6, because IPv6 is disabled on this machine",
-                fix: "run `sysctl -w net.ipv6.conf.all.disable_ipv6=0`"
-                    + (intent.forwarding == nil ? ", or remove IPv6 from the file" : ""))
+            let isTunnel = intent.forwarding == nil
+            let remedy = Remedy(
+                .setPermanently(Sysctl(name: Sysctl.disableIPv6("all"), value: "0")))
+            return Diagnostic(
+                .ipv6Disabled, isTunnel ? .problem : .note,
+                "\(name) cannot use IPv6, because IPv6 is disabled on this machine",
+                remedy: isTunnel ? remedy.or(.manual("remove IPv6 from the file")) : remedy)
         }
         var cause = "\(failure)"
-        let fix: String
+        let remedy: Remedy
         switch (failure, change) {
         case (.missingCapability, _):
-            fix = "run it as root; in a container, pass --cap-add NET_ADMIN"
+            remedy = Remedy(.manual("run it as root"))
+                .or(.manual("pass --cap-add NET_ADMIN"), "if it runs in a container")
         case (.missingProgram(let program), _):
-            fix = "install \(program)"
+            remedy = Remedy(.manual("install \(program)"))
         case (.duplicate, .addRoute(let route)):
             let others = host.routes.filter {
                 $0.destination == route.destination && $0.table == route.table
             }
             let owner = topology.interfaces(of: others).min() ?? "another interface"
             cause = "\(owner) already has a route to that network"
-            fix = "remove that route, or do not send the network through \(name)"
+            remedy = Remedy(
+                .manual("remove that route, or do not send the network through \(name)"))
         case (_, .setSysctl(let sysctl)):
-            fix =
-                "run `sysctl -w \(sysctl.name)=\(sysctl.value)`; in a container, set it on the host"
+            remedy = Remedy(.setPermanently(sysctl))
+                .or(.manual("set it from the host"), "if this is a container")
         case (_, .loadTables):
-            fix = "check that the kernel supports nftables with NAT and connection tracking"
-        default: fix = "check `dmesg` for details"
+            cause += consequenceOfMissingTables(on: host)
+            remedy = Remedy(
+                .manual(
+                    "check that the kernel supports nftables (CONFIG_NF_TABLES, "
+                        + "CONFIG_NF_TABLES_IPV4 and CONFIG_NF_TABLES_IPV6)"))
+        default: remedy = .readKernelLog
         }
-        var finding = HostFinding(
-            kind: .changeFailed, subject: subject(of: change),
-            text: "cannot \(change.action): \(cause)", fix: fix)
-        if case .loadTables = change { finding.text += consequenceOfMissingTables }
-        return finding
+        return Diagnostic(
+            .hostChangeFailed, .problem, "cannot \(change.action): \(cause)", remedy: remedy
+        ).listed(under: subject(of: change))
     }
 
-    private var routerSubject: HostFinding.Subject? {
+    private var routerSubject: HostSection? {
         guard let forwarding = intent.forwarding else { return nil }
         return forwarding.offersExit ? .exit : forwarding.subnets.isEmpty ? nil : .routes
     }
 
-    private var consequenceOfMissingTables: String {
-        (routerSubject == nil ? "" : "; forwarding stays off, and nothing is advertised")
-            + (intent.forwarding == nil
+    private func consequenceOfMissingTables(on host: HostState) -> String {
+        let isGuarded = host.tables.keys.contains(where: \.isIngress)
+        return (routerSubject == nil ? "" : "; forwarding stays off, and nothing is advertised")
+            + (intent.forwarding == nil || isGuarded
                 ? "" : "; hosts on this machine's networks can reach its mesh addresses")
     }
 
-    private func subject(of change: HostChange) -> HostFinding.Subject {
+    private func subject(of change: HostChange) -> HostSection {
         switch change {
         case .addRoute(let route) where route.table == PolicyRouting.exitTable: .exit
         case .addRoute(let route)
@@ -116,6 +122,13 @@ extension DesiredState {
             intent.exit != nil ? .exit : routerSubject ?? .firewall
         case .deleteTable, .restoreSysctl, .open, .close, .release: .firewall
         }
+    }
+}
+
+extension [Diagnostic] {
+    fileprivate var distinct: [Diagnostic] {
+        var seen: Set<String> = []
+        return filter { seen.insert($0.text).inserted }
     }
 }
 

@@ -1,4 +1,6 @@
 import LinuxIO
+import MeshBase
+import MeshNode
 import NetAddress
 
 /// Forwarding between the mesh and other networks in one address family: which interfaces forward,
@@ -16,11 +18,16 @@ struct ForwardingPlan {
     private let subnets: [PrefixMapping]
     /// The interfaces through which members reach the Internet; empty unless this is an exit node.
     private let exits: Set<String>
+    /// The pod networks of other machines, which ``IngressPlan`` closes before destination NAT.
+    private let remotePods: [IPPrefix]
+    private let hasExitRoutes: Bool
 
     init(
         _ family: IPFamily, _ wanted: ForwardingIntent, _ intent: HostIntent, _ host: HostState,
-        _ topology: HostTopology
+        _ topology: HostTopology, remotePods: [IPPrefix], hasExitRoutes: Bool
     ) {
+        self.remotePods = remotePods
+        self.hasExitRoutes = hasExitRoutes
         self.family = family
         self.wanted = wanted
         self.intent = intent
@@ -32,12 +39,12 @@ struct ForwardingPlan {
     }
 
     func add(to state: inout DesiredState) {
-        let isRouter = !wanted.subnets.isEmpty || wanted.offersExit
-        if isRouter || topology.external.contains(where: forwardsWithoutUs) {
+        if wanted.isRouter || topology.external.contains(where: forwardsWithoutUs) {
+            let isStateless = host.missingFeatures.contains(.connectionTracking)
             state.tables.append(
                 NFTable(
                     NFTable.Family(family), NFTable.mainPrefix + intent.interface,
-                    [filter] + translation))
+                    isStateless ? statelessFilter : [filter] + translation))
         }
         state.forwardingSysctls += sysctls
         state.flows += flows
@@ -64,7 +71,7 @@ struct ForwardingPlan {
     /// The interfaces of hosts whose gateway this machine is, while it uses an exit node. Uplinks are
     /// left out: a neighbour in a café must not get to use the exit node.
     private var downlinks: Set<String> {
-        guard let exit = intent.exit, exit.path != .direct else { return [] }
+        guard hasExitRoutes, let exit = intent.exit, exit.path != .direct else { return [] }
         return topology.external.subtracting(allUplinks).filter(forwardsWithoutUs)
     }
 
@@ -141,6 +148,36 @@ struct ForwardingPlan {
         return NFTable.Chain("forward", hook: .forward, priority: 0, for: [family], rules)
     }
 
+    /// Confines a machine that is no router, without connection tracking. Before destination NAT,
+    /// replies to containers and requests to their published ports still have a local address.
+    private var statelessFilter: [NFTable.Chain] {
+        let open =
+            wanted.pods + topology.meshNetworks + AddressRanges.link
+            + [intent.ingress?.serviceRange].compactMap { $0 }
+        let inbound: Rules = [
+            [
+                .from(mesh), .localAddress(.destination, isNegated: true), .destination(not: open),
+                .drop,
+            ]
+        ]
+        let forward: Rules = [
+            [.from(mesh), .clampMSS], [.to(mesh), .clampMSS],
+            [
+                .from(mesh), .to(topology.external), .destination(open), .source(not: remotePods),
+                .drop,
+            ],
+            [
+                .from(mesh), .to(mesh), .source(not: remotePods), .destination(not: remotePods),
+                .drop,
+            ],
+            [.from(topology.external), .to(mesh), .destination(not: remotePods), .drop],
+        ]
+        return [
+            NFTable.Chain("from_mesh", hook: .prerouting, priority: -140, for: [family], inbound),
+            NFTable.Chain("forward", hook: .forward, priority: 0, for: [family], forward),
+        ]
+    }
+
     /// The priorities put these chains before those of other programs, since the first match wins.
     private var translation: [NFTable.Chain] {
         let mapped = subnets.filter(\.isMapped)
@@ -153,13 +190,17 @@ struct ForwardingPlan {
                 .translate(.source, to: $0.advertised),
             ]
         }
-        outbound += [
-            [
-                .from(mesh), .destination(subnets.map(\.lan)),
-                wanted.masquerades ? .masquerade : .accept,
-            ],
-            toInternet + [.masquerade],
-        ]
+        if wanted.masquerades || !exits.isEmpty {
+            outbound += [
+                [
+                    .from(mesh), .destination(subnets.map(\.lan)),
+                    wanted.masquerades ? .masquerade : .accept,
+                ],
+                toInternet + [.masquerade],
+            ]
+        } else if !host.missingFeatures.contains(.nat) {
+            outbound.append([.from(mesh), .destination(subnets.map(\.lan)), .accept])
+        }
         return [
             NFTable.Chain(
                 "prerouting", .nat, hook: .prerouting, priority: -101, for: [family], inbound),
@@ -196,53 +237,57 @@ struct ForwardingPlan {
 
     // MARK: - Findings
 
-    private var findings: [HostFinding] {
+    private var findings: [Diagnostic] {
         var findings = subnets.compactMap { missingRoute(to: $0.lan) }
         guard family == .ipv4 else { return findings }
         if wanted.offersExit, allUplinks.isEmpty {
             findings.append(
-                HostFinding(
-                    kind: .noDefaultRoute, subject: .exit,
-                    text: "this exit node has no default route",
-                    fix: "add a default route, or run `edgevpn-swift set --no-offer-exit`"))
+                Diagnostic(
+                    .exitNoDefaultRoute, .problem, "this exit node has no default route",
+                    remedy: Remedy(.manual("connect this machine to the Internet"))
+                        .or(.shell("edgevpn-swift set --no-offer-exit"))))
         }
         if wanted.offersExit, !wanted.servesDNS {
             findings.append(
-                HostFinding(
-                    kind: .noExitDNS, subject: .exit, isProblem: false,
-                    text: "this exit node does not serve DNS to the mesh, so its users have no DNS",
-                    fix: "run `edgevpn-swift set --dns on` here, or "
-                        + "`edgevpn-swift set --dns-upstream ADDRESS` on each of its users"))
+                Diagnostic(
+                    .exitNoDNS, .note,
+                    "this exit node does not serve DNS to the mesh, so its users have no DNS",
+                    remedy: Remedy(.shell("edgevpn-swift set --dns on"))
+                        .or(.manual("set dns-upstream on each of its users"))))
         }
         let routes = wanted.subnets.map { " --route \($0.text)" }.joined()
         let allowed = wanted.masquerades ? [] : subnets.flatMap(interfaces)
         for link in topology.uplinks(.ipv4).subtracting(allowed).sorted()
         where intent.exit != nil && forwardsWithoutUs(link) {
+            let attached = (host.link(named: link)?.addresses ?? []).map(\.prefix).only(.ipv4)
+                .filter { !subnets.map(\.lan).contains($0) }.map { " --route \($0)" }.joined()
             findings.append(
-                HostFinding(
-                    kind: .uplinkNotForwarded, subject: .exit, isProblem: false,
-                    text:
-                        "hosts on the uplink \(link) cannot use the exit node through this machine",
-                    fix:
-                        "if this machine is their gateway, advertise their subnet with "
-                        + "`edgevpn-swift set\(routes) --route SUBNET --route-masquerade off`"))
+                Diagnostic(
+                    .exitUplinkHosts, .note,
+                    "hosts on the uplink \(link) cannot use the exit node through this machine",
+                    remedy: Remedy(
+                        .shell("edgevpn-swift set\(routes)\(attached) --route-masquerade off"),
+                        "if this machine is their gateway")))
         }
         return findings
     }
 
-    private func missingRoute(to network: IPPrefix) -> HostFinding? {
+    private func missingRoute(to network: IPPrefix) -> Diagnostic? {
         let routes = topology.routes(to: network)
         guard routes.allSatisfy(\.destination.isPartOfDefaultRoute) else { return nil }
         let attached = host.links.first { $0.addresses.contains { network.contains($0.ip) } }
-        let command = "`ip route add \(network) "
-        let fix = attached.map {
-            $0.isUp ? "run \(command)dev \($0.name)`" : "run `ip link set \($0.name) up`"
+        // The kernel adds the route of an address again at the next boot.
+        let command = attached.map {
+            $0.isUp ? "ip route add \(network) dev \($0.name)" : "ip link set \($0.name) up"
         }
+        let remedy =
+            command.map { Remedy(.shell($0)) }
+            ?? Remedy(.manual("connect this machine to that network"))
+            .or(.manual("add a route to it to the network configuration"))
         let hasDefault = !routes.isEmpty
-        return HostFinding(
-            kind: .noSubnetRoute, subject: .routes, isProblem: !hasDefault || attached != nil,
-            text: "this machine advertises \(network) but has no route to it"
-                + (hasDefault ? " other than the default route" : ""),
-            fix: fix ?? "connect it to that network, or run \(command)via GATEWAY`")
+        return Diagnostic(
+            .subnetRouteMissing, !hasDefault || attached != nil ? .problem : .note,
+            "this machine advertises \(network) but has no route to it"
+                + (hasDefault ? " other than the default route" : ""), remedy: remedy)
     }
 }

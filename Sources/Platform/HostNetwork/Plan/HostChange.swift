@@ -38,8 +38,9 @@ extension DesiredState {
         let exitClaim = Journal.exitClaim(intent.interface)
         let isClaimed = host.journal.claims.contains(exitClaim)
         var changes: [HostChange] = intent.exit != nil && !isClaimed ? [.claim(exitClaim)] : []
-        let isLoading = !isConfined && !skipped.contains(.loadTables(tables))
-        if isLoading { changes.append(.loadTables(tables)) }
+        let loads = pendingLoads(on: host).filter { !skipped.contains($0) }
+        let isLoading = !loads.isEmpty
+        changes += loads
         // A strict reverse path filter would drop the mesh's packets between a new policy rule and
         // the sysctl that makes it consider marks.
         let early = sysctls.filter {
@@ -70,6 +71,14 @@ extension DesiredState {
         return changes.filter { !skipped.contains($0) }
     }
 
+    /// Each purpose has its own transaction, so that a table that the kernel rejects does not keep
+    /// the others out.
+    func pendingLoads(on host: HostState) -> [HostChange] {
+        NFTable.names(for: intent.interface).reversed()
+            .map { name in tables.filter { $0.name.table == name } }
+            .filter { $0.contains { $0.outline != host.tables[$0.name] } }.map { .loadTables($0) }
+    }
+
     func isConfined(on host: HostState) -> Bool {
         tables.allSatisfy { $0.outline == host.tables[$0.name] }
     }
@@ -97,7 +106,11 @@ extension DesiredState {
                 route.table == PolicyRouting.exitTable
                 ? ownsExitTable
                 : route.table == pinned || route.origin == .node && route.uses(topology.mesh)
-            return isOwn && !wanted.contains(route.effect)
+            // Earlier releases left these on kernels without policy routing.
+            let isMisplaced =
+                route.table == KernelRoute.mainTable && route.origin == .node
+                && [.throw, .unreachable].contains(route.kind)
+            return (isOwn || isMisplaced) && !wanted.contains(route.effect)
         }
         let presentRules = Set(host.rules.map(\.effect))
         let staleRules = host.rules.filter {

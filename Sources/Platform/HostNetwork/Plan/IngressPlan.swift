@@ -28,14 +28,28 @@ struct IngressPlan {
     private var closedPods: [IPPrefix] { networks.hasEarlyTranslation ? networks.remotePods : pods }
 
     /// - Parameter families: those that the kernel supports.
-    func table(_ families: [IPFamily]) -> NFTable {
+    func add(_ families: [IPFamily], to state: inout DesiredState) {
+        let isSplit = state.missingFeatures.contains(.inetTables)
+        state.tables += isSplit ? families.map { table([$0]) } : [table(families)]
+        let senders =
+            networks.servers.map { "\($0.server.address)" }
+            + (pods.isEmpty ? [] : bridges.sorted().map { "\($0) to pods" })
+        guard !senders.isEmpty else { return }
+        _ = state.supports(
+            [.connectionTracking],
+            else: "the node's firewall drops replies from \(senders.joined(separator: ", "))",
+            .problem, under: .firewall)
+    }
+
+    private func table(_ families: [IPFamily]) -> NFTable {
         func chain(_ name: String, _ hook: NFTable.Chain.Hook, _ priority: Int32, _ rules: Rules)
             -> NFTable.Chain
         {
             NFTable.Chain(name, hook: hook, priority: priority, for: families, rules)
         }
         return NFTable(
-            families == [.ipv4] ? .ip : .inet, NFTable.ingressPrefix + intent.interface,
+            families.count == 1 ? NFTable.Family(families[0]) : .inet,
+            NFTable.ingressPrefix + intent.interface,
             [
                 chain("addresses", .prerouting, -140, addresses),
                 chain("nodeports", .prerouting, -139, nodePorts),

@@ -48,7 +48,6 @@ struct PinnedRoutes {
         let servers = networks.servers.map {
             KernelRoute(IPPrefix(host: $0.server.address), hops: $0.hops, table: table)
         }
-        state.outsideServers = networks.servers.map(\.server.address)
         let candidates: [KernelRoute] =
             networks.reserved.compactMap { state.routeToInterface($0, table: table) } + servers
             + exceptions.sorted { $0.metric < $1.metric }.map {
@@ -56,8 +55,27 @@ struct PinnedRoutes {
             }
             + pinned.compactMap { state.routeToInterface($0, table: table) }
         var seen: Set<IPPrefix> = []
-        state.routes += candidates.filter { seen.insert($0.destination).inserted }
+        let routes = candidates.filter { seen.insert($0.destination).inserted }
         for family in IPFamily.allCases where seen.contains(where: { $0.family == family }) {
+            let conflicts = (contested + servers.map(\.destination)).only(family)
+            let consequence =
+                conflicts.isEmpty
+                ? "a LAN can announce routes that override the mesh's"
+                : "the node cannot separate \(conflicts.map(\.description).joined(separator: ", ")) "
+                    + "from the routes of the LAN"
+            guard
+                state.supports(
+                    [.policyRouting(family)], else: consequence,
+                    conflicts.isEmpty ? .detail : .problem, under: .interface)
+            else {
+                // Host routes win in the main table too.
+                state.routes += networks.reserved.only(family).compactMap {
+                    state.routeToInterface($0)
+                }
+                continue
+            }
+            state.routes += routes.filter { $0.destination.family == family }
+            state.outsideServers += servers.map(\.destination).only(family).map(\.address)
             state.rules.append(
                 KernelRule(isIPv4: family == .ipv4, priority: Self.priority, table: table))
         }

@@ -1,4 +1,6 @@
 import LinuxIO
+import MeshBase
+import MeshNode
 import NetAddress
 
 /// Sends Internet traffic of one family into the TUN interface, for an exit node or a full tunnel.
@@ -20,6 +22,34 @@ struct PolicyRouting {
 
     private var mesh: Set<String> { [intent.interface] }
     private var isIPv4: Bool { family == .ipv4 }
+
+    /// Without policy routing, the kernel would put the routes of our tables into the main table.
+    static func isSupported(_ families: [IPFamily], in state: inout DesiredState) -> Bool {
+        if let tunnel = state.intent.tunnel, tunnel.table != KernelRoute.mainTable {
+            let routed = families.filter { !tunnel.routes.only($0).isEmpty }
+            return state.supports(
+                Set(routed.map(KernelFeature.policyRouting)),
+                else: "the tunnel cannot have a routing table of its own", .problem,
+                under: .interface,
+                alternative: Remedy(.manual("remove Table, and default routes in AllowedIPs")))
+        }
+        guard state.intent.exit != nil else { return true }
+        let features: Set<KernelFeature> = [
+            .connectionTracking, .connectionMarks, .nat, .masquerading,
+        ]
+        return state.supports(
+            features.union(families.map(KernelFeature.policyRouting)),
+            else: "this machine cannot use an exit node", .problem, under: .exit,
+            alternative: Remedy(
+                .shell("edgevpn-swift set --exit-node off"), "if it may use the Internet directly"))
+    }
+
+    /// Fails closed on a kernel that cannot use the exit node.
+    func addKillSwitch(to state: inout DesiredState) {
+        guard let exit = intent.exit, exit.blocks, exit.path != .direct else { return }
+        state.tables.append(
+            NFTable(NFTable.Family(family), NFTable.exitPrefix + intent.interface, killSwitch))
+    }
 
     func add(to state: inout DesiredState) {
         if let tunnel = intent.tunnel { add(tunnel, to: &state) }
@@ -220,19 +250,21 @@ struct PolicyRouting {
             "redirect_dns", .nat, hook: .output, priority: -100, for: [family], rules)
     }
 
-    private func findings(_ exit: ExitIntent) -> [HostFinding] {
-        var findings: [HostFinding] = []
+    private func findings(_ exit: ExitIntent) -> [Diagnostic] {
+        var findings: [Diagnostic] = []
         if let index = host.internetInterfaces[family],
             let link = host.links.first(where: { $0.index == index && index != topology.mesh }),
             !link.isLoopback
         {
             findings.append(
-                HostFinding(
-                    kind: .policyRule, subject: .exit,
-                    text: "another program's policy rule routes Internet traffic to \(link.name), "
+                Diagnostic(
+                    .exitPolicyRule, .problem,
+                    "another program's policy rule routes Internet traffic to \(link.name), "
                         + (exit.blocks ? "where the kill switch drops it" : "past the exit node"),
-                    fix: "start that VPN before this node, or give its rule a priority above "
-                        + "\(Self.exitPriorities.upperBound); `ip rule` lists the rules"))
+                    remedy: Remedy(.manual("start that VPN before this node")).or(
+                        .manual(
+                            "give its rule a priority above \(Self.exitPriorities.upperBound); "
+                                + "`ip rule` lists the rules"))))
         }
         let bypasses = topology.routes.filter {
             $0.destination.family == family && $0.isLocal && $0.hasGateway
@@ -241,10 +273,11 @@ struct PolicyRouting {
         if let first = bypasses.first {
             let others = bypasses.count > 1 ? " and \(bypasses.count - 1) more networks" : ""
             findings.append(
-                HostFinding(
-                    kind: .staticRoute, subject: .exit, isProblem: false,
-                    text: "a static route sends traffic to \(first)\(others) past the exit node",
-                    fix: "if that is not intended, run `ip route del \(first)`"))
+                Diagnostic(
+                    .exitStaticRoute, .note,
+                    "a static route sends traffic to \(first)\(others) past the exit node",
+                    remedy: Remedy(.shell("ip route del \(first)"), "if that is not intended")
+                        .then(.manual("remove the route from the network configuration"))))
         }
         return findings
     }

@@ -1,7 +1,12 @@
+import Configuration
 import LinuxIO
+import MeshBase
+import MeshNode
 
 /// Why the host's resolver does not use this node.
 package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConvertible {
+    /// The settings have not been applied and verified yet.
+    case pending
     /// The node would receive all queries and have no server to forward them to.
     case noUpstreams
     case needsDevice
@@ -9,6 +14,8 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
     case answersNothing
     /// Integration might break something, and the operator did not request it.
     case unasked(String)
+    /// The node runs in a container, and the operator did not request the integration.
+    case isolated(String)
     /// A DHCP client that writes resolv.conf may still start.
     case booting
     /// The guard of another process holds the lock.
@@ -24,37 +31,59 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
     case system(SystemCallError)
     case bus(SystemBus.Failure)
 
-    /// Whether the operator should act on it.
-    var isFault: Bool {
-        switch self {
-        case .unasked, .booting, .locked, .handover: false
-        default: true
-        }
+    package var finding: Diagnostic {
+        Diagnostic(.hostnameUnresolved, level, description, remedy: remedy)
     }
 
     /// When to try again; `nil` leaves it to the next regular pass.
     var retryDelay: Duration? {
         switch self {
-        case .noUpstreams, .booting, .locked: .seconds(2)
+        case .pending, .noUpstreams, .booting, .locked: .seconds(2)
         case .handover: .milliseconds(500)
         case .bus, .needsDevice: .seconds(5)
-        case .answersNothing, .sameZone, .unasked, .lookupFails, .missing, .refused, .system: nil
+        case .answersNothing, .sameZone, .unasked, .isolated, .lookupFails, .missing, .refused,
+            .system:
+            nil
         }
+    }
+
+    private var level: Diagnostic.Level {
+        switch self {
+        case .isolated: .detail
+        case .pending, .booting, .locked, .handover: .starting
+        case .noUpstreams, .needsDevice, .answersNothing, .unasked, .sameZone, .lookupFails,
+            .missing, .refused, .system, .bus:
+            .problem
+        }
+    }
+
+    private var remedy: Remedy {
+        let repair: Remedy
+        switch self {
+        case .pending, .booting, .locked, .handover: return Remedy()
+        case .isolated:
+            return Remedy(.setIntegration(.auto), "if the node's own resolv.conf should change")
+        case .unasked:
+            repair = Remedy(.setIntegration(.auto), "if the node may override resolv.conf")
+        case .noUpstreams: repair = Remedy(.manual("add a nameserver line to /etc/resolv.conf"))
+        case .answersNothing: repair = Remedy(.shell("edgevpn-swift set --dns on"))
+        case .sameZone: repair = Remedy(.manual("set dns-zone on one of the two nodes"))
+        case .lookupFails, .needsDevice, .missing, .bus: repair = Remedy(.setIntegration(.file))
+        case .refused, .system: repair = Remedy(.manual("fix that error; the node retries"))
+        }
+        return repair.or(.withoutMeshNames)
     }
 
     package var description: String {
         switch self {
+        case .pending: "the node is still configuring the system resolver"
         case .answersNothing: "this node does not listen on port 53 of its mesh addresses"
-        case .unasked(let reason):
-            "\(reason); to override this, run `edgevpn-swift set --dns-integration auto`"
-        case .lookupFails:
-            "the first server in resolv.conf does not resolve mesh names; to bypass it, run "
-                + "`edgevpn-swift set --dns-integration file`"
+        case .unasked(let reason), .isolated(let reason): reason
+        case .lookupFails: "the first server in resolv.conf does not resolve mesh names"
         case .booting: "a DHCP client may still start in the first minute after boot"
         case .locked: "another node with this interface name is running or cleaning up"
         case .handover: "the node of another mesh is cleaning up"
-        case .sameZone(let interface):
-            "the mesh on \(interface) has the same zone; set `dns-zone` on one of the two nodes"
+        case .sameZone(let interface): "the mesh on \(interface) has the same zone"
         case .noUpstreams: "resolv.conf lists no upstream DNS server yet"
         case .needsDevice: "systemd-resolved needs the node's TUN device"
         case .missing(let what): "\(what) is missing"
@@ -64,4 +93,27 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
         case .bus(.refused(let name, let text)): text.isEmpty ? name : text
         }
     }
+}
+
+extension Result<DNSIntegrationMode, IntegrationProblem> {
+    var finding: Diagnostic {
+        switch self {
+        case .success(let method):
+            Diagnostic(
+                .hostnameResolves, .good, "configured the system resolver (\(method.rawValue))",
+                remedy: Remedy())
+        case .failure(let problem): problem.finding
+        }
+    }
+}
+
+extension Remedy.Action {
+    package static func setIntegration(_ mode: DNSIntegrationMode) -> Remedy.Action {
+        .shell("edgevpn-swift set --dns-integration \(mode.rawValue)")
+    }
+}
+
+extension Remedy {
+    package static let withoutMeshNames: Remedy = Remedy(
+        .setIntegration(.off), "if this machine does not need mesh names")
 }

@@ -30,6 +30,9 @@ package struct ResolvConf: Hashable, Sendable {
     package static let path = "/etc/resolv.conf"
     /// systemd-resolved's list of upstream servers. Programs that read it bypass systemd-resolved.
     package static let uplinkPath: String = "/run/systemd/resolve/resolv.conf"
+    static let networkManagerDirectory: String = "/run/NetworkManager"
+    /// What the current networks announce. NetworkManager also writes it if it cannot replace ``path``.
+    package static let networkManagerPath: String = "\(networkManagerDirectory)/no-stub-resolv.conf"
     /// glibc and musl read this many servers.
     package static let serverLimit = 3
     /// The first words of the first line of files that this program writes.

@@ -24,6 +24,8 @@ package struct ResolverEnvironment: Hashable, Sendable {
     package var addresses: Set<IPAddress> = []
     /// Running programs that replace resolv.conf when they learn of other name servers.
     package var writers: [String] = []
+    /// Running DHCP clients that write into the file instead, which a mount does not prevent.
+    package var inPlaceWriters: [String] = []
 
     package init() {}
 
@@ -34,25 +36,41 @@ package struct ResolverEnvironment: Hashable, Sendable {
     }
 
     /// Why the resolver that `file` describes is left alone; `nil` when it can be joined.
-    package func objection(to file: ResolvConf) -> String? {
+    package func objection(to file: ResolvConf) -> IntegrationProblem? {
         switch file.owner {
         // They are told, and put the machine's resolver together themselves.
         case .systemdResolved: return nil
         case .resolvconf:
-            return view == .apart ? "resolvconf may be shared with another network namespace" : nil
+            return view == .apart
+                ? .isolated("resolvconf may be shared with another network namespace") : nil
         // Left by this node, or another one's, which is told from it later.
         case .edgevpn: return nil
         case .networkManager, .nobody: break
         }
-        if view == .own { return "other processes on this machine see a different resolv.conf" }
+        if view == .own {
+            return .isolated("other processes on this machine see a different resolv.conf")
+        }
         // It may get its own upstreams from resolv.conf, and would ask in a circle.
         if let local = file.nameServers.first(where: { $0.isLoopback || addresses.contains($0) }) {
-            return "\(local) is a DNS server on this machine"
+            return .unasked("\(local) is a DNS server on this machine")
         }
         guard file.owner == .nobody else { return nil }
-        if file.path != ResolvConf.path { return "resolv.conf is a symlink to \(file.path)" }
-        if let origin = file.origin { return "resolv.conf has the comment \"\(origin)\"" }
-        return writers.first.map { "\($0) manages resolv.conf" }
+        if file.path != ResolvConf.path {
+            return .unasked("resolv.conf is a symlink to \(file.path)")
+        }
+        if let origin = file.origin, !inPlaceWriters.contains(where: { origin.contains($0) }) {
+            return .unasked("resolv.conf has the comment \"\(origin)\"")
+        }
+        return writers.first.map { .unasked("\($0) manages resolv.conf") }
+    }
+
+    /// Whether a DHCP client writes into resolv.conf. That depends on the distribution's script for
+    /// dhclient: those of Debian 12 and Fedora do, and ISC's own renames a new file over it.
+    package static func writesInPlace(_ program: String, dhclientScript: String?) -> Bool {
+        guard program == "dhclient", let script = dhclientScript else { return program == "dhcpcd" }
+        return !script.split(separator: "\n").contains { line in
+            line.contains("resolv") && line.split(whereSeparator: \.isWhitespace).contains("mv")
+        }
     }
 }
 
@@ -65,7 +83,10 @@ extension ResolverEnvironment {
         let interfaces = try? Netlink().interfaces()
         found.addresses = Set((interfaces ?? []).flatMap { $0.addresses.map(\.ip) })
         found.isBooting = SystemClock.boot() < BootInstant(nanoseconds: 60_000_000_000)
-        if !found.isBooting { found.writers = observeWriters() }
+        let script = ChildCommand.find("dhclient-script").flatMap { SystemFile.text($0) }
+        let writers = observeWriters()
+        found.inPlaceWriters = writers.filter { writesInPlace($0, dhclientScript: script) }
+        found.writers = writers.filter { !found.inPlaceWriters.contains($0) }
         return found
     }
 

@@ -1,6 +1,7 @@
 import Configuration
 import Glibc
 import LinuxIO
+import MeshBase
 import NetAddress
 import Synchronization
 
@@ -83,11 +84,11 @@ package final class ResolverIntegration: Sendable {
     /// Runs one pass. It may run programs, but not on a converged host. It sleeps only while
     /// another node changes the resolver.
     ///
-    /// - Returns: the delay until the next pass if this one is waiting for something, else `nil`.
-    func converge() -> Duration? {
+    /// - Returns: the method in use, or why there is none; `nil` if there is nothing to do.
+    func converge() -> Result<DNSIntegrationMode, IntegrationProblem>? {
         let (goal, isSet) = desired.withLock { $0 }
         guard isSet, goal.choice != .off else { return nil }
-        return session.withLock { session -> Duration? in
+        return session.withLock { session -> Result<DNSIntegrationMode, IntegrationProblem>? in
             guard !session.hasEnded else { return nil }
             var goal = goal
             // musl uses the first response from any listed server, and resolvconf also lists the others.
@@ -111,25 +112,27 @@ package final class ResolverIntegration: Sendable {
                 }
             }
             if case .success(let method) = outcome { outcome = verify(method, goal, &session) }
-            guard let outcome else { return .seconds(2) }
+            guard let outcome else { return .failure(.pending) }
             defer { session.logged = (goal, outcome) }
             let isNew = session.logged?.outcome != outcome
             switch outcome {
             case .success(let method):
                 if isNew {
-                    tell("configured the system resolver (\(method.rawValue))", false)
+                    tell(outcome.finding.text, false)
                 } else if hasChanged, session.logged?.goal == goal {
                     tell(
                         "restored the DNS settings (\(method.rawValue)) after an outside change",
                         false)
                 }
-                return nil
             case .failure(let problem):
+                let finding = problem.finding
                 if isNew {
-                    tell("not configuring the system resolver: \(problem)", problem.isFault)
+                    tell(
+                        "not configuring the system resolver: \(finding.message)",
+                        finding.level >= .problem)
                 }
-                return problem.retryDelay
             }
+            return outcome
         }
     }
 
@@ -165,6 +168,10 @@ package final class ResolverIntegration: Sendable {
         (host.others, host.stopping) = (others, stopping)
         host.hasDnsmasq = ChildCommand.find("dnsmasq") != nil
         host.record = record.observe(host.file)
+        if host.mounted != nil, host.file?.origin?.contains("NetworkManager") == true {
+            let path = ResolvConf.networkManagerPath
+            host.announced = SystemFile.text(path).map { ResolvConf($0, realPath: path) }
+        }
         // Another node's mount may cover the link to the uplink file.
         let paths = [host.file?.path, SystemFile.linkTarget(ResolvConfMount.originalFile)]
         if goal.method(for: host.file) == .resolved || paths.contains(ResolvConf.uplinkPath) {

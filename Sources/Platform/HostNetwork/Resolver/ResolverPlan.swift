@@ -43,6 +43,8 @@ package struct ResolverState: Sendable {
     package var file: ResolvConf?
     /// The content of this node's file, if it is mounted.
     package var mounted: String?
+    /// What NetworkManager would write to ``file`` if the mount did not prevent it.
+    package var announced: ResolvConf?
     /// This node's resolvconf record.
     package var record: ResolvConf?
     /// The mesh interface's settings in systemd-resolved; observed only where that runs.
@@ -111,8 +113,10 @@ package struct ResolverPlan: Hashable, Sendable {
         guard let first = goal.servers.first else { throw .answersNothing }
         if let environment = host.environment {
             guard let file = host.file else { throw .noUpstreams }
-            if environment.isBooting, file.owner == .nobody { throw .booting }
-            if let objection = environment.objection(to: file) { throw .unasked(objection) }
+            if environment.isBooting, environment.inPlaceWriters.isEmpty, file.owner == .nobody {
+                throw .booting
+            }
+            if let objection = environment.objection(to: file) { throw objection }
         }
         let nodes = goal.servers + (host.others + host.stopping).flatMap(\.servers)
         let hasUpstreams = host.file?.nameServers.contains { !nodes.contains($0) } ?? false
@@ -143,7 +147,7 @@ package struct ResolverPlan: Hashable, Sendable {
             }
             let header = ResolvConfMount(interface: goal.interface).header
             // systemd-resolved adds these servers to its uplink file, of which a kubelet uses three.
-            let text = file.asking(
+            let text = (host.announced ?? file).asking(
                 isUplink ? [first] : goal.servers,
                 zones: [goal.zone] + host.others.map(\.zone).filter { $0 != goal.zone },
                 header: header, listsUpstreams: host.hasDnsmasq && !isUplink)

@@ -37,7 +37,7 @@ package struct NFTable: Hashable, Sendable {
         package let kind: Kind
         package let hook: Hook
         package let priority: Int32
-        package let rules: [NFRule]
+        package fileprivate(set) var rules: [NFRule]
 
         /// Repeats the rules for each family, and omits those that can match no packet.
         package init(
@@ -65,6 +65,15 @@ package struct NFTable: Hashable, Sendable {
     package init(_ family: Family, _ table: String, _ chains: [Chain]) {
         name = Name(family, table)
         self.chains = chains.filter { !$0.rules.isEmpty }
+    }
+
+    /// The table with each rule replaced, or omitted for `nil`.
+    package func replacingRules(_ transform: (NFRule) -> NFRule?) -> NFTable {
+        var chains = chains
+        for index in chains.indices {
+            chains[index].rules = chains[index].rules.compactMap(transform)
+        }
+        return NFTable(name.family, name.table, chains)
     }
 
     /// What the kernel reports for this table while it is unchanged.

@@ -27,16 +27,24 @@ struct NFTransaction {
 
     /// - Parameter operation: describes the transaction in an error.
     func commit(_ operation: String) throws(SystemCallError) {
-        guard var last = requests.last else { return }
+        let code = send(committing: true)
+        guard code == 0 else { throw SystemCallError(operation, code: code) }
+    }
+
+    /// Returns the error number that a commit would cause, or 0. The kernel validates a batch that
+    /// has no end, and then discards it.
+    func check() -> Int32 { send(committing: false) }
+
+    private func send(committing: Bool) -> Int32 {
+        guard var last = requests.last else { return 0 }
         // The kernel reports any error ahead of this acknowledgment.
         last.flags |= NLM_F_ACK
         let header: [UInt8] = [0, 0] + UInt16(NFNL_SUBSYS_NFTABLES).bigEndian.memoryBytes
         let begin = NetlinkRequest(type: UInt16(NFNL_MSG_BATCH_BEGIN), flags: 0, payload: header)
         let end = NetlinkRequest(type: begin.type + 1, flags: 0, payload: header)
-        let code = NetlinkRequest.send(
-            [begin] + requests.dropLast() + [last, end], to: NETLINK_NETFILTER
-        ) { _ in }
-        guard code == 0 else { throw SystemCallError(operation, code: code) }
+        let batch: [NetlinkRequest] = [begin] + requests.dropLast() + [last]
+        return NetlinkRequest.send(committing ? batch + [end] : batch, to: NETLINK_NETFILTER) { _ in
+        }
     }
 
     private mutating func create(_ name: NFTable.Name) {

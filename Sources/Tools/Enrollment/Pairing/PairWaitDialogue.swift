@@ -69,7 +69,7 @@ package struct PairWaitDialogue {
             let commands = HostFirewall.read()?.remedies(for: .input(toUDPPort: port)) ?? []
             writeLine(
                 "warning: the firewall blocks pairing: \(failure.text); "
-                    + "run `\(commands.joined(separator: "; "))`")
+                    + "run `\(commands.map(\.line).joined(separator: "; "))`")
         } else if status.hasOpenings {
             writeLine("opened UDP port \(port) in the firewall until pairing ends")
         }

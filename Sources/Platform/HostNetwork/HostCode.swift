@@ -1,0 +1,37 @@
+import MeshBase
+import MeshNode
+
+/// The codes of findings about the host, in addition to those in ``DoctorCode``.
+package enum HostCode: String, FindingCode {
+    case kernelFeatureMissing = "kernel-feature-missing"
+    case standbyUplinkFiltered = "standby-uplink-filtered"
+
+    package var section: String { HostSection.interface.rawValue }
+}
+
+/// The sections of `doctor` that list findings about the host. One code can appear in several.
+package enum HostSection: String, Hashable, Sendable {
+    case interface, routes, exit, firewall, pods
+}
+
+extension Diagnostic {
+    package func concerns(_ section: HostSection) -> Bool { self.section == section.rawValue }
+
+    func listed(under section: HostSection) -> Diagnostic {
+        var finding = self
+        finding.section = section.rawValue
+        return finding
+    }
+}
+
+extension Remedy {
+    static let readKernelLog: Remedy = Remedy(.manual("check `dmesg` for details"))
+}
+
+extension Remedy.Action {
+    /// Sets a sysctl now and at every boot. The file's name sorts after those that it must override.
+    static func setPermanently(_ sysctl: Sysctl) -> Remedy.Action {
+        let setting = "\(sysctl.name)=\(sysctl.value)"
+        return .shell("sysctl -w \(setting) && echo \(setting) >> /etc/sysctl.d/zz-edgevpn.conf")
+    }
+}

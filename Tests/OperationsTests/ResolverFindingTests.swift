@@ -1,0 +1,33 @@
+import HTTPAPI
+import HostNetwork
+import MeshBase
+import Operations
+import Testing
+
+@Suite("Findings about the system resolver") struct ResolverFindingTests {
+    private func level(_ resolver: [Diagnostic]) throws -> DoctorFinding.Level? {
+        let status = """
+            {"node": {"id": "1", "hostname": "a", "version": "0.1"},
+             "peers": [], "cluster": {"phase": "none"}}
+            """
+        var details = Diagnosis.NodeDetails()
+        details.resolver = resolver
+        var diagnosis = Diagnosis(
+            status: try decodeJSON(StatusModel.self, from: Array(status.utf8)), details: details)
+        diagnosis.names = try decodeJSON(
+            [NameModel].self, from: Array(#"[{"name": "a", "addresses": [], "id": "1"}]"#.utf8))
+        diagnosis.dnsUpstreams = ["x"]
+        return diagnosis.report.findings.first { $0.code == "hostname-unresolved" }?.level
+    }
+
+    @Test("An unresolved mesh name is a problem only if the integration should resolve it")
+    func unresolvedName() throws {
+        let configured = Diagnostic(
+            code: "hostname-resolves", level: .good, text: "t", remedy: Remedy())
+        #expect(try level([configured]) == .problem)
+        #expect(try level([IntegrationProblem.unasked("t").finding]) == .problem)
+        #expect(try level([IntegrationProblem.isolated("t").finding]) != .problem)
+        #expect(try level([IntegrationProblem.booting.finding]) != .problem)
+        #expect(try level([]) != .problem)
+    }
+}
