@@ -30,7 +30,10 @@ extension DesiredState {
     /// Lists the local addresses where the kernel cannot look them up, and omits the rules that need
     /// connection tracking. Those that remain at this point only accept or mark packets.
     mutating func adaptTables(to host: HostState) {
-        let features = Set(tables.flatMap(\.features))
+        guard !tables.isEmpty else { return }
+        // The plans have already avoided these two.
+        let features = missingFeatures.intersection([.connectionTracking, .inetTables])
+            .union(tables.flatMap(\.features))
         guard
             !supports(
                 features, else: "the node uses simpler firewall rules", .detail, under: .firewall)
