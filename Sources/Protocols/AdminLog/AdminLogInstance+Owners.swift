@@ -27,11 +27,13 @@ extension AdminLogInstance {
         guard awaitedOwner == nil else { return [:] }
         let needsSetting = pinnedOwners.count > 1 && needsOwnerSetting
         return peers.compactMapValues { peer in
-            guard let digest = peer.summary?.digest, digest != state.digest else { return nil }
+            // A pull may still bring the transfers that lead to the peer's owner.
+            guard peer.pull == nil, let digest = peer.summary?.digest, digest != state.digest
+            else { return nil }
             if let owner = peer.rejectedOwner, !pinnedOwners.contains(owner) {
                 return .follows(owner)
             }
-            let isStuck = peer.pull == nil && now - peer.activeAt >= Self.settlingTime
+            let isStuck = now - peer.activeAt >= Self.settlingTime
             return needsSetting && isStuck ? .ignoresOwner : nil
         }
     }

@@ -106,11 +106,13 @@ package struct NewToken {
         } catch {
             throw CommandFailure.operating("\(error)", fix: error.fix)
         }
+        let election =
+            token.creationCommand(nodes: count, keepsRange: cidr != nil)
+            + (servers.map { " --servers \($0)" } ?? "")
         printError(
-            "note: this machine bootstraps the cluster and becomes its first server, so start a node "
-                + "here with this token too. If it should not be a server, such as a laptop, run "
-                + "`\(token.creationCommand(nodes: count, keepsRange: cidr != nil))` instead, with "
-                + "the number of your servers")
+            "note: this machine bootstraps the cluster and becomes its first server, so start a "
+                + "node here with this token too. If it should not be a server, such as a laptop, "
+                + "run `\(election)` instead, with the number of your servers")
         printError(
             "note: leave \(founder.directory.path) out of disk images: it holds the founder's key, "
                 + "and copies that cannot reach each other would each bootstrap a cluster. For an "
