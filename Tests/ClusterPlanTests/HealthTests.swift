@@ -129,6 +129,17 @@ struct HealthTests {
             $0.machines[node(1)]?.standing = ClusterJoinStatus(
                 preference: .agent, obstacle: .noServer)
         },
+        Situation(
+            "This machine has just booted, and its datastore fails to start as a learner",
+            ["outage join-stuck n1"]
+        ) {
+            $0.members[0].isVoter = false
+            $0.members[0].isStarted = false
+            $0.machines[node(1)]?.role = nil
+            $0.machines[node(1)]?.mayBeBooting = true
+            $0.machines[node(1)]?.standing = ClusterJoinStatus(
+                preference: .auto, obstacle: .startFails)
+        },
         Situation("Another machine has an alarm", ["problem alarm n2"]) {
             $0.machines[node(2)]?.standing = ClusterJoinStatus(preference: .auto, obstacle: .alarm)
         },

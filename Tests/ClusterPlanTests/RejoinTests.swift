@@ -81,7 +81,7 @@ struct RejoinTests {
         restart(0, with: .dataLost, in: &mesh)
         #expect(!mesh.run(for: .seconds(600)) { !$0.hosts[0].setAside.isEmpty })
         #expect(rejoin(0, in: &mesh) == .noQuorum)
-        #expect(mesh.findings(0).compactMap(\.lastResort) == [.clusterRestoreSnapshot])
+        #expect(mesh.findings(0).compactMap(\.lastResort) == [.clusterRestoreSnapshot(nil)])
     }
 
     @Test("A slow start or a restore is not a crash loop")

@@ -26,6 +26,23 @@ struct BackupCoverageTests {
 
     private static let recent: UInt64 = 4 * 86_400 - 600
 
+    @Test(
+        "A machine that keeps backups is healthy only with a copy, and reports a denial at once",
+        arguments: [
+            (BackupReport(.working), Verdict.starting),
+            (BackupReport(.working, newest: 900), .healthy),
+            (BackupReport(.failing, newest: 900), .healthy),
+            (BackupReport(.denied, newest: 900), .problems(1)),
+            (BackupReport(.failing), .problems(1)),
+        ])
+    func ownBackups(report: BackupReport, verdict: Verdict) {
+        let id = NodeID(.zero)
+        let keeper = BackupCoverage.Keeper(id: id, name: "nas", report: report, isOffSite: true)
+        let coverage = BackupCoverage([keeper], watch: BackupWatch(), at: 1_000)
+        #expect(Verdict(coverage.findings(onKeeper: id)) == verdict)
+        #expect(Verdict(coverage.findings) == .healthy)
+    }
+
     @Test("Only a copy at a site without servers counts as off-site")
     func coverage() {
         func codes(_ keepers: BackupCoverage.Keeper..., at now: UInt64 = 1_000) -> [String] {

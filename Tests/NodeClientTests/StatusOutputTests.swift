@@ -1,5 +1,7 @@
 import Foundation
 import NodeClient
+import MeshBase
+import MeshNode
 import Operations
 import Testing
 
@@ -105,12 +107,13 @@ struct StatusOutputTests {
         let report = DoctorReport(
             hostname: "alpha",
             findings: [
-                DoctorFinding(.natNone, .good, "no NAT"),
-                DoctorFinding(.clusterPending, .note, "v1\u{1B}[2J\nok  forged"),
-                DoctorFinding(.peersUnreachable, .problem, "no peer", fix: "start \u{202E}one"),
+                Diagnostic(.natNone, .good, "no NAT"),
+                Diagnostic(.clusterPending, .note, "v1\u{1B}[2J\nok  forged"),
+                Diagnostic(
+                    .peersUnreachable, .problem, "no peer", action: .manual("start \u{202E}one")),
             ])
         #expect(
-            DoctorText.text(report, pipe) == #"""
+            DoctorText.text(report, isVerbose: true, pipe) == #"""
                 alpha has 1 problem:
                 PROBLEM  paths: no peer
                          start \u{202E}one
@@ -119,16 +122,27 @@ struct StatusOutputTests {
                 """#)
     }
 
-    @Test("On a terminal, doctor prints each alternative of a fix on its own line")
-    func doctorAlternatives() {
-        let fix = "start b; it rejoins; if it is lost, remove it; otherwise, wait"
-        let report = DoctorReport(
-            hostname: "a", findings: [DoctorFinding(.noPeers, .note, "no peer", fix: fix)])
-        let lines = DoctorText.text(report, terminal).split(separator: "\n").dropFirst(2).map {
-            $0.drop(while: \.isWhitespace)
+    @Test("doctor prints only the findings that need attention, and one line for each step")
+    func doctorIsBrief() {
+        let remedy = Remedy(.manual("start b; it rejoins")).or(.shell("rm b"), "if it is lost")
+        var findings = [
+            Diagnostic(.natNone, .good, "no NAT"), Diagnostic(.peerRelayed, .note, "relayed"),
+            Diagnostic(.dhtOff, .detail, "off", remedy: remedy),
+        ]
+        func text() -> String {
+            DoctorText.text(DoctorReport(hostname: "a", findings: findings), isVerbose: false, pipe)
         }
-        #expect(lines == ["start b; it rejoins", "if it is lost, remove it", "otherwise, wait"])
-        #expect(DoctorText.text(report, pipe).hasSuffix(fix))
+        #expect(text() == "a is healthy")
+        findings.append(Diagnostic(.tunnelUnproven, .starting, "no packet"))
+        #expect(text() == "a is starting:\nstarting  paths: no packet")
+        findings[3] = Diagnostic(.noPeers, .waiting, "no peer", remedy: remedy)
+        #expect(
+            text() == """
+                a is waiting for other machines:
+                waiting  paths: no peer
+                         start b; it rejoins
+                         if it is lost, run `rm b`
+                """)
     }
 
     @Test(

@@ -22,7 +22,7 @@ struct DiagnosisTests {
             status: try decodeJSON(StatusModel.self, from: Array(json.utf8)), details: details)
     }
 
-    private func finding(_ code: DoctorCode, in diagnosis: Diagnosis) throws -> DoctorFinding {
+    private func finding(_ code: DoctorCode, in diagnosis: Diagnosis) throws -> Diagnostic {
         try #require(diagnosis.report.findings.first { $0.code == code.rawValue })
     }
 
@@ -68,14 +68,14 @@ struct DiagnosisTests {
         var alone = try diagnosis(details: details)
         alone.probes.multicastBlock = MulticastBlock(
             interfaces: ["eth0"], isTotal: true, commands: [FirewallCommand("nft", lasting: nil)])
-        func level(_ edit: (inout Diagnosis) -> Void) -> DoctorFinding.Level? {
+        func level(_ edit: (inout Diagnosis) -> Void) -> Diagnostic.Level? {
             var diagnosis = alone
             edit(&diagnosis)
             return diagnosis.report.findings.first { $0.code == "mdns-blocked" }?.level
         }
         let peers = try decodeJSON(
             [PeerModel].self, from: Array(#"[{"id": "b", "state": "alive"}]"#.utf8))
-        let levels: [DoctorFinding.Level?] = [
+        let levels: [Diagnostic.Level?] = [
             level { _ in }, level { $0.probes.multicastBlock?.isTotal = false },
             level { $0.details?.contact?.hasConfiguredPeers = true },
             level { $0.details?.usesLocalDiscovery = false }, level { $0.status.peers = peers },
@@ -84,15 +84,36 @@ struct DiagnosisTests {
         #expect(try finding(.multicastBlocked, in: alone).fix?.contains("--open-firewall") == true)
     }
 
-    @Test("Only a machine that has left the cluster is advised to rejoin")
-    func leftCluster() throws {
-        var details = Diagnosis.NodeDetails()
-        details.clusterEntry = Remedy(.run(.clusterRejoin, on: .thisMachine))
-        let fix = try finding(.clusterLeft, in: diagnosis(details: details)).fix
-        #expect(fix?.contains("cluster rejoin") == true)
-        details.clusterEntry = Remedy(.configure(.automaticRole, on: .thisMachine))
-        let codes = try diagnosis(details: details).report.findings.map(\.code)
-        #expect(!codes.contains(DoctorCode.clusterLeft.rawValue))
+    @Test("Another process on etcd's port is a problem only where etcd should run")
+    func occupiedPort() throws {
+        var diagnosis = try diagnosis()
+        diagnosis.probes.occupiedEtcdPort = 2379
+        diagnosis.probes.etcdStopCommand = "systemctl disable --now etcd"
+        #expect(diagnosis.report.verdict == .healthy)
+        diagnosis.details?.needsEtcdPorts = true
+        #expect(
+            try finding(.datastorePortInUse, in: diagnosis).remedy.steps.first?.actions == [
+                .shell("systemctl disable --now etcd"), .run(.reload, on: .thisMachine),
+            ])
+    }
+
+    @Test("Restarts, options and files are printed as commands that work on this machine")
+    func literalCommands() throws {
+        var diagnosis = try diagnosis()
+        let remedy = Remedy(.configure(.automaticRole, on: .thisMachine))
+            .or(.run(.clusterRebuild(backup: nil), on: .thisMachine))
+        diagnosis.details?.warnings = [Diagnostic(.clusterPending, .problem, "t", remedy: remedy)]
+        diagnosis.details?.newestBackup = "/state/backups/a b"
+        diagnosis.probes.service = .systemd
+        #expect(
+            try finding(.clusterPending, in: diagnosis).remedy.steps.map(\.action) == [
+                .shell(
+                    "echo 'role: auto' > /etc/edgevpn/config.d/zz-role.yaml && "
+                        + "systemctl restart edgevpn-swift"),
+                .run(.clusterRebuild(backup: "/state/backups/a b"), on: .thisMachine),
+            ])
+        let fix = try finding(.clusterPending, in: diagnosis).fix
+        #expect(fix?.contains("`edgevpn-swift cluster restore '/state/backups/a b'`") == true)
     }
 
     @Test("A rejected route gets advice for its cause", arguments: [false, true])
@@ -107,16 +128,9 @@ struct DiagnosisTests {
 
     @Test("Advice to extend a list keeps its current values")
     func lists() throws {
-        var details = Diagnosis.NodeDetails()
-        details.peers = ["[fd00::1]:7"]
-        details.acceptedRoutes = ["10.9.0.0/16"]
-        let diagnosis = try diagnosis(ignoredRoute, details: details)
         #expect(
-            try finding(.routeNotAccepted, in: diagnosis).fix
-                == "to use this route, run `edgevpn-swift set --accept-routes 10.9.0.0/16 "
-                + "--accept-routes 192.0.2.0/24`")
-        let fix = try #require(try finding(.noPeers, in: diagnosis).fix)
-        #expect(fix.contains("`edgevpn-swift set --peer '[fd00::1]:7' --peer HOST:PORT`"))
+            try finding(.routeNotAccepted, in: diagnosis(ignoredRoute)).remedy.steps.map(\.action)
+                == [.subcommand("set --add --accept-routes 192.0.2.0/24")])
     }
 
     @Test("Membership findings follow the admin log, and a pending node is not called revoked")
@@ -124,7 +138,7 @@ struct DiagnosisTests {
         var trust = TrustModel(meshID: "00", node: "1", root: "r", owner: "r")
         trust.members = [TrustMemberModel(id: "2", hostname: "b")]
         var diagnosis = try diagnosis()
-        func levels() -> [String: DoctorFinding.Level] {
+        func levels() -> [String: Diagnostic.Level] {
             diagnosis.trust = trust
             let findings = diagnosis.report.findings.filter { $0.section == "membership" }
             return Dictionary(uniqueKeysWithValues: findings.map { ($0.code, $0.level) })
@@ -144,14 +158,13 @@ struct DiagnosisTests {
         #expect(!diagnosis.report.findings.contains { $0.code == "node-revoked" })
     }
 
-    @Test("A node of an earlier release gets no command that would replace an unknown list")
+    @Test("A node of an earlier release has its warnings reported, and should be restarted")
     func earlierRelease() throws {
-        var diagnosis = try diagnosis(node: #", "warnings": ["w"]"#, ignoredRoute, details: nil)
+        var diagnosis = try diagnosis(node: #", "warnings": ["w"]"#, details: nil)
         diagnosis.probes.service = .openRC
         #expect(
-            try finding(.routeNotAccepted, in: diagnosis).fix
-                == "to use this route, add 192.0.2.0/24 to the accept-routes option and restart "
-                + "the node with `rc-service edgevpn-swift restart`")
+            try finding(.nodeOutdated, in: diagnosis).fix
+                == "run `rc-service edgevpn-swift restart`")
         #expect(try finding(.nodeWarning, in: diagnosis).text == "w")
         #expect(try finding(.nodeOutdated, in: diagnosis).level == .note)
     }
@@ -198,10 +211,10 @@ struct DiagnosisTests {
     @Test(
         "Upstream DNS servers are a problem only if none responds",
         arguments: [
-            ([], DoctorCode.upstreamsRespond, DoctorFinding.Level.good),
+            ([], DoctorCode.upstreamsRespond, Diagnostic.Level.good),
             (["x"], .upstreamsDegraded, .note), (["x", "y"], .upstreamsDown, .problem),
         ])
-    func upstreams(unresponsive: [String], code: DoctorCode, level: DoctorFinding.Level) throws {
+    func upstreams(unresponsive: [String], code: DoctorCode, level: Diagnostic.Level) throws {
         var diagnosis = try diagnosis()
         diagnosis.names = try decodeJSON(
             [NameModel].self, from: Array(#"[{"name": "a", "addresses": [], "id": "1"}]"#.utf8))
@@ -214,7 +227,8 @@ struct DiagnosisTests {
     func captivePortal() throws {
         var diagnosis = try diagnosis(
             #", "exit": {"node": "b", "state": "unreached", "families": [], "fallback": "block"}"#)
-        #expect(try finding(.exitUnavailable, in: diagnosis).level == .problem)
+        diagnosis.details?.warnings = [Diagnostic(.exitUnavailable, .problem, "b does not respond")]
+        #expect(try finding(.exitUnavailable, in: diagnosis).text.hasSuffix("traffic is blocked"))
         diagnosis.probes.hasCaptivePortal = true
         let codes = diagnosis.report.findings.filter { $0.section == "exit" }.map(\.code)
         #expect(codes == ["captive-portal"])
@@ -227,9 +241,9 @@ struct DiagnosisTests {
         #expect(try finding(.reloadFailed, in: diagnosis).level == .problem)
     }
 
-    @Test("A cluster finding keeps its code")
+    @Test("A cluster finding of an earlier release keeps its code")
     func clusterCode() throws {
-        var diagnosis = try diagnosis()
+        var diagnosis = try diagnosis(details: nil)
         let json = """
             {"phase": "ready",
              "findings": [{"code": "quorum-lost", "level": "outage", "text": "t", "fix": "f"}]}
@@ -242,7 +256,7 @@ struct DiagnosisTests {
 
 @Suite("Findings about a service that is not running")
 struct StoppedServiceTests {
-    private let unreachable = DoctorFinding(.nodeUnreachable, .problem, "t", fix: "start it")
+    private let unreachable = Diagnostic(.nodeUnreachable, .problem, "t", fix: "start it")
     private let failed: String = "Result=exit-code\nExecMainStatus=3\nActiveState=failed\n"
 
     @Test("Configuration errors and a missing token are reported instead of the failed unit")

@@ -1,5 +1,7 @@
 import Foundation
 import HTTPAPI
+import MeshBase
+import MeshNode
 import Operations
 import Testing
 
@@ -31,8 +33,8 @@ struct MetricsTests {
         let text = MetricsText(
             try decodeJSON(StatusModel.self, from: Array(status.utf8)),
             findings: [
-                DoctorFinding(.peerRelayed, .note, ""), DoctorFinding(.peerRelayed, .note, ""),
-                DoctorFinding(.stateNotSaved, .problem, ""), DoctorFinding(.natNone, .good, ""),
+                Diagnostic(.peerRelayed, .note, ""), Diagnostic(.peerRelayed, .note, ""),
+                Diagnostic(.stateNotSaved, .problem, ""), Diagnostic(.natNone, .good, ""),
             ],
             dns: try decodeJSON(
                 NameCountersModel.self, from: Array("{\(counters), \"upstreams\": []}".utf8)))

@@ -23,6 +23,14 @@ extension String {
     /// One literal word for a POSIX shell.
     package var shellQuoted: String { "'\(escaping(["'": #"'\''"#]))'" }
 
+    /// The same, but without quotes where a shell needs none.
+    package var shellWord: String {
+        let isPlain = allSatisfy {
+            $0.isASCII && ($0.isLetter || $0.isNumber || "-_./:=@,".contains($0))
+        }
+        return isPlain && !isEmpty ? "\(self)" : shellQuoted
+    }
+
     /// One literal word of a unit's command line (systemd.service(5), "Command lines").
     package var unitQuoted: String {
         let escapes: [Unicode.Scalar: String] = [

@@ -1,6 +1,7 @@
 import DataPlane
 import HTTPAPI
 import HostNetwork
+import MeshBase
 import MeshNode
 import Operations
 import ProcessSupport
@@ -32,7 +33,7 @@ package enum Doctor {
         }
     }
 
-    private static func findings(for error: APIClientError) -> [DoctorFinding] {
+    private static func findings(for error: APIClientError) -> [Diagnostic] {
         let code: DoctorCode =
             switch error {
             case .unreachable: .nodeUnreachable
@@ -40,7 +41,7 @@ package enum Doctor {
             case .timedOut: .nodeUnresponsive
             case .invalidResponse, .answered: .nodeRequestFailed
             }
-        let finding = DoctorFinding(code, .problem, error.message.text, fix: error.message.fix)
+        let finding = Diagnostic(code, .problem, error.message.text, fix: error.message.fix)
         guard code == .nodeUnreachable, let service = StoppedService.observe() else {
             return [finding]
         }

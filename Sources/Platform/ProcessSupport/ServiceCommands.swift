@@ -22,6 +22,9 @@ package enum ServiceCommands: Hashable, Sendable {
     /// The command that starts the node.
     package var start: String { command("start") ?? "\(InstalledService.name) up" }
 
+    /// The command that restarts the node; `nil` without a service.
+    package var restart: String? { command("restart") }
+
     /// An instruction to restart the node.
     package var restartAdvice: String {
         "restart the node" + (command("restart").map { " with `\($0)`" } ?? "")

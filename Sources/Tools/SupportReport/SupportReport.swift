@@ -134,7 +134,7 @@ package struct SupportReport: Sendable {
         String(decoding: (try? encodeJSON(value, pretty: true)) ?? [], as: UTF8.self)
     }
 
-    private static func line(_ finding: DoctorFinding) -> String {
+    private static func line(_ finding: Diagnostic) -> String {
         "\(finding.level) [\(finding.code)] \(finding.text)" + (finding.fix.map { "; \($0)" } ?? "")
     }
 

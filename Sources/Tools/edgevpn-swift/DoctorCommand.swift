@@ -1,6 +1,7 @@
 import Administration
 import ArgumentParser
 import Daemon
+import MeshBase
 import NodeClient
 import Operations
 import ProcessSupport
@@ -11,9 +12,13 @@ struct DoctorCommand: AsyncParsableCommand {
         commandName: "doctor",
         abstract: "Diagnose problems with this machine and its node, and suggest fixes.",
         discussion:
-            "Problems are listed first. Suggested commands appear between backticks, ready to "
-            + "paste. With --json, each finding has a stable code. Exits with status 1 if there "
-            + "is a problem, for example if the node is not running.")
+            "Reports whether this machine is healthy, starting, waiting for other machines, or has "
+            + "problems. Each line below a finding is one way to fix it, the likeliest first. With "
+            + "--json, each finding has a stable code. Exits with status 1 if there is a problem, "
+            + "or if the node is still starting.")
+
+    @Flag(name: .shortAndLong, help: "Also print the passed checks, and notes that need no action.")
+    var verbose: Bool = false
 
     @OptionGroup var targets: TargetOptions
     @OptionGroup var node: APIOptions
@@ -25,19 +30,19 @@ struct DoctorCommand: AsyncParsableCommand {
             return try output.show(
                 fleet: await fleet.map { try await $0.ask(RunDoctor()).findings }
             ) {
-                !$0.contains { $0.level == .problem }
+                !Verdict($0).isFailure
             } text: {
-                FleetText.doctor($0, .standardOutput)
+                FleetText.doctor($0, isVerbose: verbose, .standardOutput)
             }
         }
         let report =
             if let remote = fleet?.single { try await remote.ask(RunDoctor()) } else {
                 try await localReport()
             }
-        try output.show(report.findings) { DoctorText.text(report, .standardOutput) }
-        if report.findings.contains(where: { $0.level == .problem }) {
-            exitProgram(.operatingFailure)
+        try output.show(report.findings) {
+            DoctorText.text(report, isVerbose: verbose, .standardOutput)
         }
+        if report.verdict.isFailure { exitProgram(.operatingFailure) }
     }
 
     private func localReport() async throws -> DoctorReport {

@@ -41,7 +41,7 @@ struct RemedyTests {
             three, .counted, [.init(.dropClusterOption, 1)]),
         #""role: auto""#: site(three + [.server]),
         "token new --nodes 2": site([.auto, .auto]),
-        "set --peer": sites(hub: []),
+        "set --add --peer": sites(hub: []),
         "--without n0": site(three, .counted, [.init(.revoke, 1), .init(.forget, 0)]),
         "set --no-metered` on n0": Deployment(
             seed: 1, token: .meshOnly,
@@ -59,7 +59,7 @@ struct RemedyTests {
             machines: [Machine(0, [.hub, .noRelay]), Machine(1, site: 1)]),
         "forget n1": site([.auto, .auto], .meshOnly, [.init(.destroy, 1)]),
         "set --peer HOST": sites(hub: [.hub], [.init(.destroy, 0)]),
-        "set --peer HOST:PORT": sites(hub: [.hub], [.init(.newAddress, 0)]),
+        "set --add --peer HOST:PORT": sites(hub: [.hub], [.init(.newAddress, 0)]),
         "start or reconnect 45.32.0.10": sites(hub: [.hub, .late]),
         "cluster init": Deployment(
             seed: 1, token: .counted, sites: [nil, .firewall, .doubleNAT].map { .init(nat: $0) },

@@ -45,6 +45,14 @@ package struct Diagnostic: Hashable, Sendable {
             code: code.rawValue, section: code.section, level: level, text: text, remedy: remedy)
     }
 
+    /// The remedy in one line; `nil` if there is none.
+    package var fix: String? { remedy.steps.isEmpty ? nil : remedy.text }
+
+    /// Whether the finding keeps the machine from being healthy, or asks the operator to act.
+    package var needsAttention: Bool {
+        level > .note || level == .note && !remedy.steps.isEmpty && !remedy.isWaiting
+    }
+
     /// The text and the remedy, for a log or a list of warnings.
     package var message: String { remedy.steps.isEmpty ? text : "\(text): \(remedy.text)" }
 }
@@ -53,6 +61,16 @@ package struct Diagnostic: Hashable, Sendable {
 package protocol FindingCode: RawRepresentable<String>, CaseIterable, Sendable {
     /// The heading under which `doctor` lists the finding.
     var section: String { get }
+}
+
+extension Diagnostic {
+    /// Reads a finding from the `status` of a node that cannot diagnose itself.
+    package init(_ finding: Finding) {
+        self.init(
+            code: finding.code, level: finding.level == .note ? .note : .problem,
+            text: finding.text,
+            remedy: finding.fix.isEmpty ? Remedy() : Remedy(.manual(finding.fix)))
+    }
 }
 
 extension Finding {

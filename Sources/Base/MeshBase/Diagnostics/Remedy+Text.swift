@@ -6,11 +6,15 @@ extension Remedy {
     package var instructions: [String] {
         steps.enumerated().map { position, step in
             let start = step.condition.map { "\($0), " } ?? (position == 0 ? "" : "otherwise, ")
-            let actions = ([step.action] + step.followUps).map { action in
-                action.text + (action.loss.map { " (\($0))" } ?? "")
-            }
-            return start + actions.joined(separator: ", then ")
+            return start + step.text
         }
+    }
+}
+
+extension Remedy.Step {
+    /// The actions, without the condition.
+    var text: String {
+        actions.map { $0.text + ($0.loss.map { " (\($0))" } ?? "") }.joined(separator: ", then ")
     }
 }
 
@@ -33,7 +37,8 @@ extension Remedy.Action {
         case .addMachines(let count):
             "add \(count == 1 ? "a machine" : "\(count) machines") to the cluster"
         case .run(let command, let target):
-            "run \(command.text) on \(target.text)"
+            "run `\(command.line)`\(command.needsOwnerKey ? " with the owner key" : "") on "
+                + target.text
                 + (command.needsRestart ? " and restart its node" : "")
         case .shell(let line, let target):
             "run `\(line)`" + (target == .thisMachine ? "" : " on \(target.text)")
@@ -47,14 +52,16 @@ extension Remedy.Action {
             "restart the datastore on \(machines.names(joinedBy: "and"))"
                 + (machines.count > 1 ? ", one at a time" : "")
         case .addToAccessPolicy(let machine, let list):
-            "add \(machine.name) to \(list) in the policy file and run "
-                + "`edgevpn-swift access apply FILE`"
+            "run `edgevpn-swift access show > policy.yaml` on \(Remedy.Target.admin.text), then add "
+                + "\(machine.name) to \(list) in policy.yaml, then run "
+                + "`edgevpn-swift access apply policy.yaml` on \(Remedy.Target.admin.text)"
         case .alignBootstrapPolicy(let machines):
             "use the same token, p2p.minimum_nodes and p2p.auto.ha on this machine and on "
                 + "\(machines.names(joinedBy: "and")), and restart the nodes that you changed"
-        case .startOver(let count):
-            "create a token with `edgevpn-swift token new --nodes \(count)`, and start every "
-                + "machine with that token and an empty state directory"
+        case .startOver(let count, let options):
+            "create a token with `edgevpn-swift token new "
+                + (["--nodes \(count)"] + options).joined(separator: " ")
+                + "`, and start every machine with that token and an empty state directory"
         case .admitPending:
             "run `edgevpn-swift peers --pending`, and admit only the IDs that you have verified"
         case .manual(let text): text
@@ -73,40 +80,56 @@ extension Remedy.Command {
         case .clusterKeep: "this discards the other cluster"
         case .clusterReset: "this discards any existing cluster"
         case .clusterRejoin: "this replaces its data with a copy from the other servers"
-        case .doctor, .set, .admit, .forget, .clusterInit, .clusterTakeover, .clusterRemove,
+        case .doctor, .reload, .set, .admit, .forget, .clusterInit, .clusterTakeover,
+            .clusterRemove,
             .clusterMove, .clusterAppoint:
             nil
         }
     }
 
-    fileprivate var text: String {
+    fileprivate var needsOwnerKey: Bool {
         switch self {
-        case .doctor: "`edgevpn-swift doctor`"
-        case .set(let option): option.command
-        case .admit(let node): "`edgevpn-swift admit \(node)`"
-        case .forget(let machine): "`edgevpn-swift forget \(machine.name)`"
-        case .clusterInit: "`edgevpn-swift cluster init`"
-        case .clusterTakeover: "`edgevpn-swift cluster takeover`"
-        case .clusterRejoin: "`edgevpn-swift cluster rejoin`"
-        case .clusterRestoreSnapshot: "`edgevpn-swift cluster restore SNAPSHOT`"
-        case .clusterRebuild: "`edgevpn-swift cluster restore BACKUP` with the owner key"
-        case .clusterAppoint: "`edgevpn-swift cluster appoint` with the owner key"
+        case .clusterRebuild, .clusterAppoint: true
+        default: false
+        }
+    }
+
+    /// What the operator types.
+    package var line: String { "edgevpn-swift \(words)" }
+
+    private var words: String {
+        switch self {
+        case .doctor: "doctor"
+        case .reload: "reload"
+        case .set(.additionalPeer): "set --add --peer HOST:PORT"
+        case .set(.notMetered): "set --no-metered"
+        case .set(let option): "set --\(option.setting.key) \(option.setting.value.shellWord)"
+        case .admit(let node): "admit \(node)"
+        case .forget(let machine): "forget \(machine.name.shellWord)"
+        case .clusterInit: "cluster init"
+        case .clusterTakeover: "cluster takeover"
+        case .clusterRejoin: "cluster rejoin"
+        case .clusterRestoreSnapshot(let path): "cluster restore \(path?.shellWord ?? "SNAPSHOT")"
+        case .clusterRebuild(let path): "cluster restore \(path?.shellWord ?? "BACKUP")"
+        case .clusterAppoint: "cluster appoint"
         case .clusterReset(let evenIfReady, let founder):
-            "`edgevpn-swift cluster reset" + (evenIfReady ? " --even-if-ready" : "")
-                + (founder.map { " --founder \($0.name)" } ?? "") + "`"
-        case .clusterKeep(let founder): "`edgevpn-swift cluster keep \(founder.name)`"
-        case .clusterRemove(let name): "`edgevpn-swift cluster remove \(name)`"
+            "cluster reset" + (evenIfReady ? " --even-if-ready" : "")
+                + (founder.map { " --founder \($0.name.shellWord)" } ?? "")
+        case .clusterKeep(let founder): "cluster keep \(founder.name.shellWord)"
+        case .clusterRemove(let name): "cluster remove \(name.shellWord)"
         case .clusterRestore(let lost):
-            "`edgevpn-swift cluster restore" + lost.map { " --without \($0.name)" }.joined() + "`"
+            "cluster restore" + lost.map { " --without \($0.name.shellWord)" }.joined()
         case .clusterMove(let from, let to):
-            "`edgevpn-swift cluster move"
-                + zip(from, to).map { " --from \($0.name) --to \($1.name)" }.joined() + "`"
+            "cluster move"
+                + zip(from, to).map { " --from \($0.name.shellWord) --to \($1.name.shellWord)" }
+                .joined()
         }
     }
 }
 
 extension Remedy.Option {
-    fileprivate var setting: (key: String, value: String) {
+    /// The key and the value, as a configuration file has them.
+    package var setting: (key: String, value: String) {
         switch self {
         case .cluster(let datastore): ("cluster", datastore)
         case .automaticRole: ("role", "auto")
@@ -118,19 +141,10 @@ extension Remedy.Option {
         case .notMetered: ("metered", "off")
         }
     }
-
-    fileprivate var command: String {
-        switch self {
-        case .additionalPeer(let current): setCommand(setting.key, current + [setting.value])
-        case .notMetered: "`edgevpn-swift set --no-metered`"
-        case .cluster, .automaticRole, .hostname, .address, .exitNode, .defaultRelay:
-            setCommand(setting.key, [setting.value])
-        }
-    }
 }
 
 extension Remedy.Token {
-    fileprivate var text: String {
+    package var text: String {
         switch self {
         case .original: "the token that `token new` printed"
         case .voter(let node): "the token that `edgevpn-swift token voter \(node)` prints"

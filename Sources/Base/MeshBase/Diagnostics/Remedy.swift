@@ -24,12 +24,14 @@ package struct Remedy: Hashable, Sendable {
 
     /// A subcommand of `edgevpn-swift`.
     package enum Command: Hashable, Sendable {
-        case doctor
+        case doctor, reload
         case set(Option)
         case admit(NodeID)
         case forget(Machine)
-        case clusterInit, clusterTakeover, clusterRejoin, clusterRestoreSnapshot
-        case clusterAppoint, clusterRebuild
+        case clusterInit, clusterTakeover, clusterRejoin, clusterAppoint
+        /// The value is the file's path, if this machine has one.
+        case clusterRestoreSnapshot(String?)
+        case clusterRebuild(backup: String?)
         case clusterReset(evenIfReady: Bool, founder: Machine? = nil)
         case clusterKeep(founder: Machine)
         /// The value is the machine's name in the datastore.
@@ -45,8 +47,8 @@ package struct Remedy: Hashable, Sendable {
         case hostname(String)
         case address(String)
         case exitNode(String)
-        /// These peers, and the address of a member that every site can reach.
-        case additionalPeer(to: [String])
+        /// The address of a member that every site can reach.
+        case additionalPeer
         case defaultRelay, notMetered
     }
 
@@ -76,10 +78,16 @@ package struct Remedy: Hashable, Sendable {
         case addToAccessPolicy(Machine, list: String)
         /// Gives these machines and this one the same bootstrap policy.
         case alignBootstrapPolicy([Machine])
-        /// Replaces the mesh with one whose token is for this many machines.
-        case startOver(machines: Int)
+        /// Replaces the mesh with one for this many machines, and with these `token new` options.
+        case startOver(machines: Int, options: [String] = [])
         /// Work that needs a person, such as plugging in a cable or choosing a value.
         case manual(String)
+
+        /// A subcommand of `edgevpn-swift` that the simulator does not carry out.
+        package static func subcommand(_ words: String, on target: Target = .thisMachine) -> Action
+        {
+            .shell("edgevpn-swift \(words)", on: target)
+        }
     }
 
     package struct Step: Hashable, Sendable {
@@ -88,6 +96,8 @@ package struct Remedy: Hashable, Sendable {
         package var action: Action
         /// What completes the action, in order.
         package var followUps: [Action] = []
+
+        package var actions: [Action] { [action] + followUps }
     }
 
     /// Alternatives, safest first. Each is for when the previous ones are impossible or have failed.
@@ -97,6 +107,21 @@ package struct Remedy: Hashable, Sendable {
 
     package init(_ action: Action, _ condition: String? = nil) {
         steps = [Step(condition: condition, action: action)]
+    }
+
+    /// Whether the first choice is to do nothing.
+    package var isWaiting: Bool { if case .wait? = steps.first?.action { true } else { false } }
+
+    /// Replaces each action with one or more others.
+    package func replacingActions(_ replacement: (Action) -> [Action]) -> Remedy {
+        var result = self
+        result.steps = steps.compactMap { step in
+            let actions = step.actions.flatMap(replacement)
+            return actions.first.map {
+                Step(condition: step.condition, action: $0, followUps: Array(actions.dropFirst()))
+            }
+        }
+        return result
     }
 
     /// Extends the last step.
@@ -115,5 +140,21 @@ package struct Remedy: Hashable, Sendable {
         var result = self
         result.steps += other.steps
         return result
+    }
+}
+
+extension Remedy.Action {
+    /// Returns the same action for another target, if it has one.
+    package func retargeted(_ change: (Remedy.Target) -> Remedy.Target) -> Remedy.Action {
+        switch self {
+        case .run(let command, let target): .run(command, on: change(target))
+        case .shell(let line, let target): .shell(line, on: change(target))
+        case .restartNode(let target): .restartNode(on: change(target))
+        case .configure(let option, let target): .configure(option, on: change(target))
+        case .useToken(let token, let target): .useToken(token, on: change(target))
+        case .wait, .start, .addMachines, .admitPending, .restartDatastore, .addToAccessPolicy,
+            .alignBootstrapPolicy, .startOver, .manual:
+            self
+        }
     }
 }

@@ -67,6 +67,7 @@ package actor BackupKeeper: Service {
             reset()
             lastSeries = series
         }
+        if await node.backupObservations.takeRetryRequest(), state != .working { retryAt = .now }
         guard min(retryAt, auditAt) <= .now else { return }
         let store = await node.runtime.backups
         if auditAt <= .now {

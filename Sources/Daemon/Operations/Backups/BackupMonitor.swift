@@ -10,6 +10,11 @@ import Runtime
 actor BackupObservations {
     private(set) var clock: BackupClock = BackupClock()
     private(set) var watch: BackupWatch = BackupWatch()
+    private var isRetryRequested: Bool = false
+
+    func requestRetry() { isRetryRequested = true }
+
+    func takeRetryRequest() -> Bool { exchange(&isRetryRequested, with: false) }
 
     func observe(offer: BackupID) { clock.observe(offer, at: SystemClock.now()) }
 

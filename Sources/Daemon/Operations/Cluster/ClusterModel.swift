@@ -93,9 +93,7 @@ extension RunningNode {
         model.certificateExpiryUnixSeconds =
             upkeep.machines.compactMap(\.certificateExpiryUnixSeconds).min()
         model.caExpiryUnixSeconds = upkeep.machines.compactMap(\.caExpiryUnixSeconds).min()
-        let notes = upkeep.findings.map {
-            Finding(Diagnostic(upkeep: $0.problem, fix: $0.remedy))
-        }
+        let notes = await runtime.upkeepFindings().map(Finding.init)
         let findings =
             await firewallFindings(status).map(Finding.init) + (model.findings ?? []) + notes
         model.findings = findings.isEmpty ? nil : findings

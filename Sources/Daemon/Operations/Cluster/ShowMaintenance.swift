@@ -46,32 +46,45 @@ package struct MachineUpkeepModel: Codable, Hashable, Sendable {
 
 extension NodeRuntime {
     /// Collects the maintenance reports of the datastore's machines.
-    func upkeep() async -> UpkeepModel {
+    func upkeep() -> UpkeepModel {
         let now = SystemClock.wallSeconds
-        let status = status()
-        let gone = Set(
-            status.peers.filter { $0.state == .dead || $0.state == .left }.map(\.id))
+        return UpkeepModel(
+            machines: maintenanceReports.map {
+                MachineUpkeepModel($0.report, hostname: $0.name, at: now)
+            },
+            findings: upkeepFindings().map(UpkeepFinding.init))
+    }
+
+    func upkeepFindings() -> [Diagnostic] {
+        let reports = maintenanceReports
         let restarts = clusterFacts(CertificateRenewal.key)
-        var model = UpkeepModel()
-        for entry in clusterFacts(MaintenanceReport.key) where !gone.contains(entry.owner) {
-            guard let report = try? MaintenanceReport(decoding: entry.value) else { continue }
-            let name = status.names[entry.owner] ?? entry.owner.short
-            model.machines.append(MachineUpkeepModel(report, hostname: name, at: now))
-            let restart = restarts.first { $0.owner == entry.owner }
+        var findings: [Diagnostic] = []
+        for (id, name, report) in reports {
+            let restart = restarts.first { $0.owner == id }
                 .flatMap { CertificateRenewal.restartTime(in: $0.value) }
             // All servers share one CA, so they report the same finding.
-            for finding in report.findings(at: now, host: name, restart: restart).map(
-                UpkeepFinding.init)
-            where !model.findings.contains(finding) {
-                model.findings.append(finding)
+            for finding in report.findings(
+                at: SystemClock.wallSeconds, host: name, restart: restart)
+            where !findings.contains(finding) {
+                findings.append(finding)
             }
         }
-        model.machines.sort { $0.hostname < $1.hostname }
-        let versions = model.machines.map { ($0.hostname, $0.version ?? "") }
-        if let finding = MaintenanceReport.versionFinding(versions) {
-            model.findings.append(UpkeepFinding(finding))
-        }
-        return model
+        let versions = MaintenanceReport.versionFinding(
+            reports.map { ($0.name, $0.report.version) })
+        return findings + [versions].compactMap(\.self)
+    }
+
+    /// The reports of the machines that are not offline, by hostname.
+    private var maintenanceReports: [(id: NodeID, name: String, report: MaintenanceReport)] {
+        let entries = clusterFacts(MaintenanceReport.key)
+        guard !entries.isEmpty else { return [] }
+        let status = status()
+        let gone = Set(status.peers.filter { $0.state == .dead || $0.state == .left }.map(\.id))
+        return entries.filter { !gone.contains($0.owner) }.compactMap { entry in
+            (try? MaintenanceReport(decoding: entry.value)).map {
+                (id: entry.owner, name: status.names[entry.owner] ?? entry.owner.short, report: $0)
+            }
+        }.sorted { $0.name < $1.name }
     }
 }
 

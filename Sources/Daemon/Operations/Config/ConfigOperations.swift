@@ -57,7 +57,8 @@ package struct ReloadConfig: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> ConfigChangeModel {
-        try await node.settingsManager().change(nil, by: node.author)
+        await node.retryFailedWork()
+        return try await node.settingsManager().change(nil, by: node.author)
     }
 }
 

@@ -9,16 +9,17 @@ extension Diagnosis {
             if state == .dead || state == .left {
                 return Diagnostic(
                     .guestMemberOffline, .note, "\(guest.words), which is offline",
-                    fix: "run `edgevpn-swift guest show \(guest.name)` for the settings that "
-                        + "connect the guest through this machine")
+                    remedy: Remedy(
+                        .subcommand("guest show \(guest.name.shellWord)"),
+                        "if the guest should connect through this machine"))
             }
             guard guest.ipv4 == nil else { return Diagnostic(.guestReady, .good, guest.words) }
             return Diagnostic(
                 .guestNoIPv4, .note,
                 "\(guest.words) without IPv4: its address belongs to a node or is outside the "
                     + "mesh's address range",
-                fix: "remove the guest with `edgevpn-swift guest remove \(guest.name)` and add it "
-                    + "again")
+                remedy: Remedy(.subcommand("guest remove \(guest.name.shellWord)"))
+                    .then(.subcommand("guest add \(guest.name.shellWord)")))
         }
     }
 
@@ -36,27 +37,29 @@ extension Diagnosis {
                 Diagnostic(
                     .forwardUnknownHost, .note,
                     "cannot forward \($0.listen): no member is named \($0.host)",
-                    fix: "run `edgevpn-swift dns` to list the hostnames, then correct the forward "
-                        + "option and \(probes.service.restartAdvice)")
+                    remedy: Remedy(.subcommand("dns")).then(.manual("correct the forward option"))
+                        .then(.restartNode()))
             }
     }
 
     var portFindings: [Diagnostic] {
         (status.exposed ?? []).map { port in
-            let close =
-                "close the port with `edgevpn-swift expose rm \(port.transport)/\(port.port)`"
+            let close = Remedy.Action.subcommand("expose rm \(port.transport)/\(port.port)")
             return switch port.state {
             case .open: Diagnostic(.portOpen, .good, port.words)
             case .idle:
                 Diagnostic(
-                    .portIdle, .note, port.words, fix: "start the application, or \(close)")
+                    .portIdle, .note, port.words,
+                    remedy: Remedy(.manual("start the application")).or(close))
             case .taken:
                 Diagnostic(
                     .portInUse, .problem, port.words,
-                    fix: "bind that application to 127.0.0.1 only, or \(close)")
+                    remedy: Remedy(close, "if that application may serve the mesh itself").or(
+                        .manual("bind it to 127.0.0.1 only")))
             case .failed:
                 Diagnostic(
-                    .portFailed, .problem, port.words, fix: "\(close) and expose a different port")
+                    .portFailed, .problem, port.words,
+                    remedy: Remedy(close).then(.manual("expose a different port")))
             }
         }
     }

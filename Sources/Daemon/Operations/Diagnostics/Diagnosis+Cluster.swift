@@ -5,43 +5,21 @@ import ProcessSupport
 
 /// The health of the cluster and its machines.
 extension Diagnosis {
-    var clusterFindings: [Diagnostic] {
-        let findings = (status.cluster.findings ?? []).map { finding in
+    /// Names the cause when another process keeps this machine's etcd from starting.
+    var etcdPortFindings: [Diagnostic] {
+        guard details?.needsEtcdPorts == true, let port = probes.occupiedEtcdPort else { return [] }
+        let other = Remedy(.manual("stop the process that `ss -ltnp 'sport = :\(port)'` shows"))
+            .then(.run(.reload, on: .thisMachine))
+        let packaged = probes.etcdStopCommand.map { command in
+            Remedy(.shell(command), "if nothing uses the distribution's etcd")
+                .then(.run(.reload, on: .thisMachine))
+        }
+        return [
             Diagnostic(
-                code: finding.code, section: DoctorCode.clusterHealthy.section,
-                level: finding.level == .note ? .note : .problem, text: finding.text,
-                remedy: Remedy(.manual(finding.fix)))
-        }
-        if findings.contains(where: { $0.level == .problem }) { return findings }
-        return ((details?.bootstrap ?? summary(status.cluster)).map { [$0] } ?? []) + findings
-    }
-
-    private func summary(_ cluster: ClusterModel) -> Diagnostic? {
-        let reason = cluster.reason.map { $0.isEmpty ? "" : ": \($0)" } ?? ""
-        switch cluster.phase {
-        case .none:
-            // A machine that is not configured for a cluster needs no advice.
-            guard let entry = details?.clusterEntry,
-                case .run(.clusterRejoin, _)? = entry.steps.first?.action
-            else { return nil }
-            return Diagnostic(
-                .clusterLeft, .note, "this machine has left the cluster", remedy: entry)
-        case .ready, .joined:
-            let servers = counted(cluster.members?.count ?? 0, "server")
-            let agents = counted(cluster.agents?.count ?? 0, "agent")
-            return Diagnostic(
-                .clusterHealthy, .good, "the cluster is healthy: \(servers), \(agents)")
-        case .refused, .fenced, .alarm:
-            return Diagnostic(
-                .clusterRefused, .problem,
-                "this node will not bootstrap or join a cluster\(reason)",
-                fix: "run `edgevpn-swift cluster explain` for the next step")
-        case .waiting, .claiming, .starting, .joining:
-            return Diagnostic(
-                .clusterPending, .note,
-                "this node has not joined a cluster yet (\(cluster.phase.rawValue))\(reason)",
-                fix: "run `edgevpn-swift cluster explain` to see what it is waiting for")
-        }
+                .datastorePortInUse, .problem,
+                "another process listens on port \(port), which the cluster's etcd needs",
+                remedy: packaged?.or(other) ?? other)
+        ]
     }
 
     var clusterPortFindings: [Diagnostic] {
@@ -57,9 +35,10 @@ extension Diagnosis {
                     .clusterPortsClosed, isOverridden ? .note : .good,
                     "the cluster's ports are closed outside the mesh"
                         + (isOverridden ? ", because a revoked machine has its secrets" : ""),
-                    fix: isOverridden
-                        ? "to exempt a client, run `edgevpn-swift set --trusted-network ADDRESS`"
-                        : nil)
+                    remedy: isOverridden
+                        ? Remedy(
+                            .subcommand("set --add --trusted-network ADDRESS"),
+                            "if a client outside the mesh needs them") : Remedy())
             ]
         }
         guard details.clusterPorts == .auto else { return [] }
@@ -67,7 +46,7 @@ extension Diagnosis {
             Diagnostic(
                 .clusterPortsOpen, .note,
                 "hosts outside the mesh can reach the cluster's API and kubelet on this machine",
-                fix: "unless they need to, run `edgevpn-swift set --cluster-ports closed`")
+                remedy: Remedy(.subcommand("set --cluster-ports closed"), "unless they need to"))
         ]
     }
 
@@ -81,9 +60,7 @@ extension Diagnosis {
             Diagnostic(
                 .previousData, .note,
                 "disk space is low, and previous cluster data is kept in \(entries.joined(separator: ", "))",
-                fix:
-                    "if you will not go back to that data, delete it permanently with `rm -r \(paths)`"
-            )
+                remedy: Remedy(.shell("rm -r \(paths)"), "if you will never go back to that data"))
         ]
     }
 
@@ -92,26 +69,27 @@ extension Diagnosis {
             Diagnostic(
                 .dataNewerThanBackup, .note,
                 "\(path) holds data that is newer than the backup from which the cluster was rebuilt",
-                fix:
-                    "to use that data, follow \"Load renamed data\" in the backup guide; if you do "
-                    + "not need it, delete it permanently with `rm -r \(path.shellQuoted)`")
+                remedy: Remedy(
+                    .manual("follow \"Load renamed data\" in the backup guide"),
+                    "if you need that data"
+                ).or(.shell("rm -r \(path.shellQuoted)")))
         }
     }
 
     /// Reports if an unconfigured etcdctl would write to an etcd other than the cluster's.
     var etcdFindings: [Diagnostic] {
         guard hasOtherEtcd else { return [] }
-        let stop =
-            probes.etcdStopCommand.map { "stop it with `\($0)`" }
-            ?? "stop the process that `ss -ltnp src 127.0.0.1:2379` shows"
+        let stop: Remedy.Action =
+            probes.etcdStopCommand.map { .shell($0) }
+            ?? .manual("stop the process that `ss -ltnp src 127.0.0.1:2379` shows")
         // A note, because the cluster works and the other etcd may be in use.
         return [
             Diagnostic(
                 .otherEtcd, .note,
                 "another etcd listens on 127.0.0.1:2379; by default, etcdctl reads and writes "
                     + "there, not in the cluster",
-                fix: #"connect etcdctl to the cluster with `eval "$(edgevpn-swift cluster env)"`; "#
-                    + "if nothing uses the other etcd, \(stop)")
+                remedy: Remedy(stop, "if nothing uses the other etcd")
+                    .or(.shell(#"eval "$(edgevpn-swift cluster env)""#), "before you use etcdctl"))
         ]
     }
 }

@@ -9,34 +9,30 @@ extension Diagnosis {
         guard dht.mode != "off" else {
             return [
                 Diagnostic(
-                    .dhtOff, .note, "the DHT is off",
-                    fix:
-                        "without a configured peer, nodes behind NAT need the DHT to discover each other; run "
-                        + "`edgevpn-swift set --dht public`, then \(probes.service.restartAdvice)")
+                    .dhtOff, .detail, "the DHT is off",
+                    remedy: Remedy(
+                        .subcommand("set --dht public"),
+                        "if nodes behind NAT must discover each other without a configured peer"
+                    ).then(.restartNode()))
             ]
         }
         return [nodes(dht), service(dht), address(dht)].compactMap { $0 }
     }
 
-    private func nodes(_ dht: DHTModel) -> Diagnostic {
+    private func nodes(_ dht: DHTModel) -> Diagnostic? {
         let count = dht.nodesIPv4 + dht.nodesIPv6
         guard count == 0 else {
             return Diagnostic(
                 .dhtConnected, .good,
                 "\(dht.mode), \(dht.nodesIPv4) IPv4 and \(dht.nodesIPv6) IPv6 nodes")
         }
-        let isAlone = !status.peers.contains { $0.state == .alive }
-        if dht.mode == "private", isAlone {
-            return Diagnostic(
-                .dhtNoBootstrap, .note, "private, with no known member to bootstrap from",
-                fix: "to specify a member, "
-                    + advice(adding: "ADDRESS:PORT", to: "peer", details?.peers))
-        }
-        // Without Internet access, peers that are already connected do not need the DHT.
-        return Diagnostic(
-            .dhtUnreachable, isAlone ? .problem : .note, "\(dht.mode), but no DHT node responds",
-            fix: "allow outbound UDP on this network, or replace the bootstrap nodes with "
-                + "`edgevpn-swift set --dht-bootstrap ADDRESS:PORT`")
+        // The node reports an unreachable public DHT itself.
+        guard dht.mode == "private" else { return nil }
+        return status.peers.contains { $0.state == .alive }
+            ? Diagnostic(.dhtUnreachable, .detail, "private, but no DHT node responds")
+            : Diagnostic(
+                .dhtNoBootstrap, .detail, "private, with no known member to bootstrap from",
+                action: .run(.set(.additionalPeer), on: .thisMachine))
     }
 
     /// Reachability matters only in the public DHT.

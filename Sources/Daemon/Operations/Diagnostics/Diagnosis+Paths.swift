@@ -6,24 +6,30 @@ import ProcessSupport
 
 /// The node's connectivity to its peers.
 extension Diagnosis {
+    private static let enableTLSOnPeer: Remedy.Action = .manual(
+        "run `edgevpn-swift set --relay-tls on` on a public peer and restart it")
+
     var pathFindings: [Diagnostic] {
         var findings = [nat()]
         if let gateway = gateway() { findings.append(gateway) }
         let alive = status.peers.filter { $0.state == .alive }
-        findings += udpFindings(alive) + contactFindings(alive) + tunnelFindings(alive)
+        findings += udpFindings(alive) + filteredPathFindings(alive)
         if let failure = details?.httpProxyFailure {
             findings.append(
                 Diagnostic(
                     .httpProxyFailed, alive.isEmpty ? .problem : .note, failure,
-                    fix: "check HTTPS_PROXY and the proxy's rules; if it allows only port 443, run "
-                        + "`edgevpn-swift set --relay-tls on` on the peer"))
+                    remedy: Remedy(.manual("check HTTPS_PROXY and the proxy's rules"))
+                        .or(Self.enableTLSOnPeer, "if the proxy allows only port 443")))
         }
         if let failure = details?.tlsListenerFailure {
             findings.append(
                 Diagnostic(
                     .relayTLSFailed, .problem, failure,
-                    fix: "free port 443, or restart the node if it lacks the permission; otherwise "
-                        + "run `edgevpn-swift set --relay-tls off`, and use another peer"))
+                    remedy: Remedy(.restartNode(), "if the node lacks the permission")
+                        .or(.manual("stop the process that `ss -ltnp 'sport = :443'` shows"))
+                        .or(
+                            .subcommand("set --relay-tls off"), "if another peer can relay over TLS"
+                        )))
         }
         if let summary = healthyPaths(alive) { findings.append(summary) }
         findings += alive.filter { $0.tunnelFailed != true }.compactMap(peer)
@@ -47,8 +53,11 @@ extension Diagnosis {
             .segmentationOff, .note,
             "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
                 + "kernel or network card corrupts such packets, or the path MTU has decreased",
-            fix: "to restore full throughput, upgrade the kernel or run `ethtool -K INTERFACE "
-                + "tx-udp-segmentation off` for the outgoing interface")
+            remedy: Remedy(.manual("upgrade the kernel"))
+                .or(
+                    .manual(
+                        "run `ethtool -K INTERFACE tx-udp-segmentation off` for the outgoing interface"
+                    )))
     }
 
     private func nat() -> Diagnostic {
@@ -58,18 +67,20 @@ extension Diagnosis {
         switch status.node.nat {
         case nil:
             return Diagnostic(
-                .natUnknown, .note,
+                .natUnknown, .detail,
                 "NAT type unknown: too few peers on other networks have responded"
                     + seen)
         case "none":
             return Diagnostic(.natNone, .good, "this machine is not behind a NAT" + seen)
         case let nat? where nat.hasPrefix("symmetric"):
+            let isRelayed = status.peers.contains { $0.state == .alive && $0.path == .relay }
             return Diagnostic(
-                .natSymmetric, .note,
-                "the NAT maps each connection to a different port (\(nat))" + seen,
-                fix: "traffic to peers behind such NATs stays relayed; enable UPnP, NAT-PMP "
-                    + "or PCP on the router, forward \(port()) to this machine, or run "
-                    + "`edgevpn-swift set --birthday-punching on` on both nodes")
+                .natSymmetric, isRelayed ? .note : .detail,
+                "the NAT maps each connection to a different port (\(nat)), so traffic to peers "
+                    + "behind such NATs stays relayed" + seen,
+                remedy: Remedy(.manual("enable UPnP, NAT-PMP or PCP on the router"))
+                    .or(.manual("forward \(port()) to this machine"))
+                    .or(.manual("run `edgevpn-swift set --birthday-punching on` on both nodes")))
         case let nat?:
             return Diagnostic(
                 .natTraversable, .good, "the NAT allows hole punching (\(nat))" + seen)
@@ -85,18 +96,9 @@ extension Diagnosis {
         }
         guard status.node.nat != "none" else { return nil }
         return Diagnostic(
-            .portNotMapped, .note,
+            .portNotMapped, .detail,
             "no port mapping on the gateway (it needs UPnP, NAT-PMP or PCP there, and \"port-mapping: auto\")"
         )
-    }
-
-    private func contactFindings(_ alive: [PeerModel]) -> [Diagnostic] {
-        let contact =
-            details?.contact
-            ?? MeshContact(knownPeers: status.peers.count, onlinePeers: alive.count)
-        return contact.findings(
-            addPeer: details.map { .run(.set(.additionalPeer(to: $0.peers)), on: .thisMachine) }
-                ?? .manual(advice(adding: "HOST:PORT", to: "peer", nil)))
     }
 
     /// Checks whether UDP works at all.
@@ -104,20 +106,20 @@ extension Diagnosis {
         let streams = alive.filter { $0.via != nil }
         let direct = alive.filter { $0.path == .direct && $0.via == nil && $0.pathState != .idle }
         if let transport = details?.transport, transport != .auto {
-            let peerFix =
+            let peerFix: Remedy.Action =
                 transport == .tls
-                ? "run `edgevpn-swift set --relay-tls on` on a public peer and restart it"
-                : "allow TCP to the port of a public peer that relays"
-            let undo = Remedy.Action.manual("run `edgevpn-swift set --transport auto`")
+                ? Self.enableTLSOnPeer
+                : .manual("allow TCP to the port of a public peer that relays")
+            let undo = Remedy.Action.subcommand("set --transport auto")
             return [
                 Diagnostic(
-                    .udpDisabled, .note,
+                    .udpDisabled, streams.isEmpty ? .note : .detail,
                     "UDP to peers outside the LAN is turned off (transport: \(transport.rawValue))"
                         + (streams.isEmpty
                             ? ", and no peer is connected over \(transport.rawValue.uppercased())"
                             : ""),
                     remedy: streams.isEmpty
-                        ? Remedy(.manual(peerFix)).or(undo, "if UDP works on this network")
+                        ? Remedy(peerFix).or(undo, "if UDP works on this network")
                         : Remedy(undo, "if UDP works well again"))
             ]
         }
@@ -126,44 +128,25 @@ extension Diagnosis {
         return [
             Diagnostic(
                 .udpBlocked, .note, "no peer responds over UDP; traffic uses TCP through \(names)",
-                fix: "allow outbound UDP (any port) for direct connections, here and on that peer, "
-                    + "unless its transport option selects TCP; TCP is slower on lossy links")
+                remedy: Remedy(
+                    .manual(
+                        "allow outbound UDP (any port), here and on that peer; TCP is slower on lossy links"
+                    ),
+                    "unless that peer's transport option selects TCP"))
         ]
     }
 
-    /// Reports the tunnels that carry nothing, and those that have left a path which dropped them.
-    private func tunnelFindings(_ alive: [PeerModel]) -> [Diagnostic] {
-        let failed = alive.filter { $0.tunnelFailed == true }.map(\.displayName)
+    /// Reports the tunnels that have left a path which dropped their packets.
+    private func filteredPathFindings(_ alive: [PeerModel]) -> [Diagnostic] {
         let moved = alive.filter { $0.udpFiltered == true && $0.tunnelFailed != true }
-        var findings: [Diagnostic] = []
-        if !failed.isEmpty {
-            let remedy = Remedy(
-                .manual(
-                    "allow outbound TCP to the port of a peer that has a public address, and "
-                        + "inbound TCP on that peer"), "if this network filters UDP or VPN traffic"
-            ).or(
-                .manual("run `edgevpn-swift set --relay-tls on` on such a peer and restart it"),
-                "if this network allows only port 443"
-            ).or(
-                .manual("add a machine that both ends reach, and list it in their peer option"),
-                "if no peer with a public address reaches both")
-            findings.append(
-                Diagnostic(
-                    .tunnelFailed, .problem,
-                    "packets through the tunnel to \(failed.joined(separator: ", ")) get no response",
-                    remedy: remedy))
-        }
-        if !moved.isEmpty {
-            findings.append(
-                Diagnostic(
-                    .tunnelFiltered, .note,
-                    "the direct path to \(moved.map(\.displayName).joined(separator: ", ")) drops "
-                        + "WireGuard packets or large datagrams, so traffic takes another path",
-                    fix:
-                        "to restore full throughput, allow them on the firewall or ask the provider"
-                ))
-        }
-        return findings
+        guard !moved.isEmpty else { return [] }
+        return [
+            Diagnostic(
+                .tunnelFiltered, .note,
+                "the direct path to \(moved.map(\.displayName).joined(separator: ", ")) drops "
+                    + "WireGuard packets or large datagrams, so traffic takes a slower path",
+                action: .manual("allow them on the firewall, or ask the provider"))
+        ]
     }
 
     private func healthyPaths(_ alive: [PeerModel]) -> Diagnostic? {

@@ -24,7 +24,7 @@ extension Diagnosis {
                     .policyNotEnforced, .problem,
                     "these members run a release that does not enforce the access policy, so they "
                         + "cannot protect themselves, their subnets or their guests: "
-                        + outdated.joined(separator: ", "), fix: "upgrade them"))
+                        + outdated.joined(separator: ", "), action: .manual("upgrade them")))
         }
         var seen: Set<String> = []
         let recent = access.denials.filter {
@@ -34,7 +34,7 @@ extension Diagnosis {
             + recent.prefix(Self.denialLimit).map {
                 Diagnostic(
                     .trafficDenied, .note, "denied \($0.lastSeenSeconds) s ago: \($0.text)",
-                    fix: $0.fix)
+                    remedy: $0.fix.map { Remedy(.manual($0)) } ?? Remedy())
             }
     }
 }

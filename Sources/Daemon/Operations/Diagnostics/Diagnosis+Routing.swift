@@ -5,35 +5,41 @@ import MeshNode
 /// the findings about the host.
 extension Diagnosis {
     var routeFindings: [Diagnostic] {
-        (status.routes ?? []).map { route in
+        (status.routes ?? []).compactMap { route in
             switch route.state {
             case .ignored:
                 Diagnostic(
                     .routeNotAccepted, .note, route.words,
-                    fix: "to use this route, "
-                        + advice(
-                            adding: route.network, to: "accept-routes", details?.acceptedRoutes)
-                )
+                    remedy: Remedy(
+                        .subcommand("set --add --accept-routes \(route.network.shellWord)"),
+                        "if you need this route"))
             case .offered where route.acceptedBy == []:
-                // Only that node knows which routes its list must keep.
                 Diagnostic(
                     .routeUnused, .note, route.words,
-                    fix: "on each node that needs this route, `edgevpn-swift doctor` prints the "
-                        + "command that accepts it")
+                    action: .manual(
+                        "run `edgevpn-swift set --add --accept-routes \(route.network.shellWord)` on "
+                            + "each node that needs this route"))
             case .refused where details?.deniedRoutes.contains(route.network) == true:
                 Diagnostic(
                     .routeRejected, .note, route.words,
-                    fix: "list \(route.network) under networks in the policy file, with its router "
-                        + "in via, and run `edgevpn-swift access apply FILE`")
+                    remedy: Remedy(.subcommand("access show > policy.yaml", on: .admin))
+                        .then(
+                            .manual(
+                                "list \(route.network) under networks in policy.yaml, with its router in via"
+                            )
+                        )
+                        .then(.subcommand("access apply policy.yaml", on: .admin)))
             case .refused:
                 Diagnostic(
                     .routeRejected, .note, route.words,
-                    fix:
-                        "if it overlaps a local network, advertise it under another prefix: on its "
-                        + "router, run `edgevpn-swift set --route \(route.lan ?? route.network)"
-                        + "=PREFIX` with another --route for each of its other subnets")
+                    remedy: Remedy(
+                        .manual(
+                            "run `edgevpn-swift set --route \(route.lan ?? route.network)=PREFIX` on "
+                                + "its router, with another --route for each of its other subnets"),
+                        "if it overlaps a local network"))
             case .offered, .accepted: Diagnostic(.routeActive, .good, route.words)
-            case .unreached: Diagnostic(.routeUnreachable, .note, route.words)
+            // The node reports this itself.
+            case .unreached: nil
             case .detached: Diagnostic(.routeDetached, .note, route.words)
             }
         }
@@ -47,32 +53,38 @@ extension Diagnosis {
                     .exitAdvertised, .good,
                     "this machine is an exit node for " + families.joined(separator: " and ")))
         }
-        if let exit = status.exit { findings.append(finding(about: exit)) }
+        if let exit = status.exit, exit.state == .carrying {
+            findings.append(Diagnostic(.exitActive, .good, exit.words))
+        }
         return findings
     }
 
-    private func finding(about exit: ExitModel) -> Diagnostic {
-        guard exit.state != .carrying else { return Diagnostic(.exitActive, .good, exit.words) }
-        let remedy = details?.exitRemedy ?? Remedy(.run(.set(.exitNode("off")), on: .thisMachine))
+    /// Adds the kill switch and captive portals to the node's finding about its exit node.
+    func explainingExit(_ finding: Diagnostic) -> Diagnostic {
+        guard finding.has(.exitUnavailable), let exit = status.exit else { return finding }
+        let remedy = finding.remedy
         guard exit.mayBeBehindPortal else {
             return Diagnostic(.exitUnavailable, .problem, exit.words, remedy: remedy)
         }
-        let bypass = "run `edgevpn-swift exit-node bypass` and sign in with a browser"
+        let bypass = Remedy.Action.subcommand("exit-node bypass")
+        let signIn = Remedy.Action.manual("sign in with a browser")
         guard probes.hasCaptivePortal else {
             return Diagnostic(
                 .exitUnavailable, .problem, exit.words,
-                remedy: remedy.or(.manual(bypass), "if this network has a captive portal"))
+                remedy: remedy.or(bypass, "if this network has a captive portal").then(signIn))
         }
         return Diagnostic(
             .captivePortal, .problem,
             "a captive portal on this network blocks the connection to \(exit.node), and the "
-                + "kill switch blocks the portal", fix: bypass)
+                + "kill switch blocks the portal", remedy: Remedy(bypass).then(signIn))
     }
 
     var podFindings: [Diagnostic] {
         (status.pods ?? []).map { pods in
             pods.state == .unreached
-                ? Diagnostic(.podsUnreachable, .problem, pods.words, fix: pods.fix)
+                ? Diagnostic(
+                    .podsUnreachable, .problem, pods.words,
+                    remedy: pods.fix.map { Remedy(.manual($0)) } ?? Remedy())
                 : Diagnostic(.podsReachable, .good, pods.words)
         }
     }

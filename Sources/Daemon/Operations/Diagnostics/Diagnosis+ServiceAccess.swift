@@ -7,7 +7,7 @@ extension Diagnosis {
     private static let exposedServiceLimit: Int = 5
 
     var serviceAccessFindings: [Diagnostic] {
-        [exposedServices, hiddenSearchDomains].compactMap { $0 } + (details?.nameConflicts ?? [])
+        [exposedServices, hiddenSearchDomains].compactMap { $0 }
     }
 
     private var exposedServices: Diagnostic? {
@@ -24,8 +24,10 @@ extension Diagnosis {
             .serviceExposed, .note,
             "another load balancer also serves \(listed.joined(separator: ", "))\(more); its "
                 + "addresses and the NodePorts stay open to the LAN, and no svc/ rule applies there",
-            fix: "to serve a Service only in the mesh, create it again with "
-                + "`loadBalancerClass: \(ServicePlan.loadBalancerClass)`")
+            remedy: Remedy(
+                .manual(
+                    "create it again with `loadBalancerClass: \(ServicePlan.loadBalancerClass)`"),
+                "if a Service should be reachable only in the mesh"))
     }
 
     /// The zone comes first in the search list, so its wildcard resolves the LAN's short names too.
@@ -38,6 +40,7 @@ extension Diagnosis {
         return Diagnostic(
             .searchDomainsHidden, .note,
             "the cluster's host *.\(zone) resolves every short name before \(other) is searched",
-            fix: "use full names such as NAME.\(other), or change that host to *.apps.\(zone)")
+            remedy: Remedy(.manual("change that host to *.apps.\(zone)")).or(
+                .manual("use full names such as NAME.\(other)")))
     }
 }

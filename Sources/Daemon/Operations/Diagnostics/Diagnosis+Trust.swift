@@ -21,8 +21,8 @@ extension Diagnosis {
                     .nodePending, .problem,
                     "this node is not a member: its token or invitation is closed, expired or "
                         + "used up",
-                    fix: "run `edgevpn-swift admit \(trust.node)` on a member that has the admin "
-                        + "key, or start this node with a new invitation"))
+                    remedy: Remedy(.subcommand("admit \(trust.node)", on: .admin))
+                        .or(.useToken(.newInvitation, on: .thisMachine))))
         }
 
         let outdated = trust.members.filter(\.outdated).map(\.label).sorted()
@@ -31,20 +31,22 @@ extension Diagnosis {
                 Diagnostic(
                     .membersOutdated, trust.tokenOpen ? .note : .problem,
                     "these members run a release that accepts a closed token and rejects invited "
-                        + "nodes: \(outdated.joined(separator: ", "))", fix: "upgrade them"))
+                        + "nodes: \(outdated.joined(separator: ", "))",
+                    action: .manual("upgrade them")))
         }
         if trust.needsRotation {
             findings.append(
                 Diagnostic(
                     .secretNotRotated, .note,
                     "no rotated discovery secret is current, so anyone who has the token can "
-                        + "locate the members", fix: "run `edgevpn-swift rotate`"))
+                        + "locate the members", action: .subcommand("rotate", on: .admin)))
         }
         if trust.tokenOpen, status.cluster.works {
             findings.append(
                 Diagnostic(
                     .tokenOpen, .note, "anyone who has the token can still join the mesh",
-                    fix: "when all machines have joined, run `edgevpn-swift token close`"))
+                    remedy: Remedy(
+                        .subcommand("token close", on: .admin), "if all machines have joined")))
         }
         return findings + secretFindings(trust) + quotaFindings(trust) + invitationFindings(trust)
     }
@@ -52,14 +54,14 @@ extension Diagnosis {
     private func secretFindings(_ trust: TrustModel) -> [Diagnostic] {
         (trust.revoked ?? []).compactMap { node in
             node.secrets.map { secrets in
-                let command = "edgevpn-swift admin acknowledge \(shortID(node.id))"
+                let command = "admin acknowledge \(shortID(node.id))"
                 return Diagnostic(
                     .secretsNotReplaced, .note,
                     "the revoked machine \(shortID(node.id)) was given "
                         + secrets.map(\.summary).joined(separator: "; "),
-                    fix:
-                        "follow the steps that `\(command) --dry-run` prints, then run `\(command)`"
-                )
+                    remedy: Remedy(.subcommand("\(command) --dry-run", on: .admin))
+                        .then(.manual("follow the steps that it prints"))
+                        .then(.subcommand(command, on: .admin)))
             }
         }
     }
@@ -67,7 +69,7 @@ extension Diagnosis {
     private func quotaFindings(_ trust: TrustModel) -> [Diagnostic] {
         let usage = QuotaWarning.all(
             logPercent: trust.logPercent ?? 0, quotaPercent: trust.quotaPercent ?? [:])
-        return usage.map { Diagnostic(.adminQuotaLow, .note, $0.text, fix: $0.fix) }
+        return usage.map { Diagnostic(.adminQuotaLow, .note, $0.text, action: .manual($0.fix)) }
     }
 
     /// An image may carry an invitation for new machines, so only other groups are worth a note.
@@ -81,9 +83,11 @@ extension Diagnosis {
             Diagnostic(
                 .invitationUnused, .note,
                 "invitation \(shortID(unused.id)) has no effect, because this machine has joined before",
-                fix:
-                    "to move the machine to its groups, run `edgevpn-swift admit \(trust.node) --group "
-                    + "\(groups.joined(separator: ","))` with the admin key")
+                remedy: Remedy(
+                    .subcommand(
+                        "admit \(trust.node) --group \(groups.joined(separator: ",").shellWord)",
+                        on: .admin),
+                    "if the machine belongs in the invitation's groups"))
         ]
     }
 }

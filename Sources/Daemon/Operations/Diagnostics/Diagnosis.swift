@@ -10,24 +10,18 @@ import ProcessSupport
 package struct Diagnosis: Sendable {
     /// What the node knows about itself in addition to its API models.
     package struct NodeDetails: Sendable {
+        /// ``NodeStatus/diagnostics``, and the findings of the node's services.
         package var warnings: [Diagnostic] = []
-        /// See ``NodeStatus/bootstrap``.
-        var bootstrap: Diagnostic?
-        /// See ``NodeStatus/clusterEntry``.
-        package var clusterEntry: Remedy = Remedy()
-        /// See ``NodeStatus/meshFindings``.
-        var meshFindings: [Diagnostic] = []
-        var backupFindings: [Diagnostic] = []
-        var nameConflicts: [Diagnostic] = []
         /// Empty unless disk space is low.
         var previousData: [PreviousData] = []
         /// The paths of renamed data that a rebuild replaced with older data.
         var dataNewerThanBackup: [String] = []
-        var exitRemedy: Remedy = Remedy()
+        /// The paths of the newest backup and snapshot on this machine.
+        package var newestBackup: String?
+        package var newestSnapshot: String?
+        /// Whether this machine should run etcd, and does not.
+        package var needsEtcdPorts: Bool = false
         package var contact: MeshContact?
-        /// The values of `--peer` and `--accept-routes`.
-        package var peers: [String] = []
-        package var acceptedRoutes: [String] = []
         /// The subnets whose routers the access policy does not allow.
         package var deniedRoutes: [String] = []
         package var hasInterface: Bool = true
@@ -70,21 +64,23 @@ package struct Diagnosis: Sendable {
 
     package var report: DoctorReport {
         let sections: [[Diagnostic]] = [
-            multicastFindings, pathFindings, routeFindings, exitFindings, podFindings,
-            guestFindings, proxyFindings,
-            portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
-            dnsFindings, dhtFindings, clusterFindings, clusterPortFindings, etcdFindings,
-            previousDataFindings, serviceFindings, serviceAccessFindings,
-            details?.backupFindings ?? [], newerDataFindings,
-            trustFindings, details?.meshFindings ?? [], policyFindings, sandboxFindings,
+            etcdPortFindings, nodeFindings, multicastFindings, pathFindings,
+            routeFindings, exitFindings, podFindings, guestFindings, proxyFindings, portFindings,
+            Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"), dnsFindings,
+            dhtFindings, clusterPortFindings, etcdFindings, previousDataFindings, serviceFindings,
+            serviceAccessFindings, newerDataFindings, trustFindings, policyFindings,
+            sandboxFindings,
         ]
-        // A section is not reported as good if the host contradicts what the node intends.
-        let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
-        let findings =
-            nodeFindings + (details == nil ? hostFindings : [])
-            + sections.joined().filter { $0.level != .good || !broken.contains($0.section) }
-        return DoctorReport(
-            hostname: status.node.hostname, findings: findings.map(DoctorFinding.init))
+        let all = sections.joined()
+        // A section with a problem is not also reported as good.
+        let broken = Set(all.filter { $0.level >= .problem }.map(\.section))
+        let findings = all.filter { $0.level != .good || !broken.contains($0.section) }.map {
+            var finding = $0
+            finding.remedy = finding.remedy.forService(probes.service)
+                .withFiles(backup: details?.newestBackup, snapshot: details?.newestSnapshot)
+            return finding
+        }
+        return DoctorReport(hostname: status.node.hostname, findings: findings)
     }
 
     /// The findings that do not need a node.
@@ -92,38 +88,33 @@ package struct Diagnosis: Sendable {
     /// - Parameter ciphers: the libraries that a node would select.
     package static func findingsWithoutNode(
         ciphers: [PacketCipherModel], resolver: ResolverReport?
-    ) -> [DoctorFinding] {
-        (findings(for: ciphers, verb: "would use") + [finding(for: resolver)]).map(
-            DoctorFinding.init)
-    }
-
-    /// An instruction to add `value` to a list option without losing its `current` values.
-    func advice(adding value: String, to option: String, _ current: [String]?) -> String {
-        guard let current else {
-            return "add \(value) to the \(option) option and \(probes.service.restartAdvice)"
-        }
-        return "run \(setCommand(option, current + [value]))"
+    ) -> [Diagnostic] {
+        findings(for: ciphers, verb: "would use") + [finding(for: resolver)]
     }
 
     private var nodeFindings: [Diagnostic] {
-        guard let details else {
-            let host = (status.host ?? []).map(\.warning)
-            return (status.node.warnings ?? []).filter { !host.contains($0) }
-                .map { Diagnostic(.nodeWarning, .problem, $0) } + [outdated]
-        }
+        guard let details else { return earlierReleaseFindings }
         // A pending node has its own finding.
         return details.warnings.filter { !$0.has(.nodeRevoked) || trust?.status != .pending }
+            .map(explainingExit)
             .map {
                 $0.has(.differentMesh)
                     ? Diagnostic(.differentMesh, .problem, $0.text, remedy: tokenRemedy) : $0
             }
     }
 
-    private var outdated: Diagnostic {
-        Diagnostic(
+    /// A node that cannot diagnose itself reports its findings only as text in its status.
+    private var earlierReleaseFindings: [Diagnostic] {
+        let host = (status.host ?? []).map(\.warning)
+        let warnings = (status.node.warnings ?? []).filter { !host.contains($0) }
+        let contact = MeshContact(
+            knownPeers: status.peers.count, onlinePeers: status.peers.count { $0.state == .alive })
+        let outdated = Diagnostic(
             .nodeOutdated, .note,
-            "the running node (\(status.node.version)) is an earlier release than this command",
-            fix: "before you change an option, \(probes.service.restartAdvice)")
+            "the running node (\(status.node.version)) is an earlier release than this command, "
+                + "so some checks are missing", action: .restartNode())
+        return warnings.map { Diagnostic(.nodeWarning, .problem, $0) } + hostFindings + contact.findings
+            + (status.cluster.findings ?? []).map(Diagnostic.init) + [outdated]
     }
 
     /// Once a token is closed, its members look like another mesh to a new machine.

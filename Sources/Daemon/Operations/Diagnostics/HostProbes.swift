@@ -19,6 +19,8 @@ package struct HostProbes: Sendable {
     package var multicastBlock: MulticastBlock?
     /// The command that stops the distribution's etcd service, if there is one.
     package var etcdStopCommand: String?
+    /// A port of etcd on which a process listens at all addresses. The cluster's etcd never does.
+    package var occupiedEtcdPort: UInt16?
 
     package init() {}
 
@@ -43,6 +45,7 @@ package struct HostProbes: Sendable {
         var probes = HostProbes()
         probes.service = .current
         probes.etcdStopCommand = installedEtcdStopCommand
+        probes.occupiedEtcdPort = [2379, 2380].first(where: ListeningPorts.atAllAddresses.contains)
         probes.resolver = await resolver
         probes.unresponsiveUpstreams = await unresponsive ?? []
         probes.ownAddresses = (await addresses ?? []).map { "\($0.ip)" }

@@ -4,13 +4,15 @@ import HTTPAPI
 import HostNetwork
 import MeshBase
 import MeshNode
+import LinuxIO
 import Runtime
 
-// A diagnosis takes three steps:
+// A diagnosis takes four steps:
 //
-// 1. Collect the node's API models (`Diagnosis.init(collectingFrom:)`).
-// 2. Probe the host (`HostProbes.run`).
-// 3. Derive the findings, without I/O (`Diagnosis.report`).
+// 1. Ping a few peers, if no packet has arrived through a tunnel recently (`probeTunnels`).
+// 2. Collect the node's findings and API models (`Diagnosis.init(collectingFrom:)`).
+// 3. Probe the host (`HostProbes.run`).
+// 4. Derive the findings, without I/O (`Diagnosis.report`).
 
 /// Diagnoses the node and its machine. It changes nothing, and can take several seconds.
 package struct RunDoctor: NodeOperation {
@@ -35,34 +37,31 @@ extension RunningNode {
     /// - Parameter isProbing: whether to probe the host and the network. Without probes, the
     ///   diagnosis reads only the node's memory.
     func diagnosis(isProbing: Bool) async -> Diagnosis {
+        if isProbing { await probeTunnels() }
         let status = await runtime.statusWithFindings()
         let options = runtime.options
         var details = Diagnosis.NodeDetails()
-        details.warnings = status.problems
+        details.warnings = status.diagnostics
         details.transport = status.transport
-        details.bootstrap = status.bootstrap
-        details.clusterEntry = status.clusterEntry
-        details.meshFindings = status.meshFindings
-        let isRestorable = options.clusterKind.isRestorable && status.cluster.role == .server
-        if status.founding.phase == .ready, isRestorable || options.keptBackups > 0 {
-            await observeKeepers()
-            details.backupFindings = await backupCoverage(status).findings
-        }
+        details.warnings += await firewallFindings(status) + runtime.upkeepFindings()
+        details.warnings += await backupFindings(status) + runtime.read { $0.nameConflicts }
         if isProbing {
             details.previousData = await maintenance?.host.previousData() ?? []
             details.dataNewerThanBackup = await dataNewerThanBackup()
+            details.newestBackup = await runtime.backups.backups.last?.path
+            details.newestSnapshot = await newestSnapshot(status)
         }
         details.contact = status.contact
-        details.exitRemedy = status.exit?.remedy ?? Remedy()
-        details.peers = options.peers.map(\.description)
-        details.acceptedRoutes = options.acceptedNetworks.map(\.description)
+        details.needsEtcdPorts =
+            options.clusterKind.isRestorable && options.clusterRole != .agent
+            && status.cluster.phase != .none && status.cluster.role != .agent
+            && !status.cluster.isServing
         details.deniedRoutes = status.routes.filter { $0.state == .denied }.map { "\($0.network)" }
         details.hasInterface = options.interfaceName != nil
         details.interfaceName = options.interfaceName
         details.usesLocalDiscovery = options.usesLocalDiscovery
         details.opensFirewall = options.opensFirewall
         details.ingress = await runtime.read { IngressIntent(options, $0) }
-        details.nameConflicts = await runtime.read { $0.nameConflicts }
         details.clusterPorts = options.clusterPorts
         details.dnsUpstreams = options.dnsUpstreams ?? []
         if options.dns == .overlay || options.dnsIntegration != nil {
@@ -77,6 +76,38 @@ extension RunningNode {
         return await Diagnosis(
             collectingFrom: self, status: await statusModel(status), details: details,
             isProbing: isProbing)
+    }
+
+    /// A first ping needs a handshake, and may need a relay.
+    private static let pingTimeout: Duration = .seconds(3)
+
+    private func probeTunnels() async {
+        let peers = await runtime.read { $0.peersToProbe(at: SystemClock.boot()) }
+        await withTaskGroup { pings in
+            for peer in peers {
+                pings.addTask { _ = await runtime.ping(peer, timeout: Self.pingTimeout) }
+            }
+        }
+    }
+
+    private func backupFindings(_ status: NodeStatus) async -> [Diagnostic] {
+        let options = runtime.options
+        let isKeeper = options.keptBackups > 0
+        guard status.founding.phase == .ready else {
+            let text = "this machine keeps backups, but the mesh has no cluster yet"
+            return isKeeper ? [Diagnostic(.backupPending, .waiting, text)] : []
+        }
+        guard isKeeper || options.clusterKind.isRestorable && status.cluster.role == .server else {
+            return []
+        }
+        await observeKeepers()
+        let coverage = await backupCoverage(status)
+        return isKeeper ? coverage.findings(onKeeper: status.id) : coverage.findings
+    }
+
+    private func newestSnapshot(_ status: NodeStatus) async -> String? {
+        guard status.cluster.role == .server, !status.cluster.isServing else { return nil }
+        return try? await ListSnapshots().perform(on: self).last?.path
     }
 }
 

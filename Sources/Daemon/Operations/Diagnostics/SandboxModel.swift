@@ -31,6 +31,6 @@ extension Diagnosis {
             let text = "network input is handled as user \(sandbox.user), with a system call filter"
             return [Diagnostic(.sandboxActive, .good, text)]
         }
-        return [Diagnostic(.sandboxOff, .note, "network input is handled as root: \(reason)")]
+        return [Diagnostic(.sandboxOff, .detail, "network input is handled as root: \(reason)")]
     }
 }

@@ -22,12 +22,12 @@ package struct StoppedService: Sendable {
     }
 
     /// Returns the causes, followed by `unreachable` with a fix that takes them into account.
-    package func findings(explaining unreachable: DoctorFinding) -> [DoctorFinding] {
+    package func findings(explaining unreachable: Diagnostic) -> [Diagnostic] {
         var causes = errors.filter { hasTokenFile || $0.path != InstalledService.tokenFile }
             .map(finding)
         if !hasTokenFile {
             causes.append(
-                DoctorFinding(
+                Diagnostic(
                     .tokenMissing, .problem,
                     "the service cannot start without a token: \(InstalledService.tokenFile) is "
                         + "missing",
@@ -37,31 +37,31 @@ package struct StoppedService: Sendable {
         if causes.isEmpty, let failure { causes = [failure] }
         var last = unreachable
         if !causes.isEmpty {
-            last.fix = "correct the error above, then \(commands.restartAdvice)"
+            last.remedy = Remedy(.manual("correct the error above, then \(commands.restartAdvice)"))
         } else {
             let next = isChecked ? commands.logAdvice : "run `sudo edgevpn-swift doctor`"
-            last.fix = (last.fix.map { "\($0); " } ?? "") + "if the service does not start, \(next)"
+            last.remedy = last.remedy.or(.manual(next), "if the service does not start")
         }
         return causes + [last]
     }
 
-    private func finding(_ error: ConfigError) -> DoctorFinding {
+    private func finding(_ error: ConfigError) -> Diagnostic {
         let tokenSources = [InstalledService.tokenFile, "token", "token-file"]
         let code: DoctorCode = tokenSources.contains(error.path) ? .tokenInvalid : .configInvalid
         let location = error.line.map { "\(error.path):\($0)" } ?? error.path
-        return DoctorFinding(
+        return Diagnostic(
             code, .problem, "the service cannot start: \(location): \(error.message)",
             fix: error.fix)
     }
 
-    private var failure: DoctorFinding? {
+    private var failure: Diagnostic? {
         let isRestarting = property("SubState")?.hasPrefix("auto-restart") ?? false
         guard isRestarting || property("ActiveState") == "failed" else { return nil }
         let result = property("Result") ?? "unknown"
         let cause =
             result == "exit-code"
             ? "exit status \(property("ExecMainStatus") ?? "unknown")" : result
-        return DoctorFinding(
+        return Diagnostic(
             .serviceFailed, .problem,
             "the service \(isRestarting ? "keeps failing" : "has failed") (\(cause))",
             fix: commands.logAdvice)

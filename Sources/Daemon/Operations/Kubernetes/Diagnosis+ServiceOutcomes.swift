@@ -12,14 +12,14 @@ extension Diagnosis {
             Diagnostic(
                 outcome.reason == .limitReached ? .serviceLimit : .serviceRefused,
                 outcome.isRefusal ? .problem : .note, "\(outcome.object.label): \(outcome.text)",
-                fix: outcome.fix ?? "")
+                action: .manual(outcome.fix ?? ""))
         }
         if outcomes.count > Self.outcomeLimit {
             findings.append(
                 Diagnostic(
                     .serviceRefused, .note,
                     "\(outcomes.count - Self.outcomeLimit) more findings are not listed",
-                    fix: "run `kubectl get events -A --field-selector source=edgevpn-swift`"))
+                    action: .shell("kubectl get events -A --field-selector source=edgevpn-swift")))
         }
         return findings
     }

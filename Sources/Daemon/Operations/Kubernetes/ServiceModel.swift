@@ -56,7 +56,8 @@ extension Diagnosis {
         let services = status.services ?? []
         var findings = services.filter { $0.readyMachines == [] }.prefix(Self.serviceLimit).map {
             Diagnostic(
-                .serviceUnready, .note, $0.summary, fix: "check the pods of the Service \($0.id)")
+                .serviceUnready, .note, $0.summary,
+                action: .manual("check the pods of the Service \($0.id)"))
         }
         findings += services.filter { $0.readyMachines != [] }.prefix(Self.serviceLimit).map {
             Diagnostic(.servicePublished, .good, $0.summary)
@@ -66,8 +67,9 @@ extension Diagnosis {
                 Diagnostic(
                     .servicesUnwatched, .note,
                     "this server cannot watch the cluster's Services: \(failure)",
-                    fix:
+                    action: .manual(
                         "check that the Kubernetes API is healthy; the published names keep resolving"
+                    )
                 ))
         }
         return findings + serviceOutcomeFindings

@@ -29,7 +29,7 @@ extension MetricsText {
     /// Renders all metrics of a node.
     ///
     /// - Parameter dns: `nil` if the node's DNS server is off.
-    package init(_ status: StatusModel, findings: [DoctorFinding], dns: NameCountersModel?) {
+    package init(_ status: StatusModel, findings: [Diagnostic], dns: NameCountersModel?) {
         self.init()
         begin("edgevpn_build_info", .gauge, "Always 1; the label is the node's version.")
         add(1, ["version": status.node.version])

@@ -1,3 +1,5 @@
+import MeshBase
+
 extension MetricsText {
     mutating func addCluster(_ cluster: ClusterModel) {
         begin("edgevpn_cluster_phase", .gauge, "1 for this node's phase, and 0 for the others.")
@@ -34,12 +36,13 @@ extension MetricsText {
         add(cluster.caExpiryUnixSeconds, ["kind": "ca"])
     }
 
-    mutating func addFindings(_ findings: [DoctorFinding]) {
+    mutating func addFindings(_ findings: [Diagnostic]) {
         begin("edgevpn_doctor_problems", .gauge, "Problems that doctor finds without probing.")
-        add(findings.count { $0.level == .problem })
+        add(findings.count { $0.publishedLevel == .problem })
         begin("edgevpn_doctor_findings", .gauge, "Current problems and notes of doctor, by code.")
-        for level in [DoctorFinding.Level.problem, .note] {
-            let codes = Dictionary(grouping: findings.filter { $0.level == level }, by: \.code)
+        for level in [Diagnostic.PublishedLevel.problem, .note] {
+            let codes = Dictionary(
+                grouping: findings.filter { $0.publishedLevel == level }, by: \.code)
             for (code, found) in codes.sorted(by: { $0.key < $1.key }) {
                 add(found.count, ["code": code, "level": level.rawValue])
             }

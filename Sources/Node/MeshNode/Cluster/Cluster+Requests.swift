@@ -36,6 +36,11 @@ extension Cluster {
         if case .failure(.rejoining(let error)) = stepCoordinator(.rejoin, &context) { throw error }
     }
 
+    /// Retries a failed start of the datastore without waiting for the backoff.
+    package mutating func retry(_ context: inout StepContext) {
+        _ = stepCoordinator(.retry, &context)
+    }
+
     /// Requests the removal of a dead machine from the datastore.
     ///
     /// - Returns: the machine's name in the datastore.

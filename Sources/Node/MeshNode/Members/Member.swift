@@ -44,6 +44,8 @@ package struct Member: Sendable {
     var isReplicationPaused = false
     /// Whether packets are waiting for a session.
     var hasQueuedPackets = false
+    /// When a packet thread last requested a session for an IP packet.
+    var packetQueuedAt: BootInstant?
     /// When a long-absent neighbor is next searched for.
     var nextSearch = BootInstant.zero
     /// When a rekey was last reported for getting no response.

@@ -16,6 +16,7 @@ extension Members {
         guard let member = nodesByKey[key] else { return }
         if known[member]?.sending == nil {
             known[member]?.hasQueuedPackets = true
+            known[member]?.packetQueuedAt = context.now.boot
             watchTunnel(to: member, silentSince: context.now.boot, context)
         }
         requestSession(with: member, &context)

@@ -46,54 +46,76 @@ package struct BackupCoverage: Sendable {
         }
     }
 
+    /// The findings on a machine that is configured to keep backups. Its own failures are definite,
+    /// and it is not healthy before it has a copy.
+    package func findings(onKeeper id: NodeID) -> [Diagnostic] {
+        let own = keepers.first { $0.id == id }
+        let isEmpty = own?.report.newest == nil
+        let failures = keepers.compactMap { keeper in
+            failure(
+                of: keeper,
+                isDefinite: keeper.id == id && (isEmpty || keeper.report.state == .denied))
+        }
+        let pending = Diagnostic(
+            .backupPending, .starting, "this machine has not stored its first backup yet")
+        return [summary] + failures + keepers.compactMap(damage) + (isEmpty ? [pending] : [])
+    }
+
     /// One finding about the newest copy, and one for each machine that cannot fetch any or has a
     /// damaged one.
     package var findings: [Diagnostic] {
-        [summary] + keepers.compactMap(failure) + keepers.compactMap(damage)
+        [summary] + keepers.compactMap { failure(of: $0, isDefinite: false) }
+            + keepers.compactMap(damage)
     }
 
     private var summary: Diagnostic {
-        let setup = "run `edgevpn-swift set --keep-backups 14` on a member at another site"
+        let setup = Remedy(
+            .manual("run `edgevpn-swift set --keep-backups 14` on a member at another site"))
         guard let best, let age = best.age(at: now) else {
             let text = "no machine has a copy of a backup"
             guard let overdue = keepers.first(where: { watch.isFirstCopyOverdue($0.id) }) else {
-                return Diagnostic(.backupMissing, .note, text, fix: keepers.isEmpty ? setup : nil)
+                return Diagnostic(
+                    .backupMissing, .note, text, remedy: keepers.isEmpty ? setup : Remedy())
             }
-            return Diagnostic(
-                .backupMissing, .problem, text,
-                fix: "start \(overdue.name), or search its log for `backup`")
+            return Diagnostic(.backupMissing, .problem, text, remedy: overdue.inspection)
         }
         let text = "is \(MaintenanceReport.words(age)) old, on \(best.name)"
         guard age <= Self.ageLimit else {
             return Diagnostic(
                 .backupOld, watch.isCatchingUp(best.report) ? .note : .problem,
                 "the newest \(best.isOffSite ? "off-site " : "")backup \(text)",
-                fix: "start \(best.name), or run `edgevpn-swift doctor` there; if it has a recent "
-                    + "backup, compare this machine's clock with the servers'")
+                remedy: best.inspection.or(
+                    .manual("compare this machine's clock with the servers'"),
+                    "if it has a recent backup"))
         }
         return best.isOffSite
             ? Diagnostic(.backupOffSite, .good, "the newest off-site backup \(text)")
             : Diagnostic(
                 .backupOnSite, .note, "the newest backup \(text), at a site with servers",
-                fix: setup)
+                remedy: setup)
     }
 
-    private func failure(of keeper: Keeper) -> Diagnostic? {
-        let level: Diagnostic.Level = watch.hasFailedForLong(keeper.id) ? .problem : .note
+    private func failure(of keeper: Keeper, isDefinite: Bool) -> Diagnostic? {
+        let level: Diagnostic.Level =
+            isDefinite || watch.hasFailedForLong(keeper.id) ? .problem : .note
         return switch keeper.report.state {
         case .off, .working: nil
         case .denied:
             Diagnostic(
                 .backupDenied, level, "the servers deny \(keeper.name) access to backups",
-                fix: "run `edgevpn-swift access grant \(keeper.name) backup` with the admin key")
+                action: .subcommand("access grant \(keeper.name.shellWord) backup", on: .admin))
         case .failing:
             Diagnostic(
                 .backupFailing, level, "\(keeper.name) cannot fetch a backup",
-                fix: "search its log for `backup`")
+                remedy: Remedy(.subcommand("logs | grep backup", on: keeper.target))
+                    .then(.manual("fix that error")).then(.run(.reload, on: keeper.target)))
         case .diskFull:
             Diagnostic(
                 .backupDiskFull, .problem, "\(keeper.name) has no disk space for another backup",
-                fix: "free space in its state directory, for example by deleting old backups")
+                remedy: Remedy(
+                    .manual(
+                        "free space in its state directory, for example by deleting old backups")
+                ).then(.run(.reload, on: keeper.target)))
         }
     }
 
@@ -103,6 +125,16 @@ package struct BackupCoverage: Sendable {
         return Diagnostic(
             .backupDamaged, .problem,
             "\(keeper.name) has \(count) damaged \(count == 1 ? "backup" : "backups")",
-            fix: "check its disk, then delete `backups/*.damaged.backup` in its state directory")
+            action: .manual(
+                "check its disk, then delete `backups/*.damaged.backup` in its state directory"))
+    }
+}
+
+extension BackupCoverage.Keeper {
+    fileprivate var target: Remedy.Target { .machine(Remedy.Machine(id, name: name)) }
+
+    fileprivate var inspection: Remedy {
+        Remedy(.start([Remedy.Machine(id, name: name)]))
+            .or(.subcommand("logs | grep backup", on: target), "if it is running")
     }
 }

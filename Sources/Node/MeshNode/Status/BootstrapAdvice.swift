@@ -21,7 +21,8 @@ struct BootstrapAdvice {
     /// Returns `nil` if the cluster exists, or if this machine runs no datastore.
     ///
     /// - Parameter isOverdue: whether machines that were powered on together have had time to boot.
-    func diagnostic(_ cluster: ClusterView, isOverdue: Bool) -> Diagnostic? {
+    /// - Parameter isDiscovering: whether running machines may be unknown yet.
+    func diagnostic(_ cluster: ClusterView, isOverdue: Bool, isDiscovering: Bool) -> Diagnostic? {
         guard founding.phase != .ready, cluster.phase != .none else { return nil }
         let (remedy, reason) = (remedy, cluster.reason.isEmpty ? "" : ": \(cluster.reason)")
         guard ![.refused, .fenced, .alarm].contains(cluster.phase) else {
@@ -29,9 +30,22 @@ struct BootstrapAdvice {
                 .clusterRefused, .problem,
                 "this node will not bootstrap or join a cluster\(reason)", remedy: remedy)
         }
-        let isProgressing = if case .wait? = remedy.steps.first?.action { true } else { false }
+        let lacksMachines = remedy.steps.contains { step in
+            switch step.action {
+            case .start, .addMachines, .startOver: true
+            default: false
+            }
+        }
+        let level: Diagnostic.Level =
+            if remedy.isWaiting {
+                .starting
+            } else if isDiscovering || lacksMachines && !isOverdue {
+                .waiting
+            } else {
+                .problem
+            }
         return Diagnostic(
-            .clusterPending, isOverdue && !isProgressing ? .problem : .note,
+            .clusterPending, level,
             "this node has not joined a cluster yet (\(cluster.phase.rawValue))\(reason)",
             remedy: remedy)
     }
@@ -159,7 +173,8 @@ struct BootstrapAdvice {
         guard let first = candidates.first else { return Remedy(startOver, condition) }
         let reset = Remedy.Command.clusterReset(
             evenIfReady: founding.phase == .ready, founder: argument(first))
-        return Remedy(.run(.clusterRebuild, on: target(candidates)), condition)
+        let founders = candidates.contains(node.id) ? [node.id] : candidates
+        return Remedy(.run(.clusterRebuild(backup: nil), on: target(founders)), condition)
             .or(.run(reset, on: target([first])), "if you have no backup")
     }
 
@@ -200,8 +215,8 @@ struct BootstrapAdvice {
                     "check the datastore data on \(list), move it elsewhere, and restart the node there"
                 )
             ).or(
-                .manual("run `edgevpn-swift cluster adopt` on one of its servers"),
-                "if it is a K3s that you want to keep")
+                .subcommand("cluster adopt", on: target(occupied)),
+                "if it is the server of a K3s that you want to keep")
             return Set(allowed).isSubset(of: occupied)
                 ? move : move.or(initialize, "if you want a new cluster anyway")
         }
@@ -283,7 +298,12 @@ struct BootstrapAdvice {
     // MARK: - The machines
 
     private var startOver: Remedy.Action {
-        .startOver(machines: max(1, min(online.count(where: mayServe), 3)))
+        let token = node.configuration.token
+        var options = token.peerHints.map { "--peer \($0.shellWord)" }
+        if token.dht != .public { options.append("--dht \(token.dht)") }
+        if token.name != "mesh" { options.append("--name \(token.name.shellWord)") }
+        if token.mtu != NetworkToken.defaultMTU { options.append("--mtu \(token.mtu)") }
+        return .startOver(machines: max(1, min(online.count(where: mayServe), 3)), options: options)
     }
 
     /// The machines that are online and could run a datastore, by name.

@@ -3,7 +3,7 @@ import MeshBase
 /// The stable identifier of a finding. Scripts depend on the raw values, so they never change.
 ///
 /// The cluster's own findings keep the codes of ``ClusterFinding``.
-package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
+package enum DoctorCode: String, Hashable, FindingCode {
     case nodeUnreachable = "node-unreachable"
     case nodeForbidden = "node-forbidden"
     case nodeUnresponsive = "node-unresponsive"
@@ -81,6 +81,10 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case relayLimitReached = "relay-limit-reached"
     case udpBlocked = "udp-blocked"
     case udpDisabled = "udp-disabled"
+    case peersOnline = "peers-online"
+    case peerOffline = "peer-offline"
+    case tunnelWorks = "tunnel-works"
+    case tunnelUnproven = "tunnel-unproven"
     case tunnelFailed = "tunnel-failed"
     case tunnelFiltered = "tunnel-filtered"
     case peerDetour = "peer-detour"
@@ -156,6 +160,8 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case clusterPending = "cluster-pending"
     case clusterLeft = "cluster-left"
     case datastoreUnmanaged = "datastore-unmanaged"
+    case datastorePortInUse = "datastore-port-in-use"
+    case backupPending = "backup-pending"
     case backupMissing = "backup-missing"
     case backupOld = "backup-old"
     case backupOffSite = "backup-off-site"
@@ -207,7 +213,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .peerUnresponsive, .segmentationOff, .httpProxyFailed, .relayTLSFailed,
             .staticPeersUnreachable,
             .peersLocal, .relayDisabled, .relayLimitReached, .udpDisabled, .tunnelFailed,
-            .tunnelFiltered, .peerDetour:
+            .tunnelFiltered, .peerDetour, .peersOnline, .peerOffline, .tunnelWorks, .tunnelUnproven:
             "paths"
         case .routeActive, .routeNotAccepted, .routeUnused, .routeRejected, .routeUnreachable,
             .routeDetached, .subnetRouteMissing:
@@ -232,10 +238,10 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .serviceRefused:
             "services"
         case .clusterHealthy, .clusterRefused, .clusterPending, .clusterLeft, .datastoreUnmanaged,
-            .clusterPortsOpen, .clusterPortsClosed, .previousData:
+            .clusterPortsOpen, .clusterPortsClosed, .previousData, .datastorePortInUse:
             "cluster"
         case .backupMissing, .backupOld, .backupOffSite, .backupOnSite, .backupDenied,
-            .backupFailing, .backupDiskFull, .backupDamaged, .dataNewerThanBackup:
+            .backupFailing, .backupDiskFull, .backupDamaged, .dataNewerThanBackup, .backupPending:
             "backups"
         case .otherEtcd: "etcd"
         }
@@ -243,13 +249,17 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
 }
 
 extension Diagnostic {
-    package init(_ code: DoctorCode, _ level: Level, _ text: String, remedy: Remedy) {
-        self.init(
-            code: code.rawValue, section: code.section, level: level, text: text, remedy: remedy)
+    package init(_ code: DoctorCode, _ level: Level, _ text: String, remedy: Remedy = Remedy()) {
+        self.init(code: code, level, text, remedy: remedy)
+    }
+
+    /// Creates a finding whose remedy has one step.
+    package init(_ code: DoctorCode, _ level: Level, _ text: String, action: Remedy.Action) {
+        self.init(code, level, text, remedy: Remedy(action))
     }
 
     /// Creates a finding whose fix, if any, is a ``Remedy/Action/manual(_:)`` step.
-    package init(_ code: DoctorCode, _ level: Level, _ text: String, fix: String? = nil) {
+    package init(_ code: DoctorCode, _ level: Level, _ text: String, fix: String?) {
         self.init(code, level, text, remedy: fix.map { Remedy(.manual($0)) } ?? Remedy())
     }
 

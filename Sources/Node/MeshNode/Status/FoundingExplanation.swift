@@ -91,7 +91,7 @@ extension NodeStatus {
             text.facts.append("Local datastore: \(cluster.reason).")
         } else if founding.phase == .ready, !cluster.findings.contains(where: { $0.level > .note })
         {
-            let count = cluster.members.count
+            let count = cluster.members.count { $0.isVoter && $0.isStarted }
             let servers = count == 1 ? "1 server is" : "\(count) servers are"
             text.facts.append("The cluster is healthy: \(servers) responding.")
         }

@@ -20,6 +20,12 @@ package struct MeshContact: Sendable {
     private var mayBeRevoked: Bool = false
     /// An offline member on which `forget` has an effect. A server must leave the datastore first.
     private var forgettable: Remedy.Machine?
+    private var uptime: Duration = MeshContact.searchLimit
+    /// Whether the machine's datastore works, so that it has a use without peers.
+    private var servesCluster: Bool = false
+
+    /// The time for machines that were started together to find each other.
+    private static let searchLimit: Duration = .seconds(60)
 
     package init(knownPeers: Int = 0, onlinePeers: Int = 0, port: UInt16? = nil) {
         (self.knownPeers, self.onlinePeers, self.port) = (knownPeers, onlinePeers, port)
@@ -29,9 +35,8 @@ package struct MeshContact: Sendable {
         let (paths, now) = (node.reachability.paths, status.takenAt)
         let online = node.members.filter { $1.state == .alive }.keys
         self.init(knownPeers: node.members.count, onlinePeers: online.count, port: status.port)
-        func named(_ id: NodeID) -> Remedy.Machine {
-            Remedy.Machine(id, name: status.names[id] ?? id.short)
-        }
+        uptime = node.uptime(at: now)
+        servesCluster = status.cluster.isServing
         func isRemote(_ id: NodeID) -> Bool { paths.address(of: id).map(paths.isOnLink) == false }
 
         let configured = node.reachability.configured.peers
@@ -44,25 +49,29 @@ package struct MeshContact: Sendable {
         }
         let needsRelay = knownPeers > 1 || hubs.contains { paths.address(of: $0)?.isStream == true }
         if needsRelay, !hubs.contains(where: paths.isRelay) {
-            disabledRelays = hubs.filter(isRemote).sorted().map(named)
+            disabledRelays = hubs.filter(isRemote).sorted().map(status.machine)
         }
         isConfinedToLAN =
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
         guard online.isEmpty else { return }
         mayBeRevoked = node.hasAdminKey
         let servers = status.cluster.members.map(\.node)
-        forgettable = node.members.keys.filter { !servers.contains($0) }.min().map(named)
+        forgettable = node.members.keys.filter { !servers.contains($0) }.min().map(status.machine)
     }
 
     /// Whether peers are configured, and none of them responds.
     var lacksConfiguredPeer: Bool { !unresponsive.isEmpty }
 
-    /// - Parameter addPeer: the step that extends the `peer` option, whose text the node lacks.
-    package func findings(addPeer: Remedy.Action) -> [Diagnostic] {
-        [discoveryFinding(addPeer), relayFinding].compactMap(\.self)
+    /// How serious it is that a way to discover peers does not work.
+    var isolation: Diagnostic.Level {
+        if onlinePeers > 0 || knownPeers == 0 && servesCluster { return .detail }
+        return uptime < Self.searchLimit ? .waiting : .problem
     }
 
-    private func discoveryFinding(_ addPeer: Remedy.Action) -> Diagnostic? {
+    package var findings: [Diagnostic] { [discoveryFinding, relayFinding].compactMap(\.self) }
+
+    private var discoveryFinding: Diagnostic {
+        let addPeer = Remedy.Action.run(.set(.additionalPeer), on: .thisMachine)
         let hasPlaceholder = unresponsive.contains(where: \.ip.isPlaceholder)
         let addresses = (hasPlaceholder ? ["the configured peer"] : unresponsive.map(\.description))
             .map { Remedy.Machine(nil, name: $0) }
@@ -72,8 +81,9 @@ package struct MeshContact: Sendable {
             : Remedy(.start(addresses)).or(addPeer, "if that address is wrong or has changed")
                 .or(Self.enableRelay(on: addresses, "if UDP is blocked and its relay is off"))
                 .or(
-                    .manual("run `edgevpn-swift set --relay-tls on` on that node and restart it"),
-                    "if this network allows only port 443")
+                    .subcommand("set --relay-tls on", on: .oneOf(addresses)),
+                    "if this network allows only port 443"
+                ).then(.restartNode(on: .oneOf(addresses)))
         let source = port.map { "UDP port \($0)" } ?? "the node's UDP port"
         var remedy = contact.or(
             .manual("allow outbound traffic from \(source)"), "if this network has a firewall")
@@ -91,13 +101,21 @@ package struct MeshContact: Sendable {
             remedy = remedy.or(
                 .run(.forget(forgettable), on: .admin), "if all other machines are retired")
         }
-        // This is normal for a mesh's first machine.
+        if knownPeers == 0, addresses.isEmpty {
+            // This is normal for a mesh's first machine.
+            return Diagnostic(
+                .noPeers, servesCluster ? .detail : .waiting, "no peers discovered",
+                remedy: Remedy(.manual("start another machine with the same token")).or(remedy))
+        }
         if knownPeers == 0 {
-            return Diagnostic(.noPeers, .note, "no peers discovered", remedy: remedy)
+            return Diagnostic(
+                .noPeers, isolation, "no peers discovered, and no configured peer responds",
+                remedy: remedy)
         }
         if onlinePeers == 0 {
             return Diagnostic(
-                .peersUnreachable, .problem, "no peer responds over UDP or TCP", remedy: remedy)
+                .peersUnreachable, uptime < Members.discoveryTimeout ? .starting : .problem,
+                "no peer responds over UDP or TCP", remedy: remedy)
         }
         if !addresses.isEmpty {
             return Diagnostic(
@@ -105,7 +123,9 @@ package struct MeshContact: Sendable {
                 "no configured peer responds, so this node may not find the other sites after a restart",
                 remedy: contact)
         }
-        guard isConfinedToLAN else { return nil }
+        guard isConfinedToLAN else {
+            return Diagnostic(.peersOnline, .good, "peers online: \(onlinePeers) of \(knownPeers)")
+        }
         return Diagnostic(
             .peersLocal, .good, "all peers are on this machine's LAN",
             remedy: Remedy(addPeer, "if the mesh has machines on other networks"))

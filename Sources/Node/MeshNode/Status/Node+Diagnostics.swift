@@ -47,17 +47,40 @@ extension Node {
         if !health.voters.isEmpty { status.servers = (health.voters.count, health.responding) }
         if status.membershipProblem == nil {
             status.bootstrap = BootstrapAdvice(self).diagnostic(
-                status.cluster, isOverdue: !health.hasJustStarted)
+                status.cluster, isOverdue: !health.hasJustStarted,
+                isDiscovering: uptime(at: status.takenAt) < Members.discoveryTimeout)
         } else if status.cluster.phase != .none {
             status.cluster.reason = "this machine is not a member of the mesh"
         }
         if status.cluster.phase == .none, ownStatus == .member {
             status.clusterEntry = BootstrapAdvice(self).entryRemedy
         }
-        status.meshFindings =
-            pendingFindings + sponsorFindings + historyFindings + capacityFindings + accessProblems
-            + relayLimitFindings + trustAlarms
         status.contact = MeshContact(self, status)
+        var all = status.problems + status.contact.findings + evidence(in: status)
+        all += pendingFindings + sponsorFindings + historyFindings + capacityFindings
+        all += accessProblems + relayLimitFindings + trustAlarms
+        status.diagnostics = all.map { finding in
+            var named = finding
+            named.remedy = finding.remedy.replacingActions { action in
+                [action.retargeted { machines(for: $0, status) }]
+            }
+            return named
+        }
+    }
+
+    func uptime(at now: BootInstant) -> Duration { now - restricted.startedAt }
+
+    /// Replaces "a server" and "a voter" with the online machines that have that role.
+    private func machines(for target: Remedy.Target, _ status: NodeStatus) -> Remedy.Target {
+        let candidates: [NodeID]
+        switch target {
+        case .server: candidates = cluster.coordinator.readyServers
+        case .voter: candidates = status.founding.votersSeen
+        case .thisMachine, .oneOf, .admin: return target
+        }
+        if candidates.contains(id) { return .thisMachine }
+        let online = candidates.filter { members[$0]?.state == .alive }.map(status.machine)
+        return online.isEmpty ? target : .oneOf(online.sorted { $0.name < $1.name })
     }
 
     package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
@@ -166,17 +189,5 @@ extension NodeStatus {
         cluster.findings.map(Diagnostic.init) + placement.findings
     }
 
-    /// All findings of the node, after ``Node/addFindings(to:)``.
-    package var diagnostics: [Diagnostic] {
-        var all = contact.findings(addPeer: .run(.set(.additionalPeer(to: [])), on: .thisMachine))
-        all += problems + meshFindings + clusterDiagnostics
-        if let bootstrap { all.append(bootstrap) }
-        if let exit, exit.state.families.isEmpty {
-            all.append(
-                Diagnostic(
-                    .exitUnavailable, .problem, exit.state.text(name: exit.name),
-                    remedy: exit.remedy))
-        }
-        return all
-    }
+    func machine(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: names[id] ?? id.short) }
 }

@@ -37,12 +37,12 @@ extension Node {
             members[$0]?.facts.hasReachedRelayLimit == true
         }
         return ((hasDroppedRecently ? [id] : []) + others.sorted()).map {
-            Diagnostic(.relayLimitReached, .note, relayLimitText($0), fix: relayLimitFix($0))
+            Diagnostic(.relayLimitReached, .note, relayLimitText($0), remedy: relayLimitRemedy($0))
         }
     }
 
     private mutating func logRelayLimit(of relay: NodeID) {
-        context.log(.notice, "\(relayLimitText(relay)); \(relayLimitFix(relay))")
+        context.log(.notice, "\(relayLimitText(relay)); \(relayLimitRemedy(relay).text)")
     }
 
     private func relayLimitText(_ relay: NodeID) -> String {
@@ -51,8 +51,10 @@ extension Node {
             : "\(relayName(relay)) relays this machine's traffic, and has dropped packets at its bandwidth limit"
     }
 
-    private func relayLimitFix(_ relay: NodeID) -> String {
-        "run \(setCommand("relay", ["unlimited"])) on \(relayName(relay)), or set a higher limit there"
+    private func relayLimitRemedy(_ relay: NodeID) -> Remedy {
+        let machine = Remedy.Machine(relay, name: relayName(relay))
+        return Remedy(.subcommand("set --relay unlimited", on: .machine(machine)))
+            .or(.manual("set a higher limit there"))
     }
 
     private func relayName(_ relay: NodeID) -> String {

@@ -62,8 +62,9 @@ package struct NodeStatus: Sendable {
     package var bootstrap: Diagnostic?
     /// Empty if this machine runs a datastore. Set together with the cluster's findings.
     package var clusterEntry: Remedy = Remedy()
-    /// The findings about admission, access and limits. Set together with the cluster's.
-    package var meshFindings: [Diagnostic] = []
+    /// Every finding that follows from the node's state. `doctor` and the simulator's operator both
+    /// read this list. Set together with the cluster's findings.
+    package var diagnostics: [Diagnostic] = []
     /// Set together with the cluster's findings.
     package var contact: MeshContact = MeshContact()
 }

@@ -123,6 +123,10 @@ extension DeploymentRun {
         for machine in model.present {
             for finding in diagnostics(on: machine.index)
             where finding.level >= .problem && !isIntended(finding, on: machine.index) {
+                // The only machine that runs has reason to report that it finds no other.
+                if model.present.count == 1, finding.has(.noPeers) || finding.has(.dhtUnreachable) {
+                    continue
+                }
                 return DeploymentFailure(.doctor, "n\(machine.index) reports: \(finding.text)")
             }
         }

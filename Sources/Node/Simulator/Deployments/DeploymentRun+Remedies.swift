@@ -56,6 +56,7 @@ extension DeploymentRun {
         }
         switch command {
         case .doctor, .clusterRestoreSnapshot: break
+        case .reload: try require(on: index) { $0.cluster.retry(&$0.context) }
         case .set(let option) where command.needsRestart:
             try restart(index) { _ in set(option, on: index) }
         case .set(let option):

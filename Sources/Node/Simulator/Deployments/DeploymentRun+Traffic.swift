@@ -73,7 +73,7 @@ extension DeploymentRun {
             EchoPacket(flow: flow.id, source: source, destination: destination), from: machine)
     }
 
-    private func address(of target: DeploymentModel.Target) -> IPAddress? {
+    func address(of target: DeploymentModel.Target) -> IPAddress? {
         switch target {
         case .machine(let index): simulation.machines[index].withNode { $0.ipv4 }
         case .subnet: Deployment.subnetHost

@@ -47,6 +47,8 @@ package final class DeploymentRun {
     var isDisturbed: Bool = false
     /// The cluster logs of some nodes, while no warning is allowed.
     var watchedLogs: [Int: ClusterChanges] = [:]
+    /// When each breakage was first seen.
+    var brokenSince: [Breakage: BootInstant] = [:]
 
     private(set) var stage = Stage.boot
     var model: DeploymentModel
@@ -170,6 +172,7 @@ package final class DeploymentRun {
             try checkOutages()
             try checkConnections()
             if ticks.isMultiple(of: 2) { try checkLogs() }
+            if ticks.isMultiple(of: 10) { try checkVerdicts() }
         }
     }
 

@@ -286,6 +286,7 @@ extension NodeLogReplay {
         case .report(let report): tell("from the host: " + NodeLogText.words(report))
         case .moveServers: tell("an operator runs `cluster move`")
         case .leave: tell("an operator runs `cluster leave`")
+        case .retry: tell("an operator runs `reload`")
         case .rejoin: tell("an operator runs `cluster rejoin`")
         case .remove(let machine): tell("an operator runs `cluster remove \(machine)`")
         }

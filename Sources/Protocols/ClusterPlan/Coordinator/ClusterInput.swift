@@ -9,6 +9,8 @@ package enum ClusterInput: Hashable, Sendable {
     case report(HostReport)
     case leave
     case rejoin
+    /// Ends the backoff after a failure.
+    case retry
     case remove(machine: String)
     case revoked(Set<NodeID>)
     case moveLeader(from: [NodeID])
@@ -80,6 +82,9 @@ extension ClusterCoordinator {
             } catch {
                 throw .moving(error)
             }
+        case .retry:
+            lifecycle.notBefore = nil
+            timeout(at: now, random: &random, into: &actions)
         case .timeout: timeout(at: now, random: &random, into: &actions)
         }
         return nil

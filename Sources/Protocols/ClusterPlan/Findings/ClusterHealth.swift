@@ -178,7 +178,7 @@ extension ClusterHealthState {
         var finding = makeFinding(id, .serverAbsent(machine.presence))
         finding.memberName = member.name.isEmpty ? nil : member.name
         if machine.presence != .here { return [finding] }
-        if member.isStalled {
+        if member.isStalled, machine.standing?.obstacle != .startFails {
             finding.issue = .serverStalled
             return [finding]
         }
@@ -228,14 +228,24 @@ extension ClusterHealthState {
     /// Findings for machines that have not joined and have published an obstacle.
     private var joinFindings: [ClusterFinding] {
         let inside = Set(members.compactMap(\.node) + agents.map(\.node))
+        let started = Set(voters.compactMap(\.node) + agents.map(\.node))
         return machines.keys.sorted().compactMap { id in
-            guard let machine = machines[id], machine.presence == .here, !machine.mayBeBooting,
-                let obstacle = machine.standing?.obstacle, obstacle != .none,
-                obstacle != .becomesServer
+            guard let machine = machines[id], machine.presence == .here,
+                let obstacle = machine.standing?.obstacle
             else { return nil }
+            // A published obstacle may be from before a boot. This machine's own is current.
+            let isCurrent = id == node || !machine.mayBeBooting
             // Joined machines are evaluated from the member list and their role facts.
-            let isAlarm = obstacle == .alarm || obstacle == .foreignDatastore
-            return inside.contains(id) && !isAlarm ? nil : makeFinding(id, .joinFails(obstacle))
+            let isReported =
+                switch obstacle {
+                case .none, .becomesServer: false
+                case .alarm, .foreignDatastore: isCurrent
+                case .startFails: isCurrent && !started.contains(id)
+                case .noServer, .postponed: !machine.mayBeBooting && !inside.contains(id)
+                case .noPlace, .notNamed, .deniedByPolicy, .addressInUse, .refused, .other:
+                    isCurrent && !inside.contains(id)
+                }
+            return isReported ? makeFinding(id, .joinFails(obstacle)) : nil
         }
     }
 

@@ -7,7 +7,7 @@ extension ClusterHealthState {
             return remedy(for: finding)
         }
         return remedy(for: leaveBlocker(among: findings) ?? finding)
-            .or(.manual("run `edgevpn-swift cluster rejoin`"), "if you want to cancel the leave")
+            .or(.subcommand("cluster rejoin"), "if you want to cancel the leave")
     }
 
     private func remedy(for finding: ClusterFinding) -> Remedy {
@@ -23,8 +23,9 @@ extension ClusterHealthState {
     private func safeRemedy(for finding: ClusterFinding) -> Remedy {
         let (machine, target) = (finding.subject, finding.target)
         return switch finding.issue {
-        case .quorumLost where unreachableServers.isEmpty:
-            Remedy(.manual("check the datastore's log on each server"))
+        case .quorumLost where unreachableServers.isEmpty && !failingServers.isEmpty:
+            Remedy(.run(.doctor, on: .oneOf(failingServers.map(named))))
+        case .quorumLost where unreachableServers.isEmpty: Remedy()
         case .quorumLost: Remedy(.start(unreachableServers.map(named)))
         case .quorumUnknown:
             Remedy(.manual("check this machine's network connection"))
@@ -45,10 +46,7 @@ extension ClusterHealthState {
         case .serverFails where !finding.isOwn:
             Remedy(.run(.doctor, on: target), "unless it is starting")
         case .serverFails, .foundingFails:
-            Remedy(
-                .manual(
-                    "fix that error (the datastore's log has the details); the node retries "
-                        + "automatically"))
+            startRemedy
         case .starting, .maintenance:
             wait(because: "`edgevpn-swift wait-for cluster` returns when the datastore is ready")
         case .notListed: wait(because: "a server that was removed rejoins automatically")
@@ -59,7 +57,7 @@ extension ClusterHealthState {
                     .configure(.automaticRole, on: target),
                     "if the configuration has \"role: none\"")
         case .serverStalled, .agentFails:
-            Remedy(.manual("check the datastore's log on \(target.text)"))
+            finding.isOwn ? startRemedy : Remedy(.run(.doctor, on: target))
         case .serverListedAsAgent: Remedy(.restartDatastore([machine]))
         case .tokenNotLoaded: Remedy(.restartDatastore(serversRejectingToken.map(named)))
         case .memberRevoked:
@@ -75,6 +73,17 @@ extension ClusterHealthState {
         case .serversMissing(let present, let wanted, let promotion):
             remedy(for: promotion, missing: wanted - present)
         }
+    }
+
+    /// For an error of the datastore on this machine.
+    private var startRemedy: Remedy {
+        let seconds = Int(retryDelay?.inSeconds ?? 0)
+        let delay = seconds < 120 ? "\(seconds) s" : "\(seconds / 60) min"
+        let retry = seconds < 10 ? "automatically" : "in \(delay)"
+        return Remedy(
+            .manual(
+                "fix that error (the datastore's log has the details; the node retries \(retry))")
+        ).then(.run(.reload, on: .thisMachine))
     }
 
     private var leaseRemedy: Remedy {
@@ -111,11 +120,7 @@ extension ClusterHealthState {
                 .manual("remove it with `edgevpn-swift cluster remove`"),
                 "if the member that has the address is permanently lost")
         case .refused: Remedy(.manual("check the node's log on \(target.text)"))
-        case .startFails:
-            Remedy(
-                .manual(
-                    "check the datastore's log on \(target.text), and that its binary is "
-                        + "installed and its ports are free"))
+        case .startFails: finding.isOwn ? startRemedy : Remedy(.run(.doctor, on: target))
         case .foreignDatastore where isAdopted:
             // A second adoption would replace the running cluster.
             Remedy(
@@ -134,8 +139,8 @@ extension ClusterHealthState {
                         + target.text)
             )
             .or(
-                .manual("run `edgevpn-swift cluster adopt` on one of its servers"),
-                "if it is a K3s that you want to keep")
+                .subcommand("cluster adopt", on: target),
+                "if it is the server of a K3s that you want to keep")
         case .alarm, .other: finding.isOwn ? alarmRemedy : Remedy(.run(.doctor, on: target))
         }
     }
@@ -231,7 +236,8 @@ extension ClusterHealthState {
         let empty = Remedy.Action.run(
             .clusterReset(evenIfReady: true, founder: argument), on: .machine(founder))
         guard isRestorable else { return Remedy(empty, condition) }
-        return Remedy(.run(.clusterRebuild, on: .oneOf(able)), condition)
+        let target: Remedy.Target = able.contains(named(node)) ? .thisMachine : .oneOf(able)
+        return Remedy(.run(.clusterRebuild(backup: nil), on: target), condition)
             .or(empty, "if you have no backup")
     }
 
@@ -258,7 +264,8 @@ extension ClusterHealthState {
         if othersHaveQuorum { return isCrashLooping || isOutageLong ? rejoin(.thisMachine) : nil }
         guard isCrashLooping, isRestorable, unreachableServers.isEmpty else { return nil }
         if voters.map(\.node) == [node] {
-            return Remedy(.run(.clusterRestoreSnapshot, on: .thisMachine), "if the data is damaged")
+            return Remedy(
+                .run(.clusterRestoreSnapshot(nil), on: .thisMachine), "if the data is damaged")
         }
         let others = voters.compactMap(\.node).filter { $0 != node }.map(named)
         guard isOutageLong, isMemberListReliable, !others.isEmpty else { return nil }

@@ -85,6 +85,8 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var revoked: Set<NodeID> = []
     /// The local datastore's last error message, for display only.
     package var detail: String = ""
+    /// The time until the node retries what has failed on this machine.
+    package var retryDelay: Duration?
     /// Whether this machine is the founder and its datastore failed to start.
     package var isFounderStartFailing = false
     /// Whether the cluster can be restored from a single server's data.
@@ -163,6 +165,9 @@ extension ClusterHealthState {
         }
         return (all, all.filter { [.auto, .server].contains(machines[$0]?.standing?.preference) })
     }
+
+    /// The voters that do not respond.
+    var failingServers: [NodeID] { voters.filter { !answers($0) }.compactMap(\.node) }
 
     /// The unreachable servers.
     var unreachableServers: [NodeID] {

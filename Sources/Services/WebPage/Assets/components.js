@@ -102,10 +102,11 @@ export function machineLink({ id, name }) {
   return html("a", { href: machineURL(id), class: "machine-link" }, name);
 }
 
-/** @param {Tone} tone @param {string} text @param {string} [fix] @param {string} [code] */
+/** @param {Tone} tone @param {string} text @param {string | string[]} [fix] @param {string} [code] */
 export function finding(tone, text, fix, code) {
   return html("div", { class: `finding ${tone}` }, icon(tone),
-    html("div", {}, html("p", {}, prose(text)), fix && html("p", { class: "fix" }, prose(capitalized(fix)))),
+    html("div", {}, html("p", {}, prose(text)),
+      [fix || []].flat().map((step) => html("p", { class: "fix" }, prose(capitalized(step))))),
     code && html("span", { class: "literal code" }, code));
 }
 

@@ -34,7 +34,8 @@ interface Peer {
 
 interface Finding { code: string; level: string; text: string; fix?: string }
 
-interface DoctorReport { findings: (Finding & { section: string })[] }
+interface Diagnostic extends Finding { section: string; kind?: string; steps?: { condition?: string; action: string }[] }
+interface DoctorReport { findings: Diagnostic[] }
 
 interface Logs { records: { time: string; level: string; message: string }[] }
 

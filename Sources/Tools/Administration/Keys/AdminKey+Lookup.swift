@@ -1,5 +1,6 @@
 import HTTPAPI
 import MeshBase
+import MeshNode
 import Operations
 import ProcessSupport
 
@@ -30,16 +31,17 @@ extension AdminKey {
 extension AdminKeyStore {
     /// Reports the owner key if it is on the same machine as the node. The node cannot check this,
     /// because it never reads the key store.
-    package func findings(for client: APIClient) async -> [DoctorFinding] {
+    package func findings(for client: APIClient) async -> [Diagnostic] {
         if case .tcp(let address) = client.address, !address.ip.isLoopback { return [] }
         guard let trust = try? await client.trustIfSupported(),
             let owner = try? find(meshID: trust.meshBytes, accepted: [trust.owner])
         else { return [] }
         return [
-            DoctorFinding(
+            Diagnostic(
                 .ownerKeyOnMember, .note,
                 "the owner key is in \(owner.path), so a thief of this machine would own the mesh",
-                fix: "move it to removable storage with `edgevpn-swift admin move FILE`")
+                action: .manual("move it to removable storage with `edgevpn-swift admin move FILE`")
+            )
         ]
     }
 }

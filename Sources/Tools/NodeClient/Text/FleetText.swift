@@ -62,21 +62,17 @@ package enum FleetText {
     }
 
     /// Omits the passed checks, and shows each other finding once.
-    package static func doctor(_ results: [FleetResult<[DoctorFinding]>], _ layout: TextLayout)
-        -> String
-    {
+    ///
+    /// - Parameter isVerbose: also prints the notes that ask for no action.
+    package static func doctor(
+        _ results: [FleetResult<[Diagnostic]>], isVerbose: Bool, _ layout: TextLayout
+    ) -> String {
         typealias Cell = TextLayout.Cell
-        let healthy = results.count { $0.result?.contains { $0.level == .problem } == false }
-        let marks: [(DoctorFinding.Level, Cell)] = [
-            (.problem, Cell("PROBLEM", .bad)), (.note, Cell("note", .warning)),
-        ]
-        let rows = marks.flatMap { level, mark in
-            grouped(results) { $0.result?.filter { $0.level == level } ?? [] }.flatMap {
-                machines, finding in
-                [(mark, Cell("\(machines): \(finding.section): \(finding.text)"))]
-                    + (finding.fix.map { [(Cell(""), Cell($0))] } ?? [])
-            }
+        let healthy = results.count { $0.result.map(Verdict.init) == .healthy }
+        let shown = grouped(results) { machine in
+            machine.result?.filter { isVerbose ? $0.level != .good : $0.needsAttention } ?? []
         }
+        let rows = DoctorText.rows(shown.map { ("\($0.machines): ", $0.item) })
         let missing = failures(results).map { (Cell("FAILED", .bad), Cell($0)) }
         return
             (["healthy machines: \(healthy) of \(results.count)"] + layout.labeled(missing + rows))

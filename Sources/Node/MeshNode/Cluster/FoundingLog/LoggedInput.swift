@@ -119,6 +119,7 @@ extension ClusterInput {
         case .leave: "leave"
         case .moveServers(let moves): "move-servers \(words(moves) { "\($0.from) \($0.to)" })"
         case .rejoin: "rejoin"
+        case .retry: "retry"
         case .remove(let machine): "remove \(quoted(machine))"
         case .revoked(let nodes): "revoked \(words(nodes.sorted()) { "\($0)" })"
         case .moveLeader(let nodes): "move-leader \(words(nodes) { "\($0)" })"
@@ -148,6 +149,7 @@ extension ClusterInput {
                     ServerMove(from: try words.node(), to: try words.node())
                 })
         case "rejoin": self = .rejoin
+        case "retry": self = .retry
         case "remove": self = .remove(machine: try words.text())
         case "revoked": self = .revoked(Set(try words.nodes()))
         case "move-leader": self = .moveLeader(from: try words.nodes())

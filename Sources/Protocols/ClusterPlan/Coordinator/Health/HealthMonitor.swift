@@ -123,6 +123,7 @@ struct HealthMonitor: Sendable {
         evidence.serverLimit = mesh.wantedServers
         evidence.revoked = revoked
         evidence.detail = lifecycle.lastErrorMessage
+        evidence.retryDelay = lifecycle.notBefore.map { $0 - now }
         evidence.isRestorable = mesh.configuration.kind.isRestorable
         evidence.isFounderStartFailing =
             cluster == nil && mesh.founding.isOwner && mesh.isParticipating

@@ -1,0 +1,47 @@
+import MeshBase
+import ProcessSupport
+
+/// Turns the steps that depend on the installation into commands that can be pasted.
+extension Remedy {
+    /// Other machines are assumed to use the same service manager.
+    package func forService(_ service: ServiceCommands) -> Remedy {
+        guard let restart = service.restart else { return self }
+        return replacingActions { action in
+            switch action {
+            case .restartNode(let target): [.shell(restart, on: target)]
+            case .run(let command, let target) where command.needsRestart:
+                [.shell("\(command.line) && \(restart)", on: target)]
+            case .configure(let option, let target):
+                [.shell("\(option.dropInCommand) && \(restart)", on: target)]
+            case .useToken(let token, let target):
+                [
+                    .manual(
+                        "save \(token.text) as \(InstalledService.tokenFile) on \(target.text)"),
+                    .shell(restart, on: target),
+                ]
+            default: [action]
+            }
+        }
+    }
+
+    /// Fills in the newest backup and snapshot that are stored on this machine.
+    package func withFiles(backup: String?, snapshot: String?) -> Remedy {
+        replacingActions { action in
+            switch action {
+            case .run(.clusterRestoreSnapshot(nil), .thisMachine):
+                [.run(.clusterRestoreSnapshot(snapshot), on: .thisMachine)]
+            case .run(.clusterRebuild(nil), .thisMachine):
+                [.run(.clusterRebuild(backup: backup), on: .thisMachine)]
+            default: [action]
+            }
+        }
+    }
+}
+
+extension Remedy.Option {
+    /// The file sorts last, so that it overrides the operator's files without changing them.
+    fileprivate var dropInCommand: String {
+        let (key, value) = setting
+        return "echo \("\(key): \(value)".shellQuoted) > /etc/edgevpn/config.d/zz-\(key).yaml"
+    }
+}

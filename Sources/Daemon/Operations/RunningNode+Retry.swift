@@ -1,0 +1,10 @@
+import MeshNode
+import Runtime
+
+extension RunningNode {
+    /// Ends every backoff, for an operator who has fixed the cause of a failure.
+    package func retryFailedWork() async {
+        await runtime.perform { $0.cluster.retry(&$0.context) }
+        await backupObservations.requestRetry()
+    }
+}

@@ -1,0 +1,167 @@
+import ClusterPlan
+import MeshBase
+
+/// Reports, for each thing that the node is configured to do, whether it was recently seen to work.
+///
+/// The absence of an error is not evidence. Without evidence, the finding is `starting` or
+/// `waiting`, and the machine is not healthy. ``MeshContact`` and ``BackupCoverage`` follow the
+/// same rule.
+extension Node {
+    /// A packet that arrived within this time shows that the tunnels work.
+    private static let evidenceLimit: Duration = .seconds(25)
+    /// Longer than the interval at which queued packets request a session.
+    private static let sendingLimit: Duration = .seconds(10)
+    /// The number of peers that `doctor` pings. One response is enough.
+    private static let probeLimit: Int = 3
+
+    func evidence(in status: NodeStatus) -> [Diagnostic] {
+        let cluster = status.clusterEvidence
+        let reported = Set(cluster.compactMap(\.machine?.id))
+        return [
+            tunnelEvidence(status), offlineDestinations(status, except: reported),
+            status.dhtProblem, status.exitProblem,
+        ].compactMap(\.self) + status.unreachableRoutes + cluster
+    }
+
+    /// The peers to ping for evidence about the tunnels; empty if there is some already.
+    package func peersToProbe(at now: BootInstant) -> [NodeID] {
+        let online = members.filter { $1.state == .alive }
+        let hasEvidence = online.values.contains { member in
+            member.activity?.received.map { now - $0 < Self.evidenceLimit } ?? false
+        }
+        guard !hasEvidence else { return [] }
+        // A peer that has a session needs no handshake.
+        let ranked = online.map { ($1.sending == nil ? 1 : 0, $0) }.sorted(by: <)
+        return ranked.prefix(Self.probeLimit).map(\.1)
+    }
+
+    private func tunnelEvidence(_ status: NodeStatus) -> Diagnostic? {
+        let online = status.peers.filter { $0.state == .alive }
+        guard !online.isEmpty else { return nil }
+        let failed = online.filter { $0.tunnel == .failed }.map { status.machine($0.id) }
+        guard failed.isEmpty else {
+            return Diagnostic(
+                .tunnelFailed, .problem,
+                "packets through the tunnel to \(failed.names(joinedBy: "and")) get no response",
+                remedy: Self.tunnelRemedy)
+        }
+        guard peersToProbe(at: status.takenAt).isEmpty else {
+            return Diagnostic(
+                .tunnelUnproven, .starting, "no packet has arrived through a tunnel recently")
+        }
+        return Diagnostic(.tunnelWorks, .good, "packets arrive through the tunnels")
+    }
+
+    private static let tunnelRemedy: Remedy = Remedy(
+        .manual(
+            "allow outbound TCP to the port of a peer that has a public address, and inbound TCP "
+                + "on that peer"), "if this network filters UDP or VPN traffic"
+    ).or(
+        .manual("run `edgevpn-swift set --relay-tls on` on such a peer and restart it"),
+        "if this network allows only port 443"
+    ).or(
+        .manual("add a machine that both ends reach, and list it in their peer option"),
+        "if no peer with a public address reaches both")
+
+    /// An offline member is a problem only while this machine sends packets to it.
+    private func offlineDestinations(_ status: NodeStatus, except reported: Set<NodeID>)
+        -> Diagnostic?
+    {
+        let offline = status.peers.filter { peer in
+            let isOffline =
+                switch peer.state {
+                case .alive: false
+                case .dead, .left: true
+                case .suspect, .unknown: peer.tunnel == .failed
+                }
+            guard isOffline, !reported.contains(peer.id), let member = members[peer.id] else {
+                return false
+            }
+            return [member.packetQueuedAt, member.activity?.packetSent].contains { sent in
+                sent.map { $0 > member.lastPresent && status.takenAt - $0 < Self.sendingLimit }
+                    ?? false
+            }
+        }.map { status.machine($0.id) }
+        guard !offline.isEmpty else { return nil }
+        return Diagnostic(
+            .peerOffline, .problem,
+            "this machine sends packets to \(offline.names(joinedBy: "and")), which "
+                + "\(offline.count == 1 ? "is" : "are") offline",
+            remedy: Remedy(.start(offline))
+                .or(.manual("stop the application that sends them"), "if that is intended"))
+    }
+}
+
+extension NodeStatus {
+    /// Without Internet access, peers that are already connected do not need the DHT.
+    fileprivate var dhtProblem: Diagnostic? {
+        guard dht.mode == .public, dht.status.nodesIPv4 + dht.status.nodesIPv6 == 0 else {
+            return nil
+        }
+        let remedy = Remedy(.manual("allow outbound UDP on this network"))
+            .or(
+                .subcommand("set --dht-bootstrap ADDRESS:PORT"),
+                "if the default bootstrap nodes are blocked")
+        return Diagnostic(
+            .dhtUnreachable, contact.isolation, "public, but no DHT node responds", remedy: remedy)
+    }
+
+    fileprivate var exitProblem: Diagnostic? {
+        guard let exit, exit.state.families.isEmpty else { return nil }
+        return Diagnostic(
+            .exitUnavailable, .problem, exit.state.text(name: exit.name), remedy: exit.remedy)
+    }
+
+    fileprivate var unreachableRoutes: [Diagnostic] {
+        routes.filter { $0.state == .unreached }.map { route in
+            let routers = route.offeredBy.map(machine)
+            return Diagnostic(
+                .routeUnreachable, .waiting,
+                "\(route.network) from \(routers.names(joinedBy: "and")) is unreachable: no response",
+                action: .start(routers))
+        }
+    }
+
+    /// The cluster's findings, and this machine's own state unless one of them explains it.
+    fileprivate var clusterEvidence: [Diagnostic] {
+        let findings =
+            cluster.findings.map { finding in
+                var diagnostic = Diagnostic(finding)
+                // The cluster's API reports a start as an outage, because clients must wait for it.
+                if finding.issue == .starting { diagnostic.level = .starting }
+                return diagnostic
+            } + placement.findings
+        guard !findings.contains(where: { $0.level > .note }) else { return findings }
+        return [bootstrap ?? datastoreState].compactMap(\.self) + findings
+    }
+
+    private var datastoreState: Diagnostic? {
+        let reason = founding.alarm ?? cluster.reason
+        let suffix = reason.isEmpty ? "" : ": \(reason)"
+        switch cluster.phase {
+        case .none:
+            // A machine that is not configured for a cluster needs no advice.
+            guard case .run(.clusterRejoin, _)? = clusterEntry.steps.first?.action else {
+                return nil
+            }
+            return Diagnostic(
+                .clusterLeft, .note, "this machine has left the cluster", remedy: clusterEntry)
+        case .ready where cluster.isServing, .joined where cluster.isServing:
+            let servers = cluster.members.count { $0.isVoter && $0.isStarted }
+            let agents = cluster.agents.count
+            return Diagnostic(
+                .clusterHealthy, .good,
+                "the cluster is healthy: \(servers) server\(servers == 1 ? "" : "s"), "
+                    + "\(agents) agent\(agents == 1 ? "" : "s")")
+        case .refused, .fenced, .alarm:
+            return Diagnostic(
+                .clusterRefused, .problem,
+                "this node will not bootstrap or join a cluster\(suffix)",
+                action: .subcommand("cluster explain"))
+        case .waiting, .claiming, .starting, .joining, .ready, .joined:
+            return Diagnostic(
+                .clusterPending, cluster.phase == .waiting ? .waiting : .starting,
+                "this node has not joined a cluster yet (\(cluster.phase.rawValue))\(suffix)")
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import MeshBase
+import MeshNode
+
+/// The invariant that `doctor` does not call a machine healthy while its datastore, or the traffic
+/// that it sends, is broken.
+extension DeploymentRun {
+    /// Something that a machine depends on.
+    enum Dependency: Hashable {
+        case datastore
+        case flow(UInt32)
+    }
+
+    struct Breakage: Hashable {
+        let machine: Int
+        let dependency: Dependency
+    }
+
+    private static let detectionLimit: Duration = .seconds(30)
+
+    func checkVerdicts() throws(DeploymentFailure) {
+        let broken = brokenDatastores + brokenFlows
+        brokenSince = Dictionary(
+            uniqueKeysWithValues: broken.map { ($0, brokenSince[$0] ?? simulation.now) })
+        for breakage in broken {
+            guard let since = brokenSince[breakage], simulation.now - since > Self.detectionLimit
+            else { continue }
+            // `doctor` would ping a peer first, and get a response if any tunnel works.
+            let findings = diagnostics(on: breakage.machine).filter { !$0.has(.tunnelUnproven) }
+            guard Verdict(findings) == .healthy else { continue }
+            let flow = flows.first { .flow($0.id) == breakage.dependency }
+            throw DeploymentFailure(
+                .doctor,
+                "n\(breakage.machine) is healthy at \(simulation.now), although "
+                    + "\(flow?.description ?? "its datastore") has been broken since \(since)")
+        }
+    }
+
+    private var brokenDatastores: [Breakage] {
+        let lacksQuorum = simulation.lacksQuorum
+        return model.clusterMachines.map { simulation.machines[$0.index] }.filter { machine in
+            machine.isUp && machine.settings.runsDatastore && machine.disk.datastore != .retired
+                && (lacksQuorum || !machine.host.isRunning)
+        }.map { Breakage(machine: $0.index, dependency: .datastore) }
+    }
+
+    /// Traffic that the policy denies, or that has no destination, is not broken.
+    private var brokenFlows: [Breakage] {
+        flows.filter { flow in
+            simulation.machines[flow.source.index].isUp && address(of: flow.target) != nil
+                && !model.absent.contains(flow.source.index)
+                && model.allows(flow.source, to: flow.target) && hasDestination(flow.target)
+                && simulation.now - simulation.echoReplies[flow.id, default: .zero] > Self.tick * 3
+        }.map { Breakage(machine: $0.source.index, dependency: .flow($0.id)) }
+    }
+
+    private func hasDestination(_ target: DeploymentModel.Target) -> Bool {
+        switch target {
+        case .machine(let index): !model.absent.contains(index)
+        case .subnet: model.present.contains { $0.has(.subnetRouter) }
+        case .branch: model.present.contains { $0.has(.branchRouter) }
+        case .guest: model.guestHost.map { !model.absent.contains($0) } ?? false
+        case .internet: true
+        }
+    }
+}
