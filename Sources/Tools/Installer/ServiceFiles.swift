@@ -21,6 +21,8 @@ extension Installation {
         LoadCredential=edgevpn-token:\(InstalledService.tokenFile)
         StateDirectory=edgevpn
         StateDirectoryMode=0700
+        # The default of 90 s is too short for the first start of an old board.
+        TimeoutStartSec=10min
         WatchdogSec=2min
         Restart=on-failure
         RestartSec=2

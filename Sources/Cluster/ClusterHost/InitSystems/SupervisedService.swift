@@ -196,9 +196,10 @@ package final class SupervisedService: InitSystem {
         sendControlMessage(UInt8(truncatingIfNeeded: kind), number, to: control)
     }
 
-    /// Waits up to five seconds for a message of this type from the supervisor, and skips others.
+    /// Waits for a message of this type from the supervisor, and skips others. The supervisor
+    /// starts only after systemd has created its scope.
     private func expect(_ kind: Int) -> Bool {
-        let end = cprocess_boot_time() + 5_000_000_000
+        let end = cprocess_boot_time() + UInt64(SystemdScope.limit) * 1_000_000
         while cprocess_boot_time() < end {
             guard isReadable(control, within: 500) else { continue }
             var message = [UInt8](repeating: 0, count: 9)
