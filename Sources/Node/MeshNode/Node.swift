@@ -126,6 +126,8 @@ package struct Node {
         case .leasesReloaded(let saved):
             membership.dropWaitingFrames()
             cluster.reloadLeases(saved, configuration, &context)
+        case .datastoreRunnable(let isRunnable):
+            cluster.stepFounding(.runnable(isRunnable), &context)
         case .relayLimitReached: noteRelayDrops()
         case .adminLogSaved: trust.isLogSaved = true
         case .defaultRouteChanged:

@@ -53,6 +53,8 @@ package enum NodeInput: Sendable {
     case gateway(GatewayReport)
     /// A datastore command finished.
     case host(HostReport)
+    /// Whether this machine can run its datastore. A node that cannot does not become the founder.
+    case datastoreRunnable(Bool)
     /// A lease vote could not be written, or votes can be written again. After such a failure, the
     /// interpreter must drop the step's remaining datagrams, and pass this as the next input.
     case leasesReloaded(SavedLeases)

@@ -94,7 +94,7 @@ extension Founding {
     private func shouldHold(at now: BootInstant) -> Bool {
         isOwner && canVote && start == nil && now >= retryStartAt && !operatorWantsTakeover
             && !hasForeignData && !hasDataToFence && configuration.mayFound && !lacksAddress
-            && !sawAbandonment && isAllowedFounder(node)
+            && !lacksDatastore && !sawAbandonment && isAllowedFounder(node)
     }
 
     mutating func stepHold(

@@ -21,6 +21,9 @@ extension Founding {
         if !isAllowedFounder(node) {
             return "the access policy does not list this machine under cluster.servers"
         }
+        if lacksDatastore {
+            return "this machine cannot run the datastore (see `edgevpn-swift doctor`)"
+        }
         if lacksAddress {
             return "this machine has no IPv4 address in the mesh (see `edgevpn-swift status`)"
         }

@@ -191,6 +191,7 @@ extension Founding {
         if let reviewDue { fingerprint.mix(reviewDue) }
         if let contest { fingerprint.mix(contest.alarmAt) }
         if lacksAddress { fingerprint.mix(lacksAddress) }
+        if lacksDatastore { fingerprint.mix(-1) }
         if let allowedFounders {
             fingerprint.mix(allowedFounders.count)
             for founder in allowedFounders.sorted() { fingerprint.mix(founder) }

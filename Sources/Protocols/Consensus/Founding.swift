@@ -91,6 +91,8 @@ package struct Founding: Sendable {
     var wasFenced = false
     /// A datastore needs an IPv4 address of the mesh; see ``FoundingInput/addressable(_:)``.
     var lacksAddress = false
+    /// See ``FoundingInput/runnable(_:)``.
+    var lacksDatastore = false
     /// See ``FoundingInput/founders(_:)``.
     var allowedFounders: Set<NodeID>?
     var lastFailure: String?

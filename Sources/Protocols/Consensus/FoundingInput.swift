@@ -21,6 +21,8 @@ package enum FoundingInput: Hashable, Sendable {
     case datastoreFenced
     /// Whether this machine has the IPv4 address that a datastore needs, or can have one.
     case addressable(Bool)
+    /// Whether this machine has the programs to run the datastore. Without them it still votes.
+    case runnable(Bool)
     /// The nodes that the access policy allows to be servers; `nil` without a policy. The others
     /// still vote, but cannot propose a claim.
     case founders(Set<NodeID>?)
@@ -63,6 +65,9 @@ extension Founding {
         case .datastoreFenced: datastoreFenced(at: now, random: &random, into: &actions)
         case .addressable(let isAddressable):
             lacksAddress = !isAddressable
+            timeout(at: now, random: &random, into: &actions)
+        case .runnable(let isRunnable):
+            lacksDatastore = !isRunnable
             timeout(at: now, random: &random, into: &actions)
         case .founders(let nodes):
             allowedFounders = nodes

@@ -34,7 +34,7 @@ extension Cluster {
             break
         case .certificate, .order, .objection, .voterSeen, .namesVoters, .reachable,
             .datastoreReady,
-            .datastoreFailed, .datastoreFenced, .addressable, .founders:
+            .datastoreFailed, .datastoreFenced, .addressable, .runnable, .founders:
             hold?.foundingInputs?.append(input)
         }
         return true

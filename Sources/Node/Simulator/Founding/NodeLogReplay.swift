@@ -227,6 +227,8 @@ extension NodeLogReplay {
         case .activity(let activity): tell("the node holds an order; its cluster is \(activity)")
         case .addressable(let isAddressable):
             tell(isAddressable ? "the node has an IPv4 address" : "the node has no IPv4 address")
+        case .runnable(let isRunnable):
+            tell("the machine \(isRunnable ? "can" : "cannot") run the datastore")
         case .founders(let nodes):
             tell("the access policy allows as founder: \(nodes.map { list($0.sorted()) } ?? "any")")
         case .owner(let owner, _):

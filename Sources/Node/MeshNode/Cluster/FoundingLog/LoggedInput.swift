@@ -52,6 +52,7 @@ extension FoundingInput {
         case .datastoreFailed(let reason): "datastore-failed \(quoted(reason))"
         case .datastoreFenced: "datastore-fenced"
         case .addressable(let isAddressable): "addressable \(word(isAddressable))"
+        case .runnable(let isRunnable): "runnable \(word(isRunnable))"
         case .founders(let nodes): "founders \(nodes.map { words($0.sorted()) { "\($0)" } } ?? "-")"
         case .owner(let owner, let kept):
             "owner \(owner.map { "\($0)" } ?? "-") \(words(kept) { word($0) })"
@@ -84,6 +85,7 @@ extension FoundingInput {
         case "datastore-failed": self = .datastoreFailed(reason: try words.text())
         case "datastore-fenced": self = .datastoreFenced
         case "addressable": self = .addressable(try words.flag())
+        case "runnable": self = .runnable(try words.flag())
         case "founders":
             self = .founders(
                 try words.optional { words throws(LogParseError) in Set(try words.nodes()) })
