@@ -172,15 +172,17 @@ struct DiagnosisTests {
     @Test(
         "Advice to join another mesh fits the way the node is run",
         arguments: [
-            (ServiceCommands.systemd, "`systemctl restart edgevpn-swift`"),
-            (.openRC, "`rc-service edgevpn-swift restart`"),
+            (ServiceCommands.systemd, "`systemctl start edgevpn-swift`"),
+            (.openRC, "`rc-service edgevpn-swift start`"),
             (.manual, "`edgevpn-swift up --token-file FILE`"),
         ])
     func restart(service: ServiceCommands, command: String) throws {
         var diagnosis = try diagnosis()
         diagnosis.details?.warnings = [Diagnostic(.differentMesh, .problem, "w")]
         diagnosis.probes.service = service
-        #expect(try finding(.differentMesh, in: diagnosis).fix?.hasSuffix(command) == true)
+        diagnosis.details?.stateDirectory = "/my state"
+        let leave = "`edgevpn-swift leave-mesh --state-dir '/my state'`, then run "
+        #expect(try finding(.differentMesh, in: diagnosis).fix?.contains(leave + command) == true)
     }
 
     @Test("A link-local address is not reported as the external address")
@@ -251,53 +253,5 @@ struct DiagnosisTests {
         diagnosis.status.cluster = try decodeJSON(ClusterModel.self, from: Array(json.utf8))
         let findings = diagnosis.report.findings.filter { $0.section == "cluster" }
         #expect(findings.map(\.code) == ["quorum-lost"] && findings.map(\.level) == [.problem])
-    }
-}
-
-@Suite("Findings about a service that is not running")
-struct StoppedServiceTests {
-    private let unreachable = Diagnostic(.nodeUnreachable, .problem, "t", fix: "start it")
-    private let failed: String = "Result=exit-code\nExecMainStatus=3\nActiveState=failed\n"
-
-    @Test("Configuration errors and a missing token are reported instead of the failed unit")
-    func causes() {
-        var service = StoppedService(.systemd)
-        service.errors = [
-            ConfigError(path: "/c.yaml", line: 7, message: "m", fix: "f"),
-            ConfigError(path: InstalledService.tokenFile, message: "m", fix: "f"),
-        ]
-        #expect(service.findings(explaining: unreachable).map(\.code).contains("token-invalid"))
-        service.hasTokenFile = false
-        service.unitState = failed
-        let findings = service.findings(explaining: unreachable)
-        #expect(findings.map(\.code) == ["config-invalid", "token-missing", "node-unreachable"])
-        #expect(findings.first?.text == "the service cannot start: /c.yaml:7: m")
-        #expect(findings.last?.fix?.hasSuffix("`systemctl restart edgevpn-swift`") == true)
-    }
-
-    @Test("A failed unit is reported with its exit status and its log")
-    func failedUnit() {
-        var service = StoppedService(.systemd)
-        service.unitState = failed
-        let first = service.findings(explaining: unreachable).first
-        #expect(first?.text == "the service has failed (exit status 3)")
-        #expect(first?.fix == "read the log with `journalctl -e -u edgevpn-swift`")
-        service.unitState = "ActiveState=activating\nSubState=auto-restart\nResult=watchdog\n"
-        #expect(
-            service.findings(explaining: unreachable).first?.text
-                == "the service keeps failing (watchdog)")
-    }
-
-    @Test("Without a known cause, the fix points to the log, or to sudo if nothing was checked")
-    func noCause() {
-        var service = StoppedService(.openRC)
-        #expect(
-            service.findings(explaining: unreachable).map(\.fix) == [
-                "start it; if the service does not start, read the log with "
-                    + "`tail /var/log/edgevpn-swift.log`"
-            ])
-        service.isChecked = false
-        let fix = service.findings(explaining: unreachable).first?.fix
-        #expect(fix?.hasSuffix("`sudo edgevpn-swift doctor`") == true)
     }
 }

@@ -62,7 +62,8 @@ struct GeneratedReferenceTests {
             6. A [setting of the access policy](access-policy.md#grants-and-settings).
 
             The service reads `/etc/edgevpn/config.yaml` and `/etc/edgevpn/config.d/*.yaml`. After you edit them, run
-            `edgevpn-swift reload`. To use a file with `up`, pass `--config FILE` or set `EDGEVPN_CONFIG`. For examples, see
+            `edgevpn-swift reload`. To use a file with `up`, pass `--config FILE` or set `EDGEVPN_CONFIG`. Without a token and a file,
+            `up` uses the service's. For examples, see
             [Configure a node](../guides/configure-a-node.md).
 
             ## Syntax

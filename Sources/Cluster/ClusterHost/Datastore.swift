@@ -1,5 +1,6 @@
 import ClusterPlan
 import Configuration
+import MeshBase
 import NetAddress
 
 /// A datastore that `--cluster` can select. Each is defined next to its driver and listed in
@@ -75,10 +76,18 @@ package struct DatastoreSetup: Sendable {
 }
 
 /// Why a machine cannot run a datastore.
-package struct DatastorePreflightError: Error, Hashable, Sendable {
+package struct DatastorePreflightError: Error, Codable, Hashable, Sendable {
     package var message: String
     /// The suggested fix.
     package var fix: String
+    /// A command line that carries out the fix, if there is one.
+    package var command: String?
+
+    package init(message: String, fix: String, command: String? = nil) {
+        self.message = message
+        self.fix = fix
+        self.command = command
+    }
 
     /// - Throws: if `program` is missing or not executable.
     static func check(_ program: String, for kind: DatastoreKind) throws(DatastorePreflightError) {
@@ -96,7 +105,7 @@ package struct DatastorePreflightError: Error, Hashable, Sendable {
         guard let file = programs.lazy.compactMap(locateUnexecutable).first else { return }
         throw DatastorePreflightError(
             message: "--cluster \(kind.choice): \(file) is not executable",
-            fix: "run `chmod +x \(file)`")
+            fix: "run `chmod +x \(file)`", command: "chmod +x \(file.shellQuoted)")
     }
 }
 

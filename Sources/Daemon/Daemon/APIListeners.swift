@@ -6,59 +6,127 @@ import Membership
 import MeshBase
 import MeshNode
 import NetAddress
+import Operations
 import ProcessSupport
 import Runtime
 import WebPage
 
 /// Where the API of a node listens.
-package struct APIListeners {
+package struct APIListeners: Sendable {
     let config: DaemonOptions
+    let token: NetworkToken
     let sandbox: (any NodeSandbox)?
     let logger: Logger
 
-    /// Binds the `--api` address. For TCP, also binds the local socket, so that local commands find
-    /// the node without `--api`.
-    ///
-    /// Failing to bind that socket is only a warning, because the requested address works.
-    func bind(token: NetworkToken) async throws -> [APIListener] {
-        guard let address = config.api else { return [] }
-        let permissions: SocketPermissions
-        do throws(ConfigError) {
-            permissions = try Self.permissions(config)
-        } catch {
-            throw CommandFailure.invalid([error])
-        }
-        let chosen: APIListener
-        do {
-            chosen = try await bind(
-                address, permissions, isAssignedLater: Self.isInMesh(address, token))
-        } catch let failure as APIListenError {
-            throw CommandFailure.operating(failure.message, fix: failure.fix)
-        }
-        guard case .tcp = address else { return [chosen] }
-        do {
-            // A node in a sandbox was started as root.
-            let local = sandbox == nil ? DefaultAPIAddress.forNode : DaemonOptions.defaultAPI
-            return [chosen, try await bind(local, permissions)]
-        } catch {
-            let reason = (error as? APIListenError)?.message ?? "\(error)"
-            logger.warning(
-                "\(reason); pass --api \(chosen.server.address) to commands to reach this node")
-            return [chosen]
+    /// The listeners that were bound before the node started.
+    struct Bound {
+        /// `nil` if the `--api` address is unavailable.
+        var chosen: APIListener?
+        /// Beside a TCP address, lets local commands find the node without `--api`.
+        var local: APIListener?
+
+        func close() async {
+            for listener in [chosen, local] { await listener?.close() }
         }
     }
 
-    private func bind(
-        _ address: APIAddress, _ permissions: SocketPermissions, isAssignedLater: Bool = false
-    ) async throws -> APIListener {
+    /// Binds what it can, so that requests wait for a node that is starting.
+    ///
+    /// - Throws: if another node has the `--api` socket, because commands would reach that node.
+    func bind() async throws(CommandFailure) -> Bound {
+        var bound = Bound()
+        guard let address = config.api else { return bound }
+        do {
+            bound.chosen = try await bind(address)
+        } catch let failure as APIListenError where failure.isTaken {
+            throw .operating(failure.message, fix: failure.fix)
+        } catch {
+            // `services` tries again, and reports the failure.
+        }
+        guard case .tcp = address else { return bound }
+        do {
+            // A node in a sandbox was started as root.
+            bound.local = try await bind(
+                sandbox == nil ? DefaultAPIAddress.forNode : DaemonOptions.defaultAPI)
+        } catch {
+            let reason = (error as? APIListenError)?.message ?? "\(error)"
+            let actual = bound.chosen?.server.address ?? address
+            logger.warning("\(reason); pass --api \(actual) to commands to reach this node")
+        }
+        return bound
+    }
+
+    /// Returns the services that serve `routes`. One waits for an address that is unavailable.
+    func services(_ bound: Bound, _ routes: APIRoutes, of node: NodeService) async -> [any Service]
+    {
+        guard let address = config.api else { return [] }
+        let parts = node.runtime.missingParts
+        let (chosen, local) = (APIService(routes), APIService(routes))
+        if let listener = bound.local { await local.serve(on: listener) }
+        let attempt = { @Sendable [state = node.stateDirectory.path] (known: APIListener?) in
+            await start(chosen, at: address, bound: known, stateDirectory: state)
+        }
+        parts.note(.api, await attempt(bound.chosen)) { await attempt(nil) }
+        parts.note(.apiGroup, groupProblem)
+        return [chosen, local]
+    }
+
+    private func start(
+        _ service: APIService, at address: APIAddress, bound: APIListener?, stateDirectory: String
+    ) async -> Diagnostic? {
+        var listener = bound
+        do {
+            let open = if let listener { listener } else { try await bind(address) }
+            listener = open
+            if case .tcp = address {
+                let bearer = { (isReadOnly: Bool) in
+                    try sandbox?.apiToken(isReadOnly: isReadOnly)
+                        ?? APIToken.forNode(stateDirectory: stateDirectory, isReadOnly: isReadOnly)
+                }
+                open.server.admit(bearer: try bearer(false))
+                open.server.admit(readOnlyBearer: try bearer(true))
+            }
+            await service.serve(on: open)
+            return nil
+        } catch {
+            await listener?.close()
+            let failure = StartFailure.all(in: error)[0]
+            var remedy = Remedy(.manual(failure.fix))
+            if listener == nil, case .tcp(let socket) = address {
+                remedy = .freeing(socket, option: "api")
+            }
+            return Diagnostic(
+                code: StartCode.apiUnavailable, .problem, failure.cause, remedy: remedy)
+        }
+    }
+
+    private var groupProblem: Diagnostic? {
+        guard let group = config.apiSocketGroup, (try? Self.permissions(config)) == nil else {
+            return nil
+        }
+        return Diagnostic(
+            code: StartCode.apiGroupMissing, .problem,
+            "the group \(quoted(group)) cannot use the API, because it is not in /etc/group",
+            remedy: Remedy(.shell("groupadd --system \(group.shellQuoted)")).then(.restartNode()))
+    }
+
+    private func bind(_ address: APIAddress) async throws -> APIListener {
         var socket: Int32?
         if case .unix(let path) = address {
             socket = try sandbox?.bindAPISocket(at: path)
-            if socket == nil { socket = try await Self.bindSocket(at: path, permissions, logger) }
+            if socket == nil {
+                socket = try await Self.bindSocket(at: path, Self.usablePermissions(config), logger)
+            }
         }
         return APIListener(
             server: try await APIServer.bind(
-                to: address, isAssignedLater: isAssignedLater, bound: socket), sandbox: sandbox)
+                to: address, isAssignedLater: Self.isInMesh(address, token), bound: socket),
+            sandbox: sandbox)
+    }
+
+    /// Without its group, the socket is open only to its owner.
+    package static func usablePermissions(_ config: DaemonOptions) -> SocketPermissions {
+        (try? permissions(config)) ?? SocketPermissions()
     }
 
     /// Creates the unix socket at `path`.
@@ -79,7 +147,7 @@ package struct APIListeners {
     }
 
     /// Looks the group up in /etc/group, because a static binary cannot load NSS modules.
-    package static func permissions(_ config: DaemonOptions) throws(ConfigError)
+    static func permissions(_ config: DaemonOptions) throws(ConfigError)
         -> SocketPermissions
     {
         guard let name = config.apiSocketGroup else {
@@ -136,12 +204,21 @@ struct APIListener: Sendable {
     }
 }
 
-/// Runs the API as a service that shuts down with the others.
+/// Runs the API as a service that shuts down with the others, once it has a listener.
 struct APIService: Service {
-    let listener: APIListener
-    let routes: APIRoutes
+    private let routes: APIRoutes
+    private let listeners = AsyncStream<APIListener>.makeStream()
+
+    init(_ routes: APIRoutes) {
+        self.routes = routes
+    }
+
+    func serve(on listener: APIListener) async {
+        if case .terminated = listeners.continuation.yield(listener) { await listener.close() }
+    }
 
     func run() async throws {
+        guard let listener = await listeners.stream.first(where: { _ in true }) else { return }
         defer { listener.removeSocket() }
         try await listener.server.run(routes)
     }

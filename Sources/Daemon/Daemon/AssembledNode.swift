@@ -30,7 +30,7 @@ package struct AssembledNode: Sendable {
     ///
     /// - Parameter isEmbedded: whether the process belongs to an application, which connects to
     ///   members through the proxy.
-    /// - Throws: ``NodeServiceError``, or ``CommandFailure`` for the API and the datastore.
+    /// - Throws: ``NodeServiceError``, or ``CommandFailure`` if another node has the API socket.
     package init(
         _ config: DaemonOptions, token: NetworkToken, ciphers: [CipherSpeed] = [],
         settings: StartSettings? = nil, isEmbedded: Bool = false,
@@ -40,19 +40,20 @@ package struct AssembledNode: Sendable {
         let launch = DatastoreLaunch(
             config, mesh: DatastoreLaunch.Mesh(config, token: token),
             stateDirectory: try? privileges.stateLocation(chosen: config.stateDirectory).path)
-        // A sandbox has checked this before it dropped its privileges.
-        if sandbox == nil { try launch.check() }
-        // Report an address conflict before the node changes anything.
-        let servers = try await APIListeners(config: config, sandbox: sandbox, logger: logger).bind(
-            token: token)
+        // Report a second node before this one changes anything.
+        let api = APIListeners(config: config, token: token, sandbox: sandbox, logger: logger)
+        let listeners = try await api.bind()
+        let checkDatastore = Self.datastoreCheck(launch, settings, sandbox)
+        let obstacle = await checkDatastore()
         let service: NodeService
         var config = config
         let slot = DatastoreSlot()
         do {
             service = try await Self.startService(
-                &config, settings, token, launch, sandbox, isEmbedded: isEmbedded, slot, logger)
+                &config, settings, token, launch, obstacle?.text, sandbox, isEmbedded: isEmbedded,
+                slot, logger)
         } catch {
-            for listener in servers { await listener.close() }
+            await listeners.close()
             throw error
         }
         logger.notice(
@@ -64,16 +65,7 @@ package struct AssembledNode: Sendable {
             )
         }
         for line in MeshProxy.introduction(config) where !isEmbedded { logger.notice("\(line)") }
-        for server in servers.map(\.server) {
-            guard case .tcp = server.address else { continue }
-            let bearer = { (isReadOnly: Bool) in
-                try sandbox?.apiToken(isReadOnly: isReadOnly)
-                    ?? APIToken.forNode(
-                        stateDirectory: service.stateDirectory.path, isReadOnly: isReadOnly)
-            }
-            server.admit(bearer: try bearer(false))
-            server.admit(readOnlyBearer: try bearer(true))
-        }
+        if let obstacle { service.awaitDatastore(obstacle, check: checkDatastore) }
         var node = RunningNode(service.runtime, zone: launch.mesh.zone, version: productVersion)
         node.sandbox = sandboxModel
         node.proxy = service.proxy
@@ -102,7 +94,7 @@ package struct AssembledNode: Sendable {
             services.append(SettingsService(controller: settings, runtime: service.runtime))
         }
         services.append(node.webPage)
-        services += servers.map { APIService(listener: $0, routes: routes) }
+        services += await api.services(listeners, routes, of: service)
         self.service = service
         self.renewal = renewal
         self.services = services
@@ -115,11 +107,27 @@ package struct AssembledNode: Sendable {
         try await runServices(services + others)
     }
 
+    private static func datastoreCheck(
+        _ launch: DatastoreLaunch, _ settings: StartSettings?, _ sandbox: (any NodeSandbox)?
+    ) -> MissingParts.Attempt {
+        guard launch.datastore != nil else { return { nil } }
+        return { [loader = settings?.loader, inputs = settings?.inputs] in
+            let obstacle = try? await runBlocking {
+                if let sandbox {
+                    sandbox.datastoreObstacle()
+                } else {
+                    launch.obstacle(loader, inputs)
+                }
+            }
+            return obstacle.map(Diagnostic.init)
+        }
+    }
+
     /// Starts the node. Waits for a state directory whose disk is not mounted yet, instead of
     /// creating it.
     private static func startService(
         _ config: inout DaemonOptions, _ settings: StartSettings?, _ token: NetworkToken,
-        _ launch: DatastoreLaunch,
+        _ launch: DatastoreLaunch, _ obstacle: String?,
         _ sandbox: (any NodeSandbox)?, isEmbedded: Bool, _ slot: DatastoreSlot, _ logger: Logger
     ) async throws -> NodeService {
         var hasWarned = false
@@ -130,7 +138,8 @@ package struct AssembledNode: Sendable {
                     stateDirectory: config.stateDirectory, hostname: hostname, launch, sandbox,
                     logger: logger)
                 return try NodeService(
-                    config, token: token, datastorePaths: launch.dataPaths, logger: logger,
+                    config, token: token, datastorePaths: launch.dataPaths,
+                    datastoreObstacle: obstacle, logger: logger,
                     isEmbedded: isEmbedded, privileges: sandbox ?? OwnPrivileges(),
                     addingPolicy: { settings?.options(policy: $0, in: $1, logger: logger) },
                     makeExecutor: { directory, key, report in

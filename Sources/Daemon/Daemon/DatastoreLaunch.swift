@@ -3,6 +3,7 @@ import ClusterPlan
 import Configuration
 import Cryptography
 import Logging
+import MeshBase
 import MeshNode
 import NetAddress
 import ProcessSupport
@@ -22,6 +23,9 @@ package struct DatastoreLaunch: Sendable {
             id = token.meshID.hex
             prefixLength = token.ipv4Range.length
         }
+
+        /// Suffices to stop a datastore.
+        init() { (zone, id, prefixLength) = ("", "", 0) }
     }
 
     let mesh: Mesh
@@ -57,14 +61,29 @@ package struct DatastoreLaunch: Sendable {
     /// Reads the datastore's configuration, which requires root.
     var servesLAN: Bool { datastore?.servesLAN(setup) ?? false }
 
-    /// Throws if this machine cannot run the datastore.
-    package func check() throws(CommandFailure) {
-        guard setup.config.clusterRole != .none else { return }
-        do throws(DatastorePreflightError) {
-            try Datastore.of(setup.config.clusterKind)?.check(setup)
+    /// Returns why this machine cannot run the datastore, if it cannot. Requires root, and blocks.
+    ///
+    /// - Parameter inputs: the sources at the start, which `loader` reads again if necessary.
+    package func obstacle(_ loader: SettingsLoader?, _ inputs: SettingsLoader.Inputs?)
+        -> DatastorePreflightError?
+    {
+        guard setup.config.clusterRole != .none, let datastore else { return nil }
+        do throws(CommandFailure) {
+            if inputs?.hasUnstoredSettings == true {
+                try loader?.readFiles(after: inputs).cloud?.storeSettings(for: setup.config)
+            }
         } catch {
-            throw .operating(error.message, fix: error.fix)
+            return error.problems.first.map {
+                DatastorePreflightError(message: $0.descriptionWithoutFix, fix: $0.fix)
+            }
         }
+        do throws(DatastorePreflightError) {
+            try datastore.check(setup)
+        } catch {
+            return error
+        }
+        BootFiles.flush(BootFiles.ofDatastore(setup.config))
+        return nil
     }
 
     /// Returns the bootstrap generation that the node has saved, or 0.
@@ -99,5 +118,13 @@ package struct DatastoreLaunch: Sendable {
         server.adminKubeconfig = datastore?.adminKubeconfig?(setup)
         server.dataDirectories = datastore?.dataDirectories(setup) ?? []
         return server
+    }
+}
+
+extension Diagnostic {
+    init(_ obstacle: DatastorePreflightError) {
+        self.init(
+            code: StartCode.datastoreUnavailable, .problem, obstacle.message,
+            remedy: Remedy(obstacle.command.map { .shell($0) } ?? .manual(obstacle.fix)))
     }
 }

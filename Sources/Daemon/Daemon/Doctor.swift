@@ -28,7 +28,7 @@ package enum Doctor {
             let ciphers = (try? CipherSelection.make().map(PacketCipherModel.init)) ?? []
             return DoctorReport(
                 hostname: machineHostname(),
-                findings: findings(for: error)
+                findings: findings(for: error).map(DoctorFinding.init)
                     + Diagnosis.findingsWithoutNode(ciphers: ciphers, resolver: ResolverReport()))
         }
     }
@@ -41,10 +41,17 @@ package enum Doctor {
             case .timedOut: .nodeUnresponsive
             case .invalidResponse, .answered: .nodeRequestFailed
             }
-        let finding = Diagnostic(code, .problem, error.message.text, fix: error.message.fix)
+        let finding = Diagnostic(code, .problem, error.message.text, remedy: remedy(for: error))
         guard code == .nodeUnreachable, let service = StoppedService.observe() else {
             return [finding]
         }
         return service.findings(explaining: finding)
+    }
+
+    private static func remedy(for error: APIClientError) -> Remedy {
+        guard case .timedOut = error else { return Remedy(.manual(error.message.fix)) }
+        let service = ServiceCommands.current
+        return Remedy(.manual(service.logAdvice))
+            .or(service.restart.map { .shell($0) } ?? .restartNode(), "if the problem persists")
     }
 }

@@ -1,5 +1,4 @@
 import ClusterHost
-import Cryptography
 import Logging
 import ProcessSupport
 import Runtime
@@ -76,13 +75,8 @@ package enum IdentityRenewal {
         at location: StateLocation, runner: DatastoreRunner
     ) async throws(NodeServiceError) -> String {
         let directory = try wrapStorage { () throws(StorageError) in try StateDirectory(location) }
-        // Stopping a datastore opens no grant and needs no cluster token.
-        var settings = ClusterExecutor.Settings(
-            directory: directory.path(of: "cluster"), privateKey: StaticPrivateKey(.random()),
-            clusterToken: "")
-        settings.runner = runner
         do throws(HostFailure) {
-            try await ClusterExecutor.setAsideCopiedDatastore(settings)
+            try await runner.setAside(in: directory)
         } catch {
             throw .copiedDatastore("\(error)")
         }

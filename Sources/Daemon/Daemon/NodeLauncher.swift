@@ -9,7 +9,23 @@ import Runtime
 /// Runs a node as the process's only job: sets limits, handles signals, notifies the service
 /// manager and restarts the process.
 package enum NodeLauncher {
-    package static func run(_ start: StartSettings, enteringSandbox enter: SandboxEntry)
+    /// - Throws: ``CommandFailure``.
+    package static func run(_ loader: SettingsLoader, enteringSandbox enter: SandboxEntry)
+        async throws
+    {
+        let isService = loader.usesInstalledFiles && ServiceCommands.current != .manual
+        let record = isService ? StartRecord() : nil
+        do {
+            try await run(try await loader.prepareStart(recordingIn: record), record, enter)
+            // A second `up` may have failed meanwhile.
+            record?.clear()
+        } catch {
+            record?.note(error)
+            throw (error as? NodeServiceError).map(CommandFailure.init) ?? error
+        }
+    }
+
+    private static func run(_ start: StartSettings, _ record: StartRecord?, _ enter: SandboxEntry)
         async throws
     {
         let config = start.config
@@ -37,14 +53,13 @@ package enum NodeLauncher {
                 let node = try await AssembledNode(
                     start.config, token: start.token, ciphers: ciphers, settings: start,
                     sandbox: sandbox, sandboxModel: model, logger: logger)
+                record?.clear()
                 try await supervise(node, sandbox, notification, &stop)
                 guard node.needsRestart else { return }
                 guard sandbox != nil, let settings = node.settings else { try restartProcess() }
                 // The sandbox cannot execute a program or regain root, so it assembles a new node.
                 start = await settings.currentSettings()
                 previous = node.service.runtime
-            } catch let problem as NodeServiceError {
-                throw CommandFailure(problem)
             }
             // The previous node holds the interface, the port and the lock until its last task ends.
             for _ in 0..<100 {

@@ -11,6 +11,7 @@ extension StoppedService {
         service.isChecked = geteuid() == 0
         if service.isChecked {
             service.errors = SettingsLoader.checkInstalled()
+            service.failures = StartRecord.failures()
             service.hasTokenFile = access(InstalledService.tokenFile, F_OK) == 0
         }
         if ServiceManager.present == .systemd {

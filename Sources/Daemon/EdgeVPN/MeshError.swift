@@ -77,6 +77,8 @@ extension MeshError {
         let fix: String =
             switch problem {
             case .portTaken: "set Options.port to a free port, or to nil"
+            case .otherMesh:
+                "move that directory elsewhere, or choose another Options.stateDirectory"
             case .storage(.locked): "stop the node that uses it, or choose another stateDirectory"
             default: problem.fix.replacing("--state-dir", with: "Options.stateDirectory")
             }

@@ -12,28 +12,45 @@ extension NodeRuntime {
 
     private var diskProblem: StorageError? { store.leases.problem ?? writer.status.problem }
 
+    package var statePath: String { store.directory.path }
+
+    var isStateDeleted: Bool { writer.status.problem == .deleted(path: store.directory.path) }
+
     /// The writer's thread encodes the entries only if it has to rewrite the file.
     var ledgerSnapshot: StateWriter.Ledger {
         { [ledger = node.records.ledger] in Array(ledger.encodedEntries) }
     }
 
     var diskProblems: [Diagnostic] {
-        var problems =
-            diskProblem.map {
-                [
-                    Diagnostic(
-                        .stateNotSaved, .problem, "cannot save the node's state: \($0)", fix: $0.fix
-                    )
-                ]
-            } ?? []
+        guard !isStateDeleted else { return [deletedStateProblem] }
+        var problems: [Diagnostic] = []
+        if let diskProblem {
+            problems.append(
+                Diagnostic(
+                    .stateNotSaved, .problem, "cannot save the node's state: \(diskProblem)",
+                    remedy: Remedy(.manual(diskProblem.fix))))
+        }
         if !store.savesVotes {
             problems.append(
                 Diagnostic(
                     .stateNotSaved, .problem,
                     "this node does not vote, because it could not write to \(store.directory.path) when it started",
-                    fix: "restart the node once the disk is writable"))
+                    remedy: Remedy(.restartNode(), "if the disk is writable again")))
         }
         return problems
+    }
+
+    private var deletedStateProblem: Diagnostic {
+        let path = store.directory.path
+        // A start waits for a directory that a marker refers to.
+        let isAwaited = (try? privileges.stateLocation(chosen: path))?.marker != nil
+        let preparation =
+            isAwaited ? Remedy(.shell("mkdir -p -m 700 \(path.shellQuoted)")) : Remedy()
+        return Diagnostic(
+            code: StartCode.stateDeleted, .problem,
+            "\(StorageError.deleted(path: path)); unless you can put it back, this machine needs a "
+                + "new identity, which it gets at its next start",
+            remedy: preparation.then(.restartNode()))
     }
 
     /// Reports to the log and to the node what the disk has saved.
@@ -87,6 +104,7 @@ extension NodeRuntime {
     /// - Returns: the error if the ledger or the admin log is still unsaved. User writes are then
     ///   not durable.
     package func savePending() async -> StorageError? {
+        writer.checkPresence()
         if diskProblem != nil {
             retryWrites()
             publish()

@@ -3,6 +3,7 @@ import DNSService
 import HostNetwork
 import LinuxIO
 import Logging
+import MeshBase
 import MeshNode
 import NetAddress
 
@@ -20,18 +21,28 @@ extension NodeRuntime {
         }
     }
 
-    /// Opens or closes the multicast DNS sockets. A failure is a warning, and disables LAN discovery.
+    /// Opens or closes the multicast DNS sockets.
     func updateMulticast() {
-        guard options.usesLocalDiscovery else { return multicast = nil }
-        guard multicast == nil else { return }
+        missingParts.note(.multicast, openMulticast()) { [weak self] in await self?.openMulticast()
+        }
+    }
+
+    private func openMulticast() -> Diagnostic? {
+        if !options.usesLocalDiscovery { multicast = nil }
+        guard options.usesLocalDiscovery, multicast == nil else { return nil }
         do throws(SystemCallError) {
             let service = try MulticastService()
             for problem in service.problems { logger.warning("multicast DNS: \(problem)") }
             for descriptor in service.descriptors { try thread.watch(descriptor, as: gatewayEnd) }
             service.join(network?.networks.interfaces ?? [])
             multicast = service
+            return nil
         } catch {
-            logger.warning("multicast DNS: \(error); LAN discovery is disabled")
+            return Diagnostic(
+                code: StartCode.multicastUnavailable, .note,
+                "multicast DNS: \(error); LAN discovery is disabled",
+                remedy: Remedy(
+                    .manual("stop the process that uses port 5353 (see `ss -lunp sport = :5353`)")))
         }
     }
 
@@ -62,6 +73,27 @@ extension NodeRuntime {
         } else {
             nameServer?.listen(ipv4: ipv4, ipv6: ipv6)
         }
+        missingParts.note(.nameServer, nameServerProblem) { [weak self] in
+            await self?.retryNameServer()
+        }
+    }
+
+    private func retryNameServer() -> Diagnostic? {
+        listenForQueries(ipv4: node.ipv4, ipv6: node.ipv6)
+        updateSystemResolver()
+        return nameServerProblem
+    }
+
+    /// One mesh address suffices, because a machine may lack IPv6.
+    private var nameServerProblem: Diagnostic? {
+        guard let nameServer else { return nil }
+        let failures = nameServer.listenFailures.filter {
+            options.dns == .address($0.key) || nameServer.addresses.isEmpty
+        }
+        guard let (address, error) = failures.min(by: { $0.key.ip < $1.key.ip }) else { return nil }
+        return Diagnostic(
+            code: StartCode.dnsUnavailable, .problem, "the DNS server is unavailable: \(error)",
+            remedy: .freeing(address, option: "dns"))
     }
 
     /// Points the system resolver at the DNS server's current addresses.

@@ -27,8 +27,11 @@ extension NodeRuntime {
 
     /// Returns the status including the cluster findings, which requires examining every machine.
     package func statusWithFindings() -> NodeStatus {
+        writer.checkPresence()
+        logDiskStatus()
         var status = status()
-        node.addFindings(to: &status)
+        // They would be consequences, and their remedies need the state directory.
+        if !isStateDeleted { node.addFindings(to: &status) }
         return status
     }
 

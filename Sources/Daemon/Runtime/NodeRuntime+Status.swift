@@ -9,7 +9,7 @@ import Storage
 extension NodeRuntime {
     package func status() -> NodeStatus {
         var status = node.status(at: SystemClock.boot())
-        status.problems += peerWarnings + endpointWarnings + diskProblems
+        status.problems += diskProblems + missingParts.problems + peerWarnings + endpointWarnings
         if !store.quarantine.isEmpty {
             let count = counted(store.quarantine.count, "ledger entry is", "ledger entries are")
             status.problems.append(

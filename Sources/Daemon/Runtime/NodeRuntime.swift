@@ -60,6 +60,7 @@ package actor NodeRuntime {
     /// `nil` until the network is first read.
     private(set) var network: NetworkSnapshot?
     let logger: Logger
+    package nonisolated let missingParts: MissingParts
     private var foundingLog: FoundingLogFile
     var underlay: UnderlayState = UnderlayState()
     var forwardingIsDirty = true
@@ -134,6 +135,7 @@ package actor NodeRuntime {
         gatewaySockets = parts.gatewaySockets
         logger = parts.logger
         foundingLog = parts.foundingLog
+        missingParts = parts.missingParts
         startup = StartupProgress(
             wantsCluster: configuration.clusterKind != .none && configuration.clusterRole != .none,
             at: SystemClock.boot())

@@ -36,7 +36,7 @@ package final class NodeService: Service {
     let host: (any HostControl)?
     /// The actions from the node's initialization, executed on the control thread.
     private let firstActions: [NodeAction]
-    private let executor: any HostCommandExecutor
+    let executor: DatastoreGate
     private let socketBridge: SocketBridge
     /// `nil` unless the node has no interface and a proxy is configured.
     package let proxy: MeshProxy?
@@ -56,12 +56,14 @@ package final class NodeService: Service {
     ///
     /// - Parameter datastorePaths: paths outside the state directory whose existence means that a
     ///   datastore was set up on this machine.
+    /// - Parameter datastoreObstacle: why this machine cannot run its datastore yet.
     /// - Parameter isEmbedded: whether the process belongs to an application, which connects
     ///   through ``proxy`` and keeps its own crash handlers.
     /// - Parameter addingPolicy: returns the options with the settings of the stored policy.
     /// - Throws: ``NodeServiceError``, after cleaning up.
     package init(
-        _ config: DaemonOptions, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
+        _ config: DaemonOptions, token: NetworkToken, datastorePaths: [String] = [],
+        datastoreObstacle: String? = nil, logger: Logger,
         isEmbedded: Bool = false, privileges: any NodePrivileges = OwnPrivileges(),
         addingPolicy: ([String: [String]], StateDirectory) -> DaemonOptions? = { _, _ in nil },
         makeExecutor: ExecutorFactory
@@ -107,11 +109,6 @@ package final class NodeService: Service {
             throw NodeServiceError.storage(error)
         }
         stateDirectory = store.directory
-        let foundingLog = try wrapSystem { () throws(SystemCallError) in
-            try config.foundingLog.map { path throws(SystemCallError) in
-                FoundingLogFile(path, descriptor: try privileges.createFoundingLog(path))
-            } ?? FoundingLogFile()
-        }
         // If this file cannot be created, the disk is full; continue without it.
         if !isEmbedded,
             let file = try? fileSystem.open(
@@ -142,6 +139,9 @@ package final class NodeService: Service {
             throw NodeServiceError.notEphemeral(path: store.directory.path)
         }
 
+        let parts = MissingParts(logger: logger)
+        let foundingLog = NodeService.openFoundingLog(config.foundingLog, privileges, parts)
+        if let proxy { NodeService.openListeners(of: proxy, parts) }
         var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate,
             hostname: config.hostname, listenPort: port)
@@ -185,9 +185,12 @@ package final class NodeService: Service {
         }
 
         var actions: [NodeAction] = []
-        let node = Node(
+        var node = Node(
             configuration: configuration, restored: restored, seed: SystemRandom.bytes32(),
             at: SystemClock.now(), into: &actions)
+        if datastoreObstacle != nil {
+            node.receive(.datastoreRunnable(false), at: SystemClock.now(), into: &actions)
+        }
         firstActions = actions
         thread = try wrapSystem { () throws(SystemCallError) in try ControlThread() }
         let socketBridge = try wrapSystem { () throws(SystemCallError) in
@@ -235,10 +238,11 @@ package final class NodeService: Service {
             try NodeService.hostControl(config, node, interface, integration, privileges, logger)
         }
         let box = RuntimeBox()
-        executor =
+        let report: @Sendable (HostReport) -> Void = { box.report($0) }
+        executor = DatastoreGate(
             config.clusterKind != .none
-            ? makeExecutor(store.directory.path, identity.staticKey) { box.report($0) }
-            : NoOpExecutor()
+                ? makeExecutor(store.directory.path, identity.staticKey, report) : NoOpExecutor(),
+            obstacle: datastoreObstacle, report: report)
         runtime = NodeRuntime(
             NodeComponents(
                 thread: thread, node: node, store: store, plane: plane, interface: interface,
@@ -246,7 +250,7 @@ package final class NodeService: Service {
                 exposure: exposure, host: host, privileges: privileges,
                 executor: executor, socketBridge: socketBridge, proxy: proxy,
                 gatewaySockets: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
-                foundingLog: foundingLog))
+                foundingLog: foundingLog, missingParts: parts))
         box.runtime = runtime
     }
 
@@ -273,6 +277,7 @@ package final class NodeService: Service {
                 group.addTask { [self] in await discoverNAT64() }
                 group.addTask { [self] in try await resolveDHTBootstrap() }
                 group.addTask { await runtime.watchResolvers() }
+                group.addTask { try? await runtime.missingParts.run() }
                 let failure: String? = try await withCheckedThrowingContinuation { done in
                     do throws(SystemCallError) {
                         try WorkerThread(name: "evpn-control") {
@@ -318,7 +323,7 @@ package final class NodeService: Service {
 /// Lets the executor report to a runtime that is created after it.
 private final class RuntimeBox: @unchecked Sendable {
     /// Written once, before the executor gets its first command.
-    var runtime: NodeRuntime?
+    weak var runtime: NodeRuntime?
 
     func report(_ report: HostReport) {
         guard let runtime else { return }
@@ -345,6 +350,7 @@ struct NodeComponents: ~Copyable {
     let gatewaySockets: GatewaySockets?
     let logger: Logger
     let foundingLog: FoundingLogFile
+    let missingParts: MissingParts
 }
 
 // MARK: - Opening

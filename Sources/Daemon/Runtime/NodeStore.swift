@@ -46,6 +46,8 @@ package final class NodeStore {
     /// Whether peers' entries were deferred because the write budget was exhausted.
     private var hasDeferredEntries = false
     private var lastFailure: StorageError?
+    /// The result of the last ``checkPresence()``.
+    private(set) var isDeleted: Bool = false
     /// The SHA-256 hashes of the quarantined ledger entries; see ``quarantineAfterCrash(_:trustedOwners:)``.
     package internal(set) var quarantine: [Bytes32]
     /// What had to be repaired, for the log.
@@ -253,7 +255,15 @@ package final class NodeStore {
 
     /// The error that blocks pending writes; `nil` if everything but the votes is saved.
     package var problem: StorageError? {
-        adminLog.problem ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
+        if isDeleted { return .deleted(path: directory.path) }
+        return adminLog.problem ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
+    }
+
+    /// Looks whether the directory still has the keys. Writes to open files succeed without it.
+    func checkPresence() {
+        let paths = ["", StateFile.copySuffix].map { directory.path(of: IdentityFile.name + $0) }
+        guard let found = try? paths.compactMap({ try disk.status(of: $0) }) else { return }
+        isDeleted = found.isEmpty
     }
 
     /// Retries the pending writes.

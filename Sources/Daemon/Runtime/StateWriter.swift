@@ -28,6 +28,7 @@ package final class StateWriter: @unchecked Sendable {
         var ledger: Ledger?
         /// Whether to repeat the writes that have failed, and write the deferred entries.
         var retries: Bool = false
+        var checksPresence: Bool = false
         var isLast: Bool = false
         var observers: [@Sendable (Status) -> Void] = []
     }
@@ -81,6 +82,11 @@ package final class StateWriter: @unchecked Sendable {
         submit { ($0.retries, $0.ledger) = (true, ledger) }
     }
 
+    /// Updates ``status`` if the state directory was deleted, or is back.
+    package func checkPresence() {
+        submit { $0.checksPresence = true }
+    }
+
     /// Calls `observer` when all earlier changes have been written, or have failed.
     package func notify(_ observer: @escaping @Sendable (Status) -> Void) {
         submit(waiting: .zero) { $0.observers.append(observer) }
@@ -130,6 +136,7 @@ package final class StateWriter: @unchecked Sendable {
             }
             if batch.isLast { store.flush(ledger: ledger()) }
         }
+        if batch.checksPresence || batch.retries { store.checkPresence() }
         let status = Status(store)
         let hasMore = state.withLock { state in
             (state.status, state.isBusy) = (status, state.next != nil)
@@ -144,7 +151,8 @@ package final class StateWriter: @unchecked Sendable {
 extension StateWriter.Status {
     fileprivate init(_ store: NodeStore) {
         problem = store.problem
-        userProblem = store.hasUnsavedLedger ? store.problem : store.adminLog.problem
+        userProblem =
+            store.hasUnsavedLedger || store.isDeleted ? store.problem : store.adminLog.problem
         isAdminLogSaved = store.adminLog.problem == nil
     }
 }

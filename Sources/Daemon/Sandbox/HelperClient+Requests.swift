@@ -63,7 +63,8 @@ extension HelperClient: NodeSandbox, KernelBroker {
         do throws(HelperFailure) {
             response = try call(.bindAPISocket)
         } catch {
-            throw APIListenError(message: error.message, fix: error.fix)
+            throw APIListenError(
+                message: error.message, fix: error.fix, isTaken: error.code == EADDRINUSE)
         }
         guard let socket = response.descriptors.first else {
             throw APIListenError(message: "too many open files", fix: "raise the limit")
@@ -106,6 +107,14 @@ extension HelperClient: NodeSandbox, KernelBroker {
             return try call(.setAsideCopy).value() ?? ""
         } catch {
             throw .needsRestart(error.message, fix: error.fix)
+        }
+    }
+
+    func datastoreObstacle() -> DatastorePreflightError? {
+        do throws(HelperFailure) {
+            return try call(.checkDatastore).value()
+        } catch {
+            return DatastorePreflightError(message: error.message, fix: error.fix)
         }
     }
 

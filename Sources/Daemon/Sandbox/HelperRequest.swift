@@ -14,6 +14,7 @@ package enum HelperRequest: Codable, Sendable {
     case file(FileRequest)
     case host(HostRequest)
     case datastore(DatastoreRequest)
+    case checkDatastore
     /// The key decrypts join grants.
     case startDatastore(key: [UInt8])
     case setAsideCopy

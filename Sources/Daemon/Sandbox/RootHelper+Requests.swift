@@ -35,6 +35,7 @@ extension RootHelper {
         case .file(let request): return try perform(request)
         case .host(let request): return try perform(request)
         case .datastore(let request): return try perform(request)
+        case .checkDatastore: return value(launch.obstacle(setup.loader, setup.inputs))
         case .startDatastore(let key): try startDatastore(key: key)
         case .setAsideCopy:
             return value(
@@ -48,7 +49,7 @@ extension RootHelper {
             return value(
                 try APIToken.forNode(stateDirectory: setup.statePath, isReadOnly: isReadOnly))
         case .bindAPISocket:
-            let (path, permissions) = (try apiSocket(), try APIListeners.permissions(options))
+            let (path, permissions) = (try apiSocket(), APIListeners.usablePermissions(options))
             let socket = try wait { [logger] in
                 try await APIListeners.bindSocket(at: path, permissions, logger)
             }

@@ -132,7 +132,8 @@ extension HelperFailure {
         case let error as CommandFailure: self.init(error.problems)
         case let error as ConfigError: self.init([error])
         case let error as NodeServiceError: self.init(error.description, fix: error.fix)
-        case let error as APIListenError: self.init(error.message, fix: error.fix)
+        case let error as APIListenError:
+            self.init(error.message, fix: error.fix, code: error.isTaken ? EADDRINUSE : EIO)
         case let error as SystemCallError: self.init(error.operation, code: error.code)
         case let error as FileSystemError: self.init(error.description, code: error.code)
         default: self.init("\(error)")

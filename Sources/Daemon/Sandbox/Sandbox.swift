@@ -37,7 +37,6 @@ package enum Sandbox {
             return (nil, SandboxModel(inactiveBecause: obstacle))
         }
         let setup = try HelperSetup(start, user: user, group: group)
-        try setup.launch(start.config).check()
         if let name = start.config.interfaceName { PersistentDevice.waitForPreviousGuard(name) }
         do throws(SystemCallError) {
             let client = try HelperClient(setup, logger: logger)

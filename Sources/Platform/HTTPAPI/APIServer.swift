@@ -12,11 +12,14 @@ package struct APIListenError: Error, Hashable, Sendable, CustomStringConvertibl
     package var fix: String
     /// The reason alone, if the system rejected the address.
     package var cause: String?
+    /// Whether another server is listening on the unix socket.
+    package var isTaken: Bool
 
-    package init(message: String, fix: String, cause: String? = nil) {
+    package init(message: String, fix: String, cause: String? = nil, isTaken: Bool = false) {
         self.message = message
         self.fix = fix
         self.cause = cause
+        self.isTaken = isTaken
     }
 
     package var description: String { "\(message); \(fix)" }
@@ -216,7 +219,7 @@ private func prepareSocket(_ path: String, _ permissions: SocketPermissions) asy
         throw APIListenError(
             message: "another node is listening on \(path)",
             fix: "stop that node, choose another socket with --api unix:PATH, or pass "
-                + "--api off")
+                + "--api off", isTaken: true)
     }
     try? files.removeItem(atPath: path)
 }

@@ -1,4 +1,5 @@
 import LinuxIO
+import MeshBase
 import Storage
 
 /// Why a node cannot start or change its options. The disk is unchanged, and everything that was opened is closed.
@@ -75,8 +76,8 @@ package enum NodeServiceError: Error, CustomStringConvertible {
                 + Self.listenAdvice(port < .max ? port + 1 : port - 1)
         case .noProxy(_, let fix), .needsRestart(_, let fix): fix
         case .otherMesh(let path):
-            "to leave that mesh, run `mv \(path) \(path).old` and start again; or choose another "
-                + "directory with --state-dir"
+            "to leave that mesh, run `\(Self.leaveCommand(stateDirectory: path))` and start again; "
+                + "or choose another directory with --state-dir"
         case .noIssuer: "create a token with `edgevpn-swift token new`"
         case .notEphemeral: "remove --ephemeral, or choose another directory with --state-dir"
         case .noExit(_, let fix): "\(fix), or remove --exit-node"
@@ -84,6 +85,24 @@ package enum NodeServiceError: Error, CustomStringConvertible {
             "fix that error and start the node again; it then gets a new identity"
         case .system, .netlink, .failed: "check the log for the cause"
         case .storage(let error): error.fix
+        }
+    }
+
+    /// The command that frees a state directory for another mesh.
+    package static func leaveCommand(stateDirectory: String) -> String {
+        "edgevpn-swift leave-mesh --state-dir \(stateDirectory.shellQuoted)"
+    }
+
+    /// A command line that carries out ``fix``, if it needs no decision.
+    package var command: String? {
+        switch self {
+        case .noTunDevice(hasDriver: true): "mkdir -p /dev/net && mknod /dev/net/tun c 10 200"
+        case .noTunDevice(hasDriver: false): "modprobe tun"
+        case .otherMesh(let path): Self.leaveCommand(stateDirectory: path)
+        case .storage(.tooPermissive(let path, _, let wanted)):
+            "chmod \(String(wanted, radix: 8)) \(path.shellQuoted)"
+        case .storage(.foreignOwner(let path, _, let owner)): "chown \(owner) \(path.shellQuoted)"
+        default: nil
         }
     }
 

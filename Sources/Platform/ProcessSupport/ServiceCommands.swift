@@ -22,6 +22,9 @@ package enum ServiceCommands: Hashable, Sendable {
     /// The command that starts the node.
     package var start: String { command("start") ?? "\(InstalledService.name) up" }
 
+    /// The command that stops the node; `nil` without a service.
+    package var stop: String? { command("stop") }
+
     /// The command that restarts the node; `nil` without a service.
     package var restart: String? { command("restart") }
 

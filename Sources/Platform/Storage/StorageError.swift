@@ -19,6 +19,8 @@ package enum StorageError: Error, Hashable, Sendable {
     case failedEarlier(path: String)
     /// The file already exists and is never overwritten.
     case alreadyExists(path: String)
+    /// The state directory of a running node has lost its files.
+    case deleted(path: String)
 }
 
 extension StorageError: CustomStringConvertible {
@@ -41,6 +43,7 @@ extension StorageError: CustomStringConvertible {
             "\(path) would grow to \(size) bytes, but its limit is \(limit)"
         case .failedEarlier(let path): "an earlier write to \(path) failed; it must be reopened"
         case .alreadyExists(let path): "\(path) already exists"
+        case .deleted(let path): "\(path) was deleted or moved while the node was running"
         }
     }
 
@@ -79,6 +82,7 @@ extension StorageError: CustomStringConvertible {
             "wait until the disk is mounted, or remove \(marker) if \(path) is permanently lost"
         case .tooLarge, .failedEarlier: "free up disk space and restart the node"
         case .alreadyExists(let path): "move or rename \(path) first"
+        case .deleted: "move it back, or restart the node, which then joins with a new identity"
         }
     }
 }

@@ -67,6 +67,7 @@ package final class DNSServer: Sendable {
     private struct State: ~Copyable {
         var thread: WorkerThread?
         var listeners: [SocketAddress: DNSListener] = [:]
+        var failures: [SocketAddress: SystemCallError] = [:]
         var configuration: DNSServerConfiguration
         var localClients: LocalClients = LocalClients()
         /// The DNS routes that peers advertise for their subnets.
@@ -117,6 +118,7 @@ package final class DNSServer: Sendable {
             for address in state.listeners.keys where !wanted.contains(address) {
                 state.listeners[address] = nil
             }
+            let known = exchange(&state.failures, with: [:])
             for address in wanted where state.listeners[address] == nil {
                 // An address that the operator configured is bound exclusively.
                 let isShared = address.port == 53 && !fixed.contains(address)
@@ -125,7 +127,8 @@ package final class DNSServer: Sendable {
                         try isShared
                         ? DNSListener.shared(address, warn: warn) : DNSListener.exclusive(address)
                 } catch {
-                    warn("cannot listen on \(address): \(error)")
+                    state.failures[address] = error
+                    if known[address] == nil { warn("cannot listen on \(address): \(error)") }
                 }
             }
             return (Array(state.listeners.values), forwarding(state))
@@ -218,6 +221,9 @@ package final class DNSServer: Sendable {
         state.withLock { $0.listeners.values.map(\.localAddress) }
             .sorted { ($0.ip, $0.port) < ($1.ip, $1.port) }
     }
+
+    /// The addresses that the last call of ``listen(on:)`` could not bind.
+    package var listenFailures: [SocketAddress: SystemCallError] { state.withLock { $0.failures } }
 
     package var counters: ResolverCounters { mailbox.counters }
 

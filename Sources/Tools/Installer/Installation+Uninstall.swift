@@ -47,6 +47,7 @@ extension Installation {
     /// Removes what a node left in the kernel. Returns whether there was anything.
     private func cleanHost() throws(CommandFailure) -> Bool {
         guard root.isEmpty else { return false }
+        unlink(InstalledService.failureFile)
         let result: HostCleanup.Result
         do throws(NetlinkError) {
             let config = self.config ?? DaemonOptions(hostname: "")

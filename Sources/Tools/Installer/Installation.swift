@@ -117,6 +117,8 @@ package struct Installation {
         if layout == .local { try record(parts) }
         var written: [String] = []
         for part in parts where try write(part) { written.append(part.path) }
+        // Each file is flushed before its rename, which is durable only with its directory.
+        BootFiles.flush(written.map { root + $0 })
         return written
     }
 

@@ -58,7 +58,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 subcommands: [
                     InviteCommand.self, AdmitCommand.self, RevokeCommand.self, ForgetCommand.self,
                     AuditCommand.self, AdminKeyCommand.self, RotateCommand.self,
-                    WithdrawCommand.self,
+                    WithdrawCommand.self, LeaveMeshCommand.self,
                 ]),
             CommandGroup(
                 name: "Cluster",

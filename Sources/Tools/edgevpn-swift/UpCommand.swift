@@ -11,7 +11,8 @@ struct UpCommand: AsyncParsableCommand {
             Set each option as a flag (--log-level debug), an environment variable \
             (EDGEVPN_LOG_LEVEL=debug) or a key in the configuration file (log-level: debug). \
             In order of precedence, the node uses values stored with `set`, flags, the \
-            environment, drop-in files (config.d/*.yaml beside config.yaml) and the file.
+            environment, drop-in files (config.d/*.yaml beside config.yaml) and the file. \
+            Without a token and a file, the node uses those in /etc/edgevpn.
 
             Examples:
               edgevpn-swift up --token-file token
@@ -35,11 +36,10 @@ struct UpCommand: AsyncParsableCommand {
     func run() async throws {
         // OpenRC restarts a node that cannot start every two seconds.
         LogRotation.rotateOwnLog(repeats: false)
-        let start = try await loader.prepareStart()
-        try await NodeLauncher.run(start, enteringSandbox: Sandbox.enter)
+        try await NodeLauncher.run(loader, enteringSandbox: Sandbox.enter)
     }
 
-    var loader: SettingsLoader { SettingsLoader(flags: flags, configFile: config) }
+    var loader: SettingsLoader { SettingsLoader.forStart(flags: flags, configFile: config) }
 
     /// The options that were passed on the command line.
     var flags: [NodeOption: [String]] {

@@ -62,23 +62,28 @@ import Testing
     }
 
     /// Its claim would never expire, which would block the bootstrap permanently.
-    @Test("A node that cannot run the datastore exits at startup")
-    func nodeExitsIfDatastoreCannotRun() async throws {
-        try await withClusterLab(count: 1, policy: ["--nodes", "3"]) { cluster in
-            let node = cluster.nodes[0]
-            let start = try node.command(["--dns", "off"]).joined(separator: " ")
-            let hidden = try await node.host.attempt(
-                [
-                    "unshare", "--mount", "sh", "-c",
-                    "mount --bind /dev/null $(command -v etcd); \(start)",
-                ])
-            #expect(hidden.status == 1)
-            #expect(hidden.output.contains("etcd not found"), "\(hidden.output)")
-            let deviceless = try await node.host.attempt(
-                try node.command(["--interface", "none"]))
+    @Test("A node without etcd leaves the bootstrap to others, and joins once etcd is installed")
+    func nodeWaitsForItsDatastore() async throws {
+        try await withClusterLab(count: 2, policy: ["--nodes", "2"]) { cluster in
+            let (node, other) = (cluster.nodes[0], cluster.nodes[1])
+            let deviceless = try await node.host.attempt(try node.command(["--interface", "none"]))
             #expect(deviceless.status == 2)
             #expect(deviceless.output.contains("--interface"), "\(deviceless.output)")
             #expect(!FileManager.default.fileExists(atPath: node.state))
+            let etcd = try await node.host.run(["sh", "-c", "printf %s $(command -v etcd)"])
+            // With this role, the node would otherwise have the first turn.
+            let start = try node.command(["--role", "server"]).joined(separator: " ")
+            let hide = "mount --bind /dev/null \(etcd) && exec \(start)"
+            let hidden = try node.host.start(["unshare", "--mount", "sh", "-c", hide])
+            try other.start()
+            try await eventually("the other node has a datastore") { other.datastore() != nil }
+            let doctor = try await node.ask(["doctor"])
+            #expect(doctor.status == 1 && doctor.output.contains("etcd not found"), "\(doctor)")
+            try await node.host.run([
+                "nsenter", "--mount", "--target", "\(hidden.identifier)", "umount", etcd,
+            ])
+            try await eventually("the node joins") { node.datastore() != nil }
+            #expect(!hidden.output.contains("this node is bootstrapping the cluster"))
         }
     }
 

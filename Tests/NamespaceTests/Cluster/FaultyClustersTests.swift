@@ -111,14 +111,17 @@ extension TroubleshootingAdviceTests {
         }
     }
 
-    @Test("The error's advice fixes a K3s binary that is not executable")
+    @Test("Doctor's advice fixes a K3s binary that is not executable")
     func adviceFixesNonExecutableBinary() async throws {
         try await withSingleK3s { one, k3s in
             #expect(chmod(k3s, 0o644) == 0)
-            let refused = try await one.reads("edgevpn-swift up")
-            #expect(refused.status == 1)
-            try await one.types(one.command("chmod ", in: refused.words))
-            try await one.bootstrapAlone()
+            try await one.starts()
+            let words = try await one.diagnosis("is not executable")
+            try await one.types(one.command("chmod ", in: words))
+            try await eventually("the node finds K3s") {
+                try await !one.reads("edgevpn-swift doctor").words.contains("is not executable")
+            }
+            try await one.bootstrap()
         }
     }
 
@@ -174,6 +177,10 @@ extension SimulatedOperator {
     /// Starts the node and bootstraps a single-node cluster with `cluster init`.
     fileprivate func bootstrapAlone() async throws {
         try await starts()
+        try await bootstrap()
+    }
+
+    fileprivate func bootstrap() async throws {
         let words = try await diagnosis("edgevpn-swift cluster init")
         try await types(command("edgevpn-swift cluster init", in: words))
         try await waitUntilHealthy()

@@ -146,7 +146,9 @@ struct TroubleshootingAdviceTests {
             try await stop(first)
             let refused = try await operators[1].reads(command)
             #expect(refused.status == 3)
-            try await operators[1].types(operators[1].command("mv ", in: refused.words))
+            let leave = try operators[1].command("edgevpn-swift leave-mesh", in: words)
+            #expect(refused.words.contains(leave))
+            try await operators[1].types(leave)
             try await operators[1].starts(command)
             try await operators[1].waitUntilHealthy(beside: "anna")
         }

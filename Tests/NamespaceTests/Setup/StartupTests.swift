@@ -81,6 +81,29 @@ extension MeshTests {
             }
         }
 
+        @Test("A node starts while its API and proxy ports are in use, and binds them later")
+        func busyPortsAreRetried() async throws {
+            try await withMesh { mesh in
+                let machine = try await mesh.machine("anna")
+                let ports = ["--api", "127.0.0.1:7100", "--proxy", "127.0.0.1:7101"]
+                let holder = try await mesh.machine(in: machine.host, called: "holder").up([
+                    "--interface", "none", "--forward", "7100:a:1", "--forward", "7101:a:1",
+                ])
+                let node = try machine.host.start(
+                    try machine.upCommand + ["--interface", "none"] + ports)
+                try await eventually("the node reports both ports") {
+                    node.output.ranges(of: "runs without it, and retries").count == 2
+                }
+                holder.send(SIGTERM)
+                try await eventually("the node listens on both ports") {
+                    let sockets = try await machine.host.run(["ss", "-ltnp"])
+                    return sockets.split(separator: "\n").count {
+                        $0.contains("127.0.0.1:710") && $0.contains("pid=\(node.identifier),")
+                    } == 2
+                }
+            }
+        }
+
         @Test("up fails without /dev/net/tun and suggests --interface none")
         func upFailsWithoutTUN() async throws {
             try await withMesh { mesh in

@@ -30,7 +30,10 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) 
         throw DatastorePreflightError(
             message: "--cluster etcd: \(missing.joined(separator: " and ")) not found",
             fix: "install them (Debian: `apt-get install etcd-server etcd-client`), or pass --role "
-                + "none")
+                + "none",
+            command: locateProgram("apt-get").map { _ in
+                "apt-get install -y --reinstall etcd-server etcd-client"
+            })
     }
     // Check versions only before the first start, because the check would slow down restarts.
     guard let state = setup.stateDirectory,

@@ -152,7 +152,7 @@ extension CloudConfigInput {
             if config.clusterKind == Datastore.k0s.kind { try storeK0sSettings() }
             if config.clusterKind.isKubernetes { try storeStageHooks() }
         } catch {
-            throw .operating("\(error)", fix: "fix that error, then start again")
+            throw .operating("\(error)", fix: "fix that error")
         }
     }
 

@@ -36,14 +36,41 @@ package struct StartSettings: Sendable {
 }
 
 extension SettingsLoader {
+    /// Creates the loader of `up`. Without a token or a configuration of its own, it reads the
+    /// installed token, and the installed configuration belongs to that token.
+    package static func forStart(
+        flags: [NodeOption: [String]], configFile: String?,
+        environment: [String: String] = ProcessInput.current.environment,
+        isReadable: (String) -> Bool = { access($0, R_OK) == 0 }
+    ) -> SettingsLoader {
+        let given = ConfigSources(environment: environment, flags: flags).settings
+        let credential = environment["CREDENTIALS_DIRECTORY"].map { "\($0)/edgevpn-token" }
+        let usesInstalled =
+            [NodeOption.token, .tokenFile, .cloudConfig].allSatisfy { given[$0] == nil }
+            && ["EDGEVPN_CONFIG", "EDGEVPNCONFIG"].allSatisfy { environment[$0]?.isEmpty != false }
+            && credential.map(isReadable) != true
+            && [InstalledService.tokenFile, InstalledService.configFile].allSatisfy(isReadable)
+        return SettingsLoader(
+            flags: flags,
+            configFile: configFile ?? (usesInstalled ? InstalledService.configFile : nil),
+            environment: environment)
+    }
+
+    /// Whether this is the installed service, or `up` with its files.
+    package var usesInstalledFiles: Bool {
+        configFile == InstalledService.configFile
+            || flags[.tokenFile] == [InstalledService.tokenFile]
+    }
+
     /// Returns the options and the token to start a node with. Waits for a state directory whose
     /// disk is not mounted yet, because it holds the stored values.
-    package func prepareStart() async throws -> StartSettings {
+    package func prepareStart(recordingIn record: StartRecord? = nil) async throws -> StartSettings
+    {
         var inputs = try readFiles()
         ProcessLog.selectFormat(from: inputs.sources)
         warnAboutIgnoredVariables()
         let location = try stateLocation(inputs)
-        try await waitUntilMounted(location)
+        try await waitUntilMounted(location, record)
         do throws(CommandFailure) {
             inputs.sources.stored = try StoredOptions(inDirectory: location.path)
         } catch {
@@ -63,7 +90,8 @@ extension SettingsLoader {
             cloud.warn()
             cloud.restrictForLiveBoot(&config)
             if cloud.boot != .installed { token = token.grown() }
-            try cloud.storeSettings(for: config)
+            // The datastore's check reports this, and tries again.
+            inputs.hasUnstoredSettings = (try? cloud.storeSettings(for: config)) == nil
             config.httpProxy = cloud.settings.httpProxy
         } else if let configFile {
             config.httpProxy = try HTTPProxyFile(nextTo: configFile).load()
@@ -89,6 +117,8 @@ extension SettingsLoader {
             config.proxy.login = RedactedText(
                 text.split(whereSeparator: \.isNewline).first.map(String.init) ?? "")
         }
+        BootFiles.flush(
+            BootFiles.ofConfiguration(inputs) + (usesInstalledFiles ? BootFiles.ofService : []))
         for note in notes(inputs, resolved) { ProcessLog.log(.warning, "\(note)") }
         return StartSettings(
             config: config, token: token, loader: self, inputs: inputs, resolved: resolved)
@@ -99,10 +129,12 @@ extension SettingsLoader {
         resolved.notes(on: inputs.sources) + inputs.skippedFiles
     }
 
-    private func waitUntilMounted(_ location: StateLocation) async throws {
+    private func waitUntilMounted(_ location: StateLocation, _ record: StartRecord?) async throws {
         guard let marker = location.marker, (try? location.exists()) == false else { return }
         let problem = StorageError.notMountedYet(path: location.path, marker: marker)
         ProcessLog.log(.warning, "\(problem); waiting")
+        record?.note(NodeServiceError.storage(problem))
+        defer { record?.clear() }
         while (try? location.exists()) == false { try await Task.sleep(for: .seconds(1)) }
     }
 }

@@ -16,7 +16,7 @@ package protocol ConfigReader: Sendable {
 
 /// Reads the options of `up` from the stored values, the flags, the environment and the files.
 package struct SettingsLoader: Sendable {
-    private let flags: [NodeOption: [String]]
+    let flags: [NodeOption: [String]]
     package let configFile: String?
     private let environment: [String: String]
     /// Read once, so that a reload does not rename the node after the machine was renamed.
@@ -43,8 +43,13 @@ package struct SettingsLoader: Sendable {
         /// Describes the files that look like drop-in files but are not read.
         var skippedFiles: [String] = []
 
+        /// Whether the cluster's settings in the cloud-config could not be written at the start.
+        var hasUnstoredSettings: Bool = false
+
         /// Only a start needs more of the cloud-config than its presets.
-        private enum CodingKeys: String, CodingKey { case sources, pipes, skippedFiles }
+        private enum CodingKeys: String, CodingKey {
+            case sources, pipes, skippedFiles, hasUnstoredSettings
+        }
 
         var paths: [String] { sources.files.map(\.path) }
     }
@@ -99,6 +104,8 @@ package struct SettingsLoader: Sendable {
         inputs.sources.presets = inputs.cloud?.presets ?? [:]
         inputs.skippedFiles = inputs.paths.first.map(ConfigFiles.skippedDropIns) ?? []
         if let network { inputs.sources.presets[.token] = network }
+        // A running node is about to follow these files.
+        if previous != nil { BootFiles.flush(BootFiles.ofConfiguration(inputs)) }
         return inputs
     }
 

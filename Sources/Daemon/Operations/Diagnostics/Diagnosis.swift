@@ -26,6 +26,8 @@ package struct Diagnosis: Sendable {
         package var deniedRoutes: [String] = []
         package var hasInterface: Bool = true
         var interfaceName: String?
+        package var stateDirectory: String = ""
+        var tokenFile: String?
         package var usesLocalDiscovery: Bool = false
         package var opensFirewall: Bool = false
         package var ingress: IngressIntent?
@@ -122,13 +124,10 @@ package struct Diagnosis: Sendable {
         Remedy(
             .manual("run `edgevpn-swift admit \(status.node.id)` on a member"),
             "if this machine has that mesh's token, but the token is closed"
-        ).or(.manual(tokenAdvice))
-    }
-
-    private var tokenAdvice: String {
-        probes.service == .manual
-            ? "stop the node, then run `edgevpn-swift up --token-file FILE`"
-            : "save the token as \(InstalledService.tokenFile), then \(probes.service.restartAdvice)"
+        ).or(
+            .changingMesh(
+                probes.service, stateDirectory: details?.stateDirectory ?? "",
+                tokenFile: details?.tokenFile))
     }
 
     private var hostFindings: [Diagnostic] {

@@ -59,6 +59,7 @@ extension RunningNode {
         details.deniedRoutes = status.routes.filter { $0.state == .denied }.map { "\($0.network)" }
         details.hasInterface = options.interfaceName != nil
         details.interfaceName = options.interfaceName
+        (details.stateDirectory, details.tokenFile) = (await runtime.statePath, options.tokenFile)
         details.usesLocalDiscovery = options.usesLocalDiscovery
         details.opensFirewall = options.opensFirewall
         details.ingress = await runtime.read { IngressIntent(options, $0) }

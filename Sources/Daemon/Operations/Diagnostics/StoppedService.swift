@@ -10,6 +10,8 @@ package struct StoppedService: Sendable {
     package var isChecked: Bool = true
     /// The errors in the service's configuration and token.
     package var errors: [ConfigError] = []
+    /// Why the node last failed in this boot.
+    package var failures: [StartFailure] = []
     /// The service manager does not start the node without this file.
     package var hasTokenFile: Bool = true
     /// The output of `systemctl show` for ``unitProperties``; empty without systemd.
@@ -21,7 +23,7 @@ package struct StoppedService: Sendable {
         self.commands = commands
     }
 
-    /// Returns the causes, followed by `unreachable` with a fix that takes them into account.
+    /// Returns the causes, followed by `unreachable` with a remedy that takes them into account.
     package func findings(explaining unreachable: Diagnostic) -> [Diagnostic] {
         var causes = errors.filter { hasTokenFile || $0.path != InstalledService.tokenFile }
             .map(finding)
@@ -31,30 +33,51 @@ package struct StoppedService: Sendable {
                     .tokenMissing, .problem,
                     "the service cannot start without a token: \(InstalledService.tokenFile) is "
                         + "missing",
-                    fix: "copy the mesh's token to that file, or run `edgevpn-swift pair`"))
+                    remedy: Remedy(.manual("copy the mesh's token to that file"))
+                        .or(.manual("run `edgevpn-swift pair`"))))
         }
-        // The service manager only knows the consequence of these causes.
-        if causes.isEmpty, let failure { causes = [failure] }
+        // The files are newer than the last start, and the service manager only knows the consequence.
+        if causes.isEmpty { causes = failures.map(finding) }
+        if causes.isEmpty, let unitFailure { causes = [unitFailure] }
         var last = unreachable
         if !causes.isEmpty {
-            last.remedy = Remedy(.manual("correct the error above, then \(commands.restartAdvice)"))
+            last.remedy = Remedy(.manual("correct the error above")).then(restart)
+        } else if property("ActiveState") == "active" {
+            last.text += ", although the service is running"
+            last.remedy = Remedy(.manual("pass the node's address with --api"))
+                .or(.manual(commands.logAdvice))
         } else {
-            let next = isChecked ? commands.logAdvice : "run `sudo edgevpn-swift doctor`"
-            last.remedy = last.remedy.or(.manual(next), "if the service does not start")
+            last.remedy = Remedy(.shell(commands.start)).or(
+                isChecked ? .manual(commands.logAdvice) : .shell("sudo edgevpn-swift doctor"),
+                "if the service does not start")
         }
         return causes + [last]
     }
 
+    private var restart: Remedy.Action { commands.restart.map { .shell($0) } ?? .restartNode() }
+
     private func finding(_ error: ConfigError) -> Diagnostic {
         let tokenSources = [InstalledService.tokenFile, "token", "token-file"]
         let code: DoctorCode = tokenSources.contains(error.path) ? .tokenInvalid : .configInvalid
-        let location = error.line.map { "\(error.path):\($0)" } ?? error.path
         return Diagnostic(
-            code, .problem, "the service cannot start: \(location): \(error.message)",
-            fix: error.fix)
+            code, .problem, "the service cannot start: \(error.descriptionWithoutFix)",
+            remedy: Remedy(.manual(error.fix)))
     }
 
-    private var failure: Diagnostic? {
+    private func finding(_ failure: StartFailure) -> Diagnostic {
+        let repair: Remedy.Action =
+            failure.command.map { .shell($0.printable) } ?? .manual(failure.fix.printable)
+        var remedy = Remedy(repair)
+        if failure.isOtherMesh {
+            remedy = Remedy(repair, "if this machine is to join the mesh of the new token")
+                .then(restart).or(.manual("restore the previous token")).then(restart)
+        }
+        return Diagnostic(
+            .serviceFailed, .problem, "the service failed: \(failure.cause.printable)",
+            remedy: remedy)
+    }
+
+    private var unitFailure: Diagnostic? {
         let isRestarting = property("SubState")?.hasPrefix("auto-restart") ?? false
         guard isRestarting || property("ActiveState") == "failed" else { return nil }
         let result = property("Result") ?? "unknown"
@@ -64,7 +87,7 @@ package struct StoppedService: Sendable {
         return Diagnostic(
             .serviceFailed, .problem,
             "the service \(isRestarting ? "keeps failing" : "has failed") (\(cause))",
-            fix: commands.logAdvice)
+            remedy: Remedy(.manual(commands.logAdvice)))
     }
 
     private func property(_ name: String) -> String? {

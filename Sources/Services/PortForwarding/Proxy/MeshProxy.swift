@@ -22,7 +22,7 @@ package final class MeshProxy: Sendable {
     private let mailbox: Mailbox<ProxyLoop.Commands>
     private let service: ProxyLoop
 
-    /// Acquires every resource that can fail. The proxy stays idle until ``start()``.
+    /// The proxy stays idle until ``start()``, and has no local port until ``listen(on:for:)``.
     package init(_ options: ProxyOptions, mtu: Int, _ logger: Logger) throws(NodeServiceError) {
         self.options = options
         let login = options.login.map { ProxyLogin($0.text) }
@@ -38,7 +38,6 @@ package final class MeshProxy: Sendable {
             try Mailbox(empty: ProxyLoop.Commands())
         }
         streams = MemberStreams { [mailbox] in mailbox.post { _ in } }
-        let listeners = try MeshProxy.listeners(options)
         for forward in options.forwards where !forward.listen.ip.isLoopback {
             logger.warning(
                 "any client of \(forward.listen) can reach \(forward.target) without a password"
@@ -48,7 +47,6 @@ package final class MeshProxy: Sendable {
         do throws(SystemCallError) {
             service = try ProxyLoop(
                 stack, device: device.otherEnd, mailbox: mailbox, streams: streams,
-                listeners: listeners,
                 login: login.flatMap { $0 }, servedPorts: options.servedPorts, logger)
         } catch {
             throw .system(error)
@@ -70,29 +68,18 @@ package final class MeshProxy: Sendable {
         }
     }
 
-    private static func listeners(
-        _ options: ProxyOptions
-    ) throws(NodeServiceError) -> [(StreamListener, PortForward?)] {
-        var wanted: [(SocketAddress, PortForward?)] = options.forwards.map { ($0.listen, $0) }
-        if let address = options.address { wanted.append((address, nil)) }
-        var listeners: [(StreamListener, PortForward?)] = []
-        for (address, forward) in wanted {
-            do throws(SystemCallError) {
-                listeners.append((try StreamListener(boundTo: address), forward))
-            } catch {
-                throw .noProxy(
-                    "\(error)",
-                    fix: "choose another port with "
-                        + (forward == nil ? "--proxy ADDRESS:PORT" : "--forward PORT:HOST:PORT"))
-            }
-        }
-        return listeners
-    }
-
     // MARK: - For the node
 
     package func start() throws(SystemCallError) {
         try service.loop.start(service, name: "evpn-proxy").detach()
+    }
+
+    /// - Parameter forward: `nil` for the SOCKS5 and HTTP proxy.
+    package func listen(on address: SocketAddress, for forward: PortForward?)
+        throws(SystemCallError)
+    {
+        let listener = try StreamListener(boundTo: address)
+        mailbox.post { $0.listeners.append((listener, forward)) }
     }
 
     package func stop() { mailbox.stop() }

@@ -21,6 +21,8 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     struct Commands {
         var addresses: (ipv4: IPAddress?, ipv6: IPAddress)?
         var names: NameTable?
+        /// Added to the current ones.
+        var listeners: [(StreamListener, PortForward?)] = []
     }
 
     let loop: EventLoop<ProxyLoop>
@@ -44,8 +46,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
 
     init(
         _ stack: UserspaceTCPStack, device: OwnedDescriptor, mailbox: Mailbox<Commands>,
-        streams: MemberStreams,
-        listeners: [(StreamListener, PortForward?)], login: ProxyLogin?, servedPorts: [UInt16],
+        streams: MemberStreams, login: ProxyLogin?, servedPorts: [UInt16],
         _ logger: Logger
     ) throws(SystemCallError) {
         self.stack = stack
@@ -55,7 +56,6 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
         limitLog = LimitLog(logger)
         loop = try EventLoop(mailbox)
         _ = try loop.watch(device.number, .device)
-        for (listener, forward) in listeners { _ = try loop.listen(on: listener, for: forward) }
         for port in Set(servedPorts) where !stack.listen(on: port) {
             logger.warning("cannot serve port \(port) to members: out of memory")
         }
@@ -77,6 +77,13 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     func apply(_ commands: Commands) {
         names = commands.names ?? names
         if let (ipv4, ipv6) = commands.addresses { stack.setAddresses(ipv4: ipv4, ipv6: ipv6) }
+        for (listener, forward) in commands.listeners {
+            do throws(SystemCallError) {
+                _ = try loop.listen(on: listener, for: forward)
+            } catch {
+                didPauseListener(error)
+            }
+        }
     }
 
     func didPauseListener(_ error: SystemCallError) {

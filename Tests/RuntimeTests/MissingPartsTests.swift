@@ -1,0 +1,109 @@
+import ClusterPlan
+import Configuration
+import Consensus
+import Foundation
+import LinuxIO
+import Logging
+import MeshBase
+import MeshNode
+import NetAddress
+import Runtime
+import Synchronization
+import Testing
+
+@Suite("A node without some of its parts", .timeLimit(.minutes(1)))
+struct MissingPartsTests {
+    private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+
+    /// Runs a real node without an interface or peers, and passes its state directory to `body`.
+    private func withNode(
+        obstacle: String? = nil, _ configure: (inout DaemonOptions) -> Void = { _ in },
+        body: (NodeRuntime, String) async throws -> Void
+    ) async throws {
+        let directory = NSTemporaryDirectory() + "parts-\(UUID().uuidString.prefix(8))"
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        var request = TokenRequest()
+        request.policy = GenesisPolicy(voterLimit: 1)
+        var random = SeededGenerator(seed: 1)
+        let token = try NetworkToken.make(request, random: &random).token
+        var options = DaemonOptions(hostname: "a")
+        options.interfaceName = nil
+        options.stateDirectory = directory
+        options.usesLocalDiscovery = false
+        options.mapsPorts = false
+        options.dhtMode = .off
+        options.dns = .off
+        options.relay = .off
+        configure(&options)
+        let service = try NodeService(
+            options, token: token, datastoreObstacle: obstacle, logger: logger
+        ) { _, _, _ in NoOpExecutor() }
+        async let end: Void = service.run()
+        do { try await body(service.runtime, directory) } catch { Issue.record(error) }
+        await service.runtime.leave()
+        try await end
+    }
+
+    @Test("A part is a finding until a retry succeeds, and one without a retry stays")
+    func retries() async throws {
+        let parts = MissingParts(interval: .milliseconds(1), logger: logger)
+        let busy = Diagnostic(code: StartCode.apiUnavailable, .problem, "busy")
+        let lasting = Diagnostic(code: StartCode.apiGroupMissing, .problem, "no group")
+        let attempts = Mutex(0)
+        parts.note(.api, busy) {
+            attempts.withLock { exchange(&$0, with: $0 + 1) } < 2 ? busy : nil
+        }
+        parts.note(.apiGroup, lasting)
+        #expect(parts.problems == [busy, lasting])
+        let task = Task { try await parts.run() }
+        defer { task.cancel() }
+        while parts.problems != [lasting] { try await Task.sleep(for: .milliseconds(1)) }
+        #expect(attempts.withLock { $0 } == 3)
+    }
+
+    @Test("A busy DNS port and a missing directory of the bootstrap log are findings")
+    func nodeStarts() async throws {
+        let squatter = try StreamListener(boundTo: SocketAddress(ip: .v4(0x7F00_0001), port: 0))
+        try await withNode { options in
+            options.dns = .address(squatter.localAddress)
+            options.foundingLog = (options.stateDirectory ?? "") + "/missing/log"
+        } body: { runtime, _ in
+            let codes = await runtime.status().problems.map(\.code)
+            #expect(codes == ["bootstrap-log-unavailable", "dns-unavailable"])
+        }
+        withExtendedLifetime(squatter) {}
+    }
+
+    @Test(
+        "A node that cannot run its datastore rejects `cluster init`", arguments: [nil, "no etcd"])
+    func noBootstrap(obstacle: String?) async throws {
+        try await withNode(obstacle: obstacle) {
+            $0.clusterKind = .etcd
+        } body: { runtime, _ in
+            let founding = await runtime.read { $0.cluster.founding }
+            var (copy, random, actions) = (founding, SeededGenerator(seed: 1), [FoundingAction]())
+            var rejection = ""
+            do {
+                try copy.take(
+                    .operatorInit, at: SystemClock.boot(), random: &random, into: &actions)
+            } catch {
+                rejection = "\(error)"
+            }
+            #expect(rejection.contains("cannot run the datastore") == (obstacle != nil))
+        }
+    }
+
+    @Test("A deleted state directory is reported at once, with a restart as its remedy")
+    func deletedState() async throws {
+        try await withNode { runtime, directory in
+            #expect(await runtime.statusWithFindings().problems.isEmpty)
+            try FileManager.default.moveItem(atPath: directory, toPath: directory + ".away")
+            #expect(await runtime.savePending() == .deleted(path: directory))
+            let problems = await runtime.statusWithFindings().problems
+            try FileManager.default.moveItem(atPath: directory + ".away", toPath: directory)
+            #expect(problems.map(\.code) == ["state-deleted"])
+            #expect(problems.map(\.remedy) == [Remedy(.restartNode())])
+            #expect(await runtime.savePending() == nil)
+        }
+    }
+}
