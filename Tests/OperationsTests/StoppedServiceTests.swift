@@ -46,7 +46,7 @@ struct StoppedServiceTests {
         let first = service.findings(explaining: unreachable).first
         #expect(first?.text == "the service failed: /s holds the state of a different mesh")
         #expect(
-            first?.remedy.steps[0].action == .shell("edgevpn-swift leave-mesh --state-dir '/s'"))
+            first?.remedy.steps[0].action == .shell("edgevpn-swift leave-mesh --state-dir /s"))
         #expect(first?.remedy.steps[0].followUps == [.shell("systemctl restart edgevpn-swift")])
     }
 

@@ -105,7 +105,7 @@ package struct DatastorePreflightError: Error, Codable, Hashable, Sendable {
         guard let file = programs.lazy.compactMap(locateUnexecutable).first else { return }
         throw DatastorePreflightError(
             message: "--cluster \(kind.choice): \(file) is not executable",
-            fix: "run `chmod +x \(file)`", command: "chmod +x \(file.shellQuoted)")
+            fix: "run `chmod +x \(file)`", command: "chmod +x \(file.shellWord)")
     }
 }
 

@@ -107,7 +107,7 @@ package struct APIListeners: Sendable {
         return Diagnostic(
             code: StartCode.apiGroupMissing, .problem,
             "the group \(quoted(group)) cannot use the API, because it is not in /etc/group",
-            remedy: Remedy(.shell("groupadd --system \(group.shellQuoted)")).then(.restartNode()))
+            remedy: Remedy(.shell("groupadd --system \(group.shellWord)")).then(.restartNode()))
     }
 
     private func bind(_ address: APIAddress) async throws -> APIListener {

@@ -28,7 +28,7 @@ package enum Doctor {
             let ciphers = (try? CipherSelection.make().map(PacketCipherModel.init)) ?? []
             return DoctorReport(
                 hostname: machineHostname(),
-                findings: findings(for: error).map(DoctorFinding.init)
+                findings: findings(for: error)
                     + Diagnosis.findingsWithoutNode(ciphers: ciphers, resolver: ResolverReport()))
         }
     }

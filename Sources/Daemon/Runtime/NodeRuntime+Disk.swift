@@ -45,7 +45,7 @@ extension NodeRuntime {
         // A start waits for a directory that a marker refers to.
         let isAwaited = (try? privileges.stateLocation(chosen: path))?.marker != nil
         let preparation =
-            isAwaited ? Remedy(.shell("mkdir -p -m 700 \(path.shellQuoted)")) : Remedy()
+            isAwaited ? Remedy(.shell("mkdir -p -m 700 \(path.shellWord)")) : Remedy()
         return Diagnostic(
             code: StartCode.stateDeleted, .problem,
             "\(StorageError.deleted(path: path)); unless you can put it back, this machine needs a "

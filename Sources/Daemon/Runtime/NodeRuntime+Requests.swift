@@ -30,8 +30,12 @@ extension NodeRuntime {
         writer.checkPresence()
         logDiskStatus()
         var status = status()
-        // They would be consequences, and their remedies need the state directory.
-        if !isStateDeleted { node.addFindings(to: &status) }
+        if isStateDeleted {
+            // Other findings would be consequences, whose remedies need the state directory.
+            status.diagnostics = diskProblems
+        } else {
+            node.addFindings(to: &status)
+        }
         return status
     }
 

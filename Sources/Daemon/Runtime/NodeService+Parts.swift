@@ -47,7 +47,7 @@ extension NodeService {
         } catch {
             let repair: Remedy.Action =
                 error.isMissing
-                ? .shell("mkdir -p \(path.parentPath.shellQuoted)")
+                ? .shell("mkdir -p \(path.parentPath.shellWord)")
                 : .manual("choose a writable file with --bootstrap-log")
             parts.note(
                 .bootstrapLog,

@@ -90,7 +90,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
 
     /// The command that frees a state directory for another mesh.
     package static func leaveCommand(stateDirectory: String) -> String {
-        "edgevpn-swift leave-mesh --state-dir \(stateDirectory.shellQuoted)"
+        "edgevpn-swift leave-mesh --state-dir \(stateDirectory.shellWord)"
     }
 
     /// A command line that carries out ``fix``, if it needs no decision.
@@ -100,8 +100,8 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         case .noTunDevice(hasDriver: false): "modprobe tun"
         case .otherMesh(let path): Self.leaveCommand(stateDirectory: path)
         case .storage(.tooPermissive(let path, _, let wanted)):
-            "chmod \(String(wanted, radix: 8)) \(path.shellQuoted)"
-        case .storage(.foreignOwner(let path, _, let owner)): "chown \(owner) \(path.shellQuoted)"
+            "chmod \(String(wanted, radix: 8)) \(path.shellWord)"
+        case .storage(.foreignOwner(let path, _, let owner)): "chown \(owner) \(path.shellWord)"
         default: nil
         }
     }
