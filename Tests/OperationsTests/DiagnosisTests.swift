@@ -1,3 +1,4 @@
+import AdminLog
 import Configuration
 import HTTPAPI
 import HostNetwork
@@ -148,8 +149,9 @@ struct DiagnosisTests {
         trust.members[0].outdated = true
         #expect(levels() == ["token-open": .note, "members-outdated": .note])
         (trust.tokenOpen, trust.needsRotation, trust.status) = (false, true, .pending)
-        trust.alarms = [AdminAlarmModel(.logFull)]
-        diagnosis.details?.warnings = [Diagnostic(.nodeRevoked, .problem, "excluded")]
+        diagnosis.details?.warnings = [
+            Diagnostic(.nodeRevoked, .problem, "excluded"), AdminAlarm.logFull.diagnostic,
+        ]
         #expect(
             levels() == [
                 "members-outdated": .problem, "secret-not-rotated": .note, "node-pending": .problem,

@@ -5,7 +5,7 @@ import Operations
 import Testing
 
 @Suite("Findings about the system resolver") struct ResolverFindingTests {
-    private func level(_ resolver: [Diagnostic]) throws -> DoctorFinding.Level? {
+    private func level(_ resolver: [Diagnostic]) throws -> Diagnostic.Level? {
         let status = """
             {"node": {"id": "1", "hostname": "a", "version": "0.1"},
              "peers": [], "cluster": {"phase": "none"}}

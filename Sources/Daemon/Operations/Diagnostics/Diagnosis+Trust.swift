@@ -7,11 +7,7 @@ import ProcessSupport
 extension Diagnosis {
     var trustFindings: [Diagnostic] {
         guard let trust else { return [] }
-        var findings = trust.alarms.map {
-            Diagnostic(
-                code: $0.code, section: DoctorCode.tokenOpen.section, level: .problem,
-                text: $0.text, remedy: Remedy(.manual($0.fix)))
-        }
+        var findings: [Diagnostic] = []
         // A node that is still joining reports the exact reason.
         if trust.status == .pending,
             details?.warnings.contains(where: { $0.has(.notJoined) }) != true

@@ -1,4 +1,5 @@
 import HTTPAPI
+import MeshBase
 import Runtime
 
 extension Endpoint {

@@ -29,7 +29,7 @@ package struct EffectiveOptions: Sendable {
                 Diagnostic(
                     .policySettingIgnored, .note,
                     "this release ignores the policy's setting \(quoted(name))",
-                    fix: "upgrade this node"))
+                    action: .manual("upgrade this node")))
         }
         configured = resolved
     }
@@ -51,20 +51,21 @@ package struct EffectiveOptions: Sendable {
         if let own = resolved.settings[option],
             DaemonOptions(option, own.values) != DaemonOptions(option, values)
         {
-            let removal =
+            let removal: Remedy.Action =
                 own.source == .set
-                ? "run `edgevpn-swift unset \(name)`" : "remove it from \(own.location)"
+                ? .subcommand("unset \(name)") : .manual("remove it from \(own.location)")
             findings.append(
                 Diagnostic(
                     .policySettingIgnored, .note,
                     "this machine's own \(name) (\(own.summary)) overrides the policy's setting",
-                    fix: "to follow the policy, \(removal)"))
+                    remedy: Remedy(removal, "if this machine should follow the policy")))
         }
         guard let problem = attempt({ $0.policy[name] = values }) else { return }
         findings.append(
             Diagnostic(
                 .policySettingIgnored, .problem,
-                "the policy's setting of \(name) is ignored: \(problem.message)", fix: problem.fix))
+                "the policy's setting of \(name) is ignored: \(problem.message)",
+                action: .manual(problem.fix)))
     }
 
     /// Other values stay, because removing them could strand the machine or lift its kill switch.
@@ -85,8 +86,8 @@ package struct EffectiveOptions: Sendable {
         findings.append(
             Diagnostic(
                 .optionAuthorRevoked, .problem, text,
-                fix:
-                    "run `edgevpn-swift unset \(option.rawValue)`, or set the value again to keep it"
+                remedy: Remedy(.subcommand("unset \(option.rawValue)"))
+                    .or(.manual("set the value again"), "if you want to keep it")
             ))
     }
 
@@ -99,12 +100,13 @@ package struct EffectiveOptions: Sendable {
         let correction =
             isFromPolicy
             ? "correct the policy's setting" : "set \(option.rawValue) to a value that works"
-        let fix = "\(correction); to try the changed value again, run `edgevpn-swift reload`"
+        let remedy = Remedy(.manual(correction))
+            .or(.run(.reload, on: .thisMachine), "if the changed value should work now")
         findings.append(
             Diagnostic(
                 .optionFallback, .problem,
                 "this node was cut off after \(author?.label ?? "the access policy") changed "
-                    + "\(option.rawValue), so it has fallen back to \(used)", fix: fix))
+                    + "\(option.rawValue), so it has fallen back to \(used)", remedy: remedy))
     }
 
     /// Returns whether the values are valid together with the other options.
