@@ -13,13 +13,13 @@ import Testing
     }
 
     @Test("A large log is emptied while its writer keeps it open, and its end is kept")
-    func rotatesOpenLog() {
+    func rotatesOpenLog() throws {
         let path = scratch.path + "/node.log"
         let writer = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         defer { close(writer) }
         for line in ["0123456789", "a", "bc", "defghijklmnop", "q"] {
             #expect(Glibc.write(writer, line, line.utf8.count) > 0)
-            LogRotation.rotate(path, limit: 10)
+            try LogRotation.rotate(path, limit: 10)
         }
         #expect(
             shell("echo $(ls) $(cat node.log.1) $(cat node.log)").hasPrefix(
@@ -27,9 +27,11 @@ import Testing
     }
 
     @Test("A rotation does not follow symbolic links")
-    func rotationIgnoresLinks() {
+    func rotationIgnoresLinks() throws {
         _ = shell("printf kept >other; ln -s other a.log; printf long >b.log; ln -s other b.log.1")
-        for name in ["a.log", "b.log"] { LogRotation.rotate("\(scratch.path)/\(name)", limit: 2) }
+        for name in ["a.log", "b.log"] {
+            try LogRotation.rotate("\(scratch.path)/\(name)", limit: 2)
+        }
         #expect(shell("cat other b.log.1").hasPrefix("keptng"))
     }
 

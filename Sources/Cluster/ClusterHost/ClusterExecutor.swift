@@ -56,6 +56,7 @@ package final class ClusterExecutor: Sendable {
     /// `state-dir/cluster`
     package let directory: String
     let report: @Sendable (HostReport) -> Void
+    let failures: StepFailures = StepFailures()
 
     /// - Parameter report: forwards a report to the control loop. Called from other threads.
     package init(settings: Settings, report: @escaping @Sendable (HostReport) -> Void) {
@@ -69,7 +70,8 @@ package final class ClusterExecutor: Sendable {
         self.settings = settings
         startThread(named: "evpn-cluster") { [self] in
             let rollback = RollbackDetector()
-            let host = DatastoreHost(settings: settings, mailbox: mailbox) { outcome in
+            let host = DatastoreHost(settings: settings, mailbox: mailbox, failures: failures) {
+                outcome in
                 if case .exited(let reason) = outcome {
                     // A member also exits when it leaves. The node warns if an outage follows.
                     settings.inform("the datastore stopped: \(reason)")

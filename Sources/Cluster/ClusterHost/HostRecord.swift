@@ -9,6 +9,8 @@ struct HostPaths: Sendable {
     var logName = "etcd.log"
 
     var record: String { directory + "/" + ClusterRecordFile.name }
+    /// The error of an `after` hook.
+    var hookProblem: String { directory + "/hook-problem" }
     var caCertificate: String { directory + "/ca.crt" }
     var caKey: String { directory + "/ca.key" }
     var certificate: String { directory + "/node.crt" }
@@ -94,10 +96,15 @@ struct HostRecord: Equatable {
 
     /// Reads the record of a server of the certified cluster.
     init(serverIn directory: String) throws(HostFailure) {
-        guard let record = try? HostRecord(in: directory), record.phase == .server else {
+        guard let record = try HostRecord.stored(in: directory), record.phase == .server else {
             throw HostFailure("this machine is not a server of the cluster")
         }
         self = record
+    }
+
+    /// Returns `nil` if there is no record, and throws if it cannot be read.
+    static func stored(in directory: String) throws(HostFailure) -> HostRecord? {
+        fileExists(HostPaths(directory: directory).record) ? try HostRecord(in: directory) : nil
     }
 
     /// - Parameter directory: `state-dir/cluster`.

@@ -63,6 +63,14 @@ package struct DatastoreAccess: Sendable {
         return found ?? []
     }
 
+    /// The findings about the datastore's host.
+    package func findings() async -> [Diagnostic] {
+        let found: [HostProblem]? = try? await runBlocking {
+            () throws(HostFailure) -> [HostProblem] in try query(.listProblems)
+        }
+        return (found ?? []).map(\.diagnostic)
+    }
+
     package func report() -> MaintenanceReport? { try? query(.maintenanceReport) }
 
     package func updateCertificate(

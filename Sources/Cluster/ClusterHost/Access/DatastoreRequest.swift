@@ -19,6 +19,7 @@ package enum DatastoreRequest: Codable, Sendable {
     case saveSnapshot
     case listSnapshots
     case listPreviousData
+    case listProblems
     case maintenanceReport
     case updateCertificate(node: NodeID, ipv6: IPAddress, dnsName: String)
     case etcdClientAccess
@@ -65,7 +66,7 @@ package enum DatastoreRequest: Codable, Sendable {
         case .prepareSeed(.snapshot(let path, let secrets), _):
             isSafeArgument(path) && isSafeArgument(secrets ?? "")
         case .yieldLeadership, .saveSnapshot, .listSnapshots, .listPreviousData, .planAdoption: true
-        case .rebuildOrigin, .listNewerData: true
+        case .rebuildOrigin, .listNewerData, .listProblems: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
             .commit, .installedVersion, .kubeletStatus:

@@ -64,6 +64,7 @@ package struct DatastoreServer: Sendable {
         case .saveSnapshot: return try snapshotStore().save(as: "manual-\(time(nil)).db")
         case .listSnapshots: return maintenance.snapshots
         case .listPreviousData: return previousData
+        case .listProblems: return executor.problems
         case .maintenanceReport: return maintenance.report()
         case .updateCertificate(let node, let ipv6, let name):
             return try updateEtcdCertificate(in: directory, node: node, ipv6: ipv6, dnsName: name)

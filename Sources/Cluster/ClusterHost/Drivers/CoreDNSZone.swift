@@ -70,17 +70,11 @@ package struct CoreDNSZone {
 
 extension DatastoreHost {
     /// Only the ready server with the lowest address writes, so that servers do not compete.
-    func configureCoreDNS(among nodes: [DatastoreNode], _ record: HostRecord) {
+    func configureCoreDNS(among nodes: [DatastoreNode], _ record: HostRecord) throws(HostFailure) {
         let servers = nodes.filter { $0.isVoter && $0.isReady }.compactMap(\.ipv4)
         guard servers.min() == record.address, let zone = driver.coreDNS,
             let api = driver.kubernetes(.server)
         else { return }
-        do throws(HostFailure) {
-            try zone.apply(servers: servers, api)
-            hasCoreDNSFailed = false
-        } catch {
-            if !hasCoreDNSFailed { settings.inform("cannot add \(zone.zone) to CoreDNS: \(error)") }
-            hasCoreDNSFailed = true
-        }
+        try zone.apply(servers: servers, api)
     }
 }

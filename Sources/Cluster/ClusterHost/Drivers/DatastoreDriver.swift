@@ -32,8 +32,9 @@ protocol DatastoreProcess: AnyObject {
     func command(_ record: HostRecord) throws(HostFailure) -> [String]
     /// Additional variables (`NAME=value`) for a supervised process. They may contain secrets.
     func environment(_ record: HostRecord) -> [String]
-    /// Provides what the datastore needs from the host. Called before each start and at each probe.
-    func maintainHost(_ record: HostRecord)
+    /// The steps that provide what the datastore needs from the host. They run before each start and
+    /// at each probe.
+    func hostSteps(_ record: HostRecord) -> [HostStep]
     /// Runs the setup steps that need the started process, such as `kubeadm join`. Called after
     /// every start, also in a role without a process.
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure)
@@ -107,7 +108,7 @@ protocol DatastoreCredentials: AnyObject {
     func rotatedCAHash(_ record: HostRecord) -> Bytes32?
     /// Updates the credentials for the next start, in case the CA was rotated after this machine
     /// joined. `servers` are probably reachable.
-    func followCARotation(_ record: HostRecord, servers: [IPAddress])
+    func followCARotation(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure)
     /// Adopts a rotated server secret for the next start and for grants.
     ///
     /// - Parameters:
@@ -193,7 +194,7 @@ extension DatastoreDriver {
     func hasProcess(_ role: DatastoreRole) -> Bool { true }
     func createCA(_ record: HostRecord) throws(HostFailure) -> Bytes32? { nil }
     func environment(_ record: HostRecord) -> [String] { [] }
-    func maintainHost(_ record: HostRecord) {}
+    func hostSteps(_ record: HostRecord) -> [HostStep] { [] }
     func kubernetes(_ role: DatastoreRole) -> KubernetesClient? { nil }
     func unit(_ role: DatastoreRole) -> String { name }
     func service(child: SupervisedService) -> any InitSystem { child }
@@ -220,7 +221,7 @@ extension DatastoreDriver {
     func refusal(of joiner: HostIdentity) -> JoinRejectionReason? { nil }
     func removal(_ record: HostRecord) -> String? { nil }
     func wasRemoved(_ record: HostRecord) -> Bool { false }
-    func followCARotation(_ record: HostRecord, servers: [IPAddress]) {}
+    func followCARotation(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 { sha256(authority) }
     func rotatedCAHash(_ record: HostRecord) -> Bytes32? { nil }
     func followSecretRotation(received: [UInt8]?, isStarting: Bool) throws(HostFailure) -> Bool {

@@ -17,7 +17,7 @@ package struct EtcdClientAccess: Codable, Hashable, Sendable {
     /// - Parameter directory: `state-dir/cluster`.
     /// - Throws: while this machine has no client certificate.
     init(_ etcd: LocalEtcd, directory: String) throws(HostFailure) {
-        guard let record = try? HostRecord(in: directory),
+        guard let record = try HostRecord.stored(in: directory),
             record.phase == .server || record.phase == .agent
         else {
             throw HostFailure("this machine has not joined the cluster")

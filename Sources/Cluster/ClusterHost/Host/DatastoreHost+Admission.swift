@@ -113,16 +113,24 @@ extension DatastoreHost {
 
     /// Removes a member that never became a voter. Does nothing if it has become one since.
     func evict(_ memberID: UInt64) {
-        guard let record = try? loadRecord(), let nodes = try? driver.nodes(record),
-            let node = nodes.first(where: { $0.id == memberID && ($0.isLearner || !$0.isStarted) })
-        else { return }
-        try? driver.releaseJoinLock(from: node.name)
-        try? removeLost([node], record, reason: "it did not become a voting member in time")
+        do throws(HostFailure) {
+            let record = try loadRecord()
+            let node = try driver.nodes(record).first {
+                $0.id == memberID && ($0.isLearner || !$0.isStarted)
+            }
+            guard let node else { return }
+            // The lock also expires by itself.
+            try? driver.releaseJoinLock(from: node.name)
+            try removeLost([node], record, reason: "it did not become a voting member in time")
+        } catch {
+            log("cannot remove a server that did not finish its join: \(error)")
+        }
     }
 
     /// Tries to transfer the leadership to this server.
     func moveLeader(_ move: LeaderMove) {
         guard let client = driver.etcd?.client else { return }
+        // Every member but the leader rejects the request.
         for address in move.from where (try? client.moveLeader(from: address, to: move.to)) != nil {
             return settings.inform(
                 "took over etcd's leadership from \(address), which is about to be revoked")

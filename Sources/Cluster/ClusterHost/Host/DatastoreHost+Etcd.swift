@@ -23,23 +23,25 @@ extension DatastoreHost {
             return etcdRepairs.noteTimeout(at: bootTime) ? .hanging : .usable
         }
         etcdRepairs.noteResponse(isFull: status.isFull)
-        guard status.isFull else { return .usable }
+        guard status.isFull else {
+            failures.clear { $0 == .etcdSpace }
+            return .usable
+        }
         guard etcd.servesMesh, status.leader == status.member,
             etcdRepairs.beginReclaiming(
                 size: status.databaseSize, revision: status.revision, at: bootTime)
         else { return .full }
-        do throws(HostFailure) {
+        var condition = EtcdCondition.full
+        attend(to: .etcdSpace) { () throws(HostFailure) in
             let size = try reclaimSpace(in: etcd, before: status.revision, own: record.address)
-            guard etcdRepairs.hasRoom(atSize: size) else { return .full }
+            guard etcdRepairs.hasRoom(atSize: size) else { return }
             try etcd.client.clearSpaceAlarms(at: record.address)
             log(
                 "etcd had reached its quota; discarded its history, and shrank it from \(status.databaseSize >> 20) to \(size >> 20) MiB"
             )
-            return .usable
-        } catch {
-            log("cannot free space in etcd: \(error)")
-            return .full
+            condition = .usable
         }
+        return condition
     }
 
     /// A member that is down raises the alarm again when it returns.

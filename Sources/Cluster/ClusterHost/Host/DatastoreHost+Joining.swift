@@ -72,7 +72,7 @@ extension DatastoreHost {
         if record.role == .agent, !servers.isEmpty { record.endpoints = servers }
         if record != known { try store(record) }
         // Also needed for a unit that was started at boot and is in a restart loop.
-        driver.followCARotation(record, servers: servers + record.endpoints)
+        followCARotation(record, servers: servers + record.endpoints)
         if record.phase == .server { followSecretRotation(isStarting: true) }
         if !service.adopt(unit: unitName) {
             try driver.configure(record, servers: servers + record.endpoints)

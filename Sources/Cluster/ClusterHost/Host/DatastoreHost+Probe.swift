@@ -2,95 +2,146 @@ import ClusterPlan
 import MeshBase
 import NetAddress
 
+// A probe takes these steps:
+//
+// 1. Maintain the host and etcd, which needs no working datastore.
+// 2. Observe the datastore. Only a failure here makes it unhealthy, and may end in a restart.
+// 3. Bring everything else in line with the observation. Each ``HostConcern`` fails on its own.
+
 extension DatastoreHost {
-    /// Reports health, members and agents. Also saves the servers' addresses for the next start,
-    /// and points this machine's configuration at a live server.
+    /// Reports health, members and agents.
+    ///
+    /// - Parameter servers: the ready servers that the mesh reports.
     func probe(servers: [IPAddress], site: String?, isSiteExplicit: Bool) {
-        var etcd = EtcdCondition.usable
+        let stored: HostRecord
         do throws(HostFailure) {
-            let known = try loadRecord()
-            var record = known
-            if !driver.hasProcess(record.role) {
-                record.addEndpoints(servers)
-            } else if !service.isRunning {
-                isExpectedToRun = false
-                return report(.exited(reason: exitMessage))
-            }
-            driver.maintainHost(record)
-            service.rotateLog()
-            // The next start detects the removal and rejoins.
-            if let loss = driver.removal(record) { return end(because: loss) }
-            etcd = maintainEtcd(record)
-            try driver.checkHealth(record)
-            if record.role == .server, try computeCAHash(record) != record.cluster.caHash {
-                throw HostFailure("the CA on this machine does not match the certified CA")
-            }
-            let nodes = try driver.nodes(record).filter { !$0.isLeaving }
-            if record.role == .agent { try driver.checkAgent(record, among: nodes) }
-            try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
-            try driver.connectPods(of: nodes, record)
-            restoreNodeMetadata(among: nodes, record)
-            labelSite(site, isExplicit: isSiteExplicit, among: nodes, record)
-            configureCoreDNS(among: nodes, record)
-            let voters = nodes.filter { $0.isVoter && $0.isStarted }
-            let addresses = voters.compactMap(\.ipv4).sorted()
-            // An agent that can list only itself learns the servers from the mesh.
-            if let current = [addresses, servers].first(where: { !$0.isEmpty }) {
-                record.endpoints = current
-            }
-            if record.role == .server { record.renewed = driver.rotatedCAHash(record) }
-            if record != known { try store(record) }
-            let living =
-                voters.isEmpty
-                ? record.endpoints : voters.filter(\.isReady).compactMap(\.ipv4).sorted()
-            let others = living.filter { $0 != record.address }
-            if !others.isEmpty { try driver.configure(record, servers: others) }
-            lastNodes = nodes.filter(\.isRegistered)
-            var observation = Observation(of: nodes, isHealthy: true)
-            observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
-            observation.isFull = etcd == .full
-            report(.observed(observation))
+            stored = try loadRecord()
         } catch {
-            if etcd == .hanging {
-                let reason = "etcd stopped responding, so it is being restarted"
-                log(reason)
+            return report(.unobservable(reason: error.description))
+        }
+        var record = stored
+        if !driver.hasProcess(record.role) {
+            record.addEndpoints(servers)
+        } else if !service.isRunning {
+            isExpectedToRun = false
+            return report(.exited(reason: exitMessage))
+        }
+        maintainHost(record)
+        attend(to: .logRotation, service.rotateLog)
+        // The next start detects the removal and rejoins.
+        if let loss = driver.removal(record) { return end(because: loss) }
+        let etcd = maintainEtcd(record)
+
+        let nodes: [DatastoreNode]
+        do throws(HostFailure) {
+            nodes = try observe(record)
+        } catch {
+            failures.clear(where: \.needsDatastore)
+            if let reason = restartReason(stored, etcd: etcd, servers: servers) {
                 return end(because: reason)
             }
-            // The next start confirms the removal and rejoins.
-            if let record = try? loadRecord(), isUnlisted(record, by: servers) {
-                return end(because: Self.removalMessage)
-            }
-            if let record = try? loadRecord(), record.role == .agent {
-                if let loss = driver.agentLossReason(record) { return end(because: loss) }
-                if driver.hasMissedServerChange(to: servers) {
-                    return end(
-                        because: "this agent is restarting to find the cluster's new servers")
-                }
-                driver.followCARotation(record, servers: record.endpoints)
-            }
-            guard let members = recordNewVoters() else {
-                return report(
-                    .unobservable(
-                        reason: etcd == .full ? "etcd has reached its quota" : error.description))
-            }
-            let nodes = driver.combine(lastNodes, with: members)
-            report(.observed(Observation(of: nodes, isHealthy: false)))
+            let reason = etcd == .full ? "etcd has reached its quota" : error.description
+            return reportOutage(stored, reason: reason)
         }
+
+        attend(to: .podNetwork) { () throws(HostFailure) in
+            try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
+            try driver.connectPods(of: nodes, record)
+        }
+        attend(to: .nodeMetadata) { () throws(HostFailure) in
+            try restoreNodeMetadata(among: nodes, record)
+        }
+        attend(to: .siteLabel) { () throws(HostFailure) in
+            try labelSite(site, isExplicit: isSiteExplicit, among: nodes, record)
+        }
+        attend(to: .coreDNS) { () throws(HostFailure) in
+            try configureCoreDNS(among: nodes, record)
+        }
+        prepareNextStart(record, stored: stored, among: nodes, servers: servers)
+
+        lastNodes = nodes.filter(\.isRegistered)
+        var observation = Observation(of: nodes, isHealthy: true)
+        observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
+        observation.isFull = etcd == .full
+        report(.observed(observation))
+    }
+
+    /// Lists the servers and agents.
+    ///
+    /// - Throws: if the datastore is unhealthy, or is not the certified one.
+    private func observe(_ record: HostRecord) throws(HostFailure) -> [DatastoreNode] {
+        try driver.checkHealth(record)
+        if record.role == .server, try computeCAHash(record) != record.cluster.caHash {
+            throw HostFailure("the CA on this machine does not match the certified CA")
+        }
+        let nodes = try driver.nodes(record).filter { !$0.isLeaving }
+        if record.role == .agent { try driver.checkAgent(record, among: nodes) }
+        return nodes
+    }
+
+    /// Saves the servers' addresses, and points this machine's configuration at a live server.
+    private func prepareNextStart(
+        _ current: HostRecord, stored: HostRecord, among nodes: [DatastoreNode],
+        servers: [IPAddress]
+    ) {
+        var record = current
+        let voters = nodes.filter { $0.isVoter && $0.isStarted }
+        // An agent that can list only itself learns the servers from the mesh.
+        let sources = [voters.compactMap(\.ipv4).sorted(), servers]
+        record.endpoints = sources.first { !$0.isEmpty } ?? record.endpoints
+        if record.role == .server { record.renewed = driver.rotatedCAHash(record) }
+        attend(to: .record) { () throws(HostFailure) in
+            if record != stored { try store(record) }
+        }
+        let living =
+            voters.isEmpty ? record.endpoints : voters.filter(\.isReady).compactMap(\.ipv4).sorted()
+        let others = living.filter { $0 != record.address }
+        attend(to: .configuration) { () throws(HostFailure) in
+            if !others.isEmpty { try driver.configure(record, servers: others) }
+        }
+        // The token works, and the next start updates it anyway.
+        failures.clear { $0 == .joinToken }
+    }
+
+    /// Returns why only a restart can make an unhealthy datastore work again, or `nil`. After a
+    /// removal, the next start confirms it and rejoins.
+    private func restartReason(_ record: HostRecord, etcd: EtcdCondition, servers: [IPAddress])
+        -> String?
+    {
+        if etcd == .hanging {
+            let reason = "etcd stopped responding, so it is being restarted"
+            log(reason)
+            return reason
+        }
+        if isUnlisted(record, by: servers) { return Self.removalMessage }
+        guard record.role == .agent else { return nil }
+        if let loss = driver.agentLossReason(record) { return loss }
+        return driver.hasMissedServerChange(to: servers)
+            ? "this agent is restarting to find the cluster's new servers" : nil
+    }
+
+    private func reportOutage(_ record: HostRecord, reason: String) {
+        followCARotation(record, servers: record.endpoints)
+        guard let members = recordNewVoters(record) else {
+            return report(.unobservable(reason: reason))
+        }
+        let nodes = driver.combine(lastNodes, with: members)
+        report(.observed(Observation(of: nodes, isHealthy: false)))
     }
 
     /// Looks for voters that no successful probe has listed. A server that fails right after its
     /// promotion can take the quorum with it, and `doctor` and a restore must still count it.
     ///
     /// - Returns: all members if there is such a voter, and otherwise `nil`.
-    private func recordNewVoters() -> [DatastoreMember]? {
-        guard var record = try? loadRecord(), record.phase == .server,
-            let members = try? driver.etcd?.members(at: record.address)
+    private func recordNewVoters(_ stored: HostRecord) -> [DatastoreMember]? {
+        guard stored.phase == .server, let members = try? driver.etcd?.members(at: stored.address)
         else { return nil }
         let added = Set(members.filter(\.isVoter).compactMap(\.ipv4))
-            .subtracting(record.endpoints + [record.address])
+            .subtracting(stored.endpoints + [stored.address])
         guard !added.isEmpty else { return nil }
+        var record = stored
         record.endpoints = (record.endpoints + added).sorted()
-        try? store(record)
+        attend(to: .record) { () throws(HostFailure) in try store(record) }
         return members
     }
 

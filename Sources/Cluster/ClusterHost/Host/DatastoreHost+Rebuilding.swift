@@ -75,14 +75,13 @@ extension DatastoreHost {
     }
 
     /// Gives new Nodes what their predecessors of the same name had.
-    func restoreNodeMetadata(among nodes: [DatastoreNode], _ record: HostRecord) {
+    func restoreNodeMetadata(among nodes: [DatastoreNode], _ record: HostRecord) throws(HostFailure)
+    {
         let present = Set(nodes.filter(\.isRegistered).map(\.id))
         guard record.role == .server, !present.isSubset(of: nodesWithMetadata),
             let api = driver.kubernetes(.server)
         else { return }
-        // A conflict with another writer is likely while a Node starts, and the next probe retries.
-        guard let restored = try? api.restoreMetadata(of: nodes.map(\.objectName)) else { return }
-        for name in restored {
+        for name in try api.restoreMetadata(of: nodes.map(\.objectName)) {
             settings.inform("gave the Node \(name) its previous labels, taints and annotations")
         }
         nodesWithMetadata = present

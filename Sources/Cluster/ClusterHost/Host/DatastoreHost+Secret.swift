@@ -1,6 +1,7 @@
 import ClusterPlan
 import Cryptography
 import MeshBase
+import NetAddress
 
 /// The servers' rotated secret. It is sealed together with the cluster's CA hash.
 extension DatastoreHost {
@@ -29,12 +30,16 @@ extension DatastoreHost {
     }
 
     func followSecretRotation(received: [UInt8]? = nil, isStarting: Bool = false) {
-        do throws(HostFailure) {
+        attend(to: .serverToken) { () throws(HostFailure) in
             guard try driver.followSecretRotation(received: received, isStarting: isStarting)
             else { return }
             log("adopted the rotated server token; restart \(driver.name) on each server in turn")
-        } catch {
-            log("cannot adopt the rotated server token: \(error.description)")
+        }
+    }
+
+    func followCARotation(_ record: HostRecord, servers: [IPAddress]) {
+        attend(to: .joinToken) { () throws(HostFailure) in
+            try driver.followCARotation(record, servers: servers)
         }
     }
 }

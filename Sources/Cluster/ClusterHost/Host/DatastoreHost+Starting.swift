@@ -123,7 +123,7 @@ extension DatastoreHost {
             throw HostFailure("\(words.first ?? driver.name) is not installed")
         }
         if isBound { try permit.issue(until: limit) } else { permit.withdraw() }
-        driver.maintainHost(record)
+        maintainHost(record)
         startedAt = bootTime
         try service.start(
             ServiceSpec(

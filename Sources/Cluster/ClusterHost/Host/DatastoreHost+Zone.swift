@@ -1,31 +1,23 @@
 import ClusterPlan
 
 extension DatastoreHost {
-    /// Labels this machine's Node with its site. After a failure, the next probe tries again.
+    /// Labels this machine's Node with its site.
     func labelSite(
         _ site: String?, isExplicit: Bool, among nodes: [DatastoreNode], _ record: HostRecord
-    ) {
+    ) throws(HostFailure) {
         guard let site, let node = nodes.first(where: { driver.isOwn($0, record) }),
             node.zone?.changes(for: site, isExplicit: isExplicit) != nil,
-            let api = driver.kubernetes(record.role)
+            let api = driver.kubernetes(record.role),
+            let found = try api.get(.nodes, node.objectName, as: KubernetesNode.self),
+            let changes = ZoneLabel(found.metadata).changes(for: site, isExplicit: isExplicit)
         else { return }
-        do throws(HostFailure) {
-            guard let found = try api.get(.nodes, node.objectName, as: KubernetesNode.self),
-                let changes = ZoneLabel(found.metadata).changes(for: site, isExplicit: isExplicit)
-            else { return }
-            var metadata: [String: JSONValue] = [
-                "labels": .object(changes.labels.mapValues(JSONValue.string)),
-                "annotations": .object(
-                    changes.annotations.mapValues { $0.map(JSONValue.string) ?? .literal("null") }),
-            ]
-            // The API rejects the patch if another program has set the zone since the read.
-            metadata["resourceVersion"] = found.metadata.resourceVersion.map(JSONValue.string)
-            try api.patch(.nodes, node.objectName, ["metadata": .object(metadata)])
-            zoneLabelFailures = 0
-        } catch {
-            // A kubelet that has just registered changes its Node often, which causes conflicts.
-            zoneLabelFailures += 1
-            if zoneLabelFailures == 3 { log("cannot label the Node with its site: \(error)") }
-        }
+        var metadata: [String: JSONValue] = [
+            "labels": .object(changes.labels.mapValues(JSONValue.string)),
+            "annotations": .object(
+                changes.annotations.mapValues { $0.map(JSONValue.string) ?? .literal("null") }),
+        ]
+        // The API rejects the patch if another program has set the zone since the read.
+        metadata["resourceVersion"] = found.metadata.resourceVersion.map(JSONValue.string)
+        try api.patch(.nodes, node.objectName, ["metadata": .object(metadata)])
     }
 }

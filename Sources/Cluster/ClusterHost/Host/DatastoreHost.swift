@@ -24,9 +24,7 @@ final class DatastoreHost {
     var etcdRepairs: EtcdRepairSchedule = EtcdRepairSchedule()
     /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false
-    /// Keeps a repeated failure out of the log.
-    var zoneLabelFailures: Int = 0
-    var hasCoreDNSFailed: Bool = false
+    let failures: StepFailures
     /// The last cause that ``postpone(_:_:because:)`` logged.
     private var lastPostponement: String = ""
     /// The servers and agents at the last successful probe.
@@ -35,11 +33,12 @@ final class DatastoreHost {
     var nodesWithMetadata: Set<UInt64> = []
 
     init(
-        settings: ClusterExecutor.Settings, mailbox: CommandMailbox,
+        settings: ClusterExecutor.Settings, mailbox: CommandMailbox, failures: StepFailures,
         report: @escaping @Sendable (HostReport) -> Void
     ) {
         self.settings = settings
         self.mailbox = mailbox
+        self.failures = failures
         self.report = report
         driver = settings.runner.makeDriver(settings, mailbox.interrupt)
         paths = HostPaths(directory: settings.directory, logName: driver.logName)
@@ -106,7 +105,7 @@ final class DatastoreHost {
             case .startAgent(let delivery): join(delivery, .agent)
             case .restartExisting(let servers):
                 guard rollback.isProven(by: recentOutput) else {
-                    service.rotateLog()
+                    attend(to: .logRotation, service.rotateLog)
                     return restartExisting(servers: servers)
                 }
                 stopDatastore()
@@ -180,6 +179,7 @@ final class DatastoreHost {
     /// Stops the datastore, renames its data, and logs the new location.
     private func moveDataAside(generation: UInt32, reason: String) throws(HostFailure) {
         stopDatastore()
+        failures.clear { _ in true }
         let parent = paths.directory.parentPath
         let before = Set(directoryEntries(parent))
         if !isForeign {
@@ -248,12 +248,12 @@ final class DatastoreHost {
 
     /// Runs the operator's `after` hook, and records a failure in the file `hook-problem`.
     func runAfterHook(_ role: DatastoreRole, isFounder: Bool = false) {
-        let file = paths.directory + "/hook-problem"
         do throws(HostFailure) {
             try hooks.after(role, isFounder: isFounder)
-            removeFile(file)
+            removeFile(paths.hookProblem)
         } catch {
-            try? writeFile(file, Array("\(error)\n".utf8))
+            log("\(HostConcern.afterHook.summary): \(error)")
+            try? writeFile(paths.hookProblem, Array("\(error)\n".utf8))
         }
     }
 

@@ -69,7 +69,7 @@ package protocol InitSystem: AnyObject {
     /// Returns the last lines of the service's output.
     func latestOutput(logFile: String) -> String
     /// Bounds the service's log, if nothing else does.
-    func rotateLog()
+    func rotateLog() throws(HostFailure)
     /// The PID that ``SupervisedService`` watches, or `nil` if the init system owns the process.
     var processID: pid_t? { get }
     /// Drops the state of a process that has exited.
@@ -80,7 +80,7 @@ extension InitSystem {
     package func installStartGates(of units: [String]) throws(HostFailure) {}
     package func uninstallStartGates(of units: [String]) throws(HostFailure) {}
 
-    package func rotateLog() {}
+    package func rotateLog() throws(HostFailure) {}
 
     package func latestOutput(logFile: String) -> String { readLogEnd(logFile, limit: 1 << 15) }
 

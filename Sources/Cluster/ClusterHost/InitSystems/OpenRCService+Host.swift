@@ -21,8 +21,8 @@ extension OpenRCService {
         readLogEnd(latestLog(or: logFile), limit: 1 << 15)
     }
 
-    package func rotateLog() {
-        for unit in ["k3s", "k3s-agent"] { LogRotation.rotate(service: unit) }
+    package func rotateLog() throws(HostFailure) {
+        for unit in ["k3s", "k3s-agent"] { try LogRotation.rotate(service: unit) }
     }
 
     private func latestLog(or logFile: String) -> String {

@@ -38,8 +38,11 @@ package enum UnitGate {
                         + "bootstrap")
                 : .refused("this machine has not been assigned a role yet")
         }
-        guard let record = try? HostRecord(in: directory) else {
-            return .refused("cannot read \(paths.record)")
+        let record: HostRecord
+        do throws(HostFailure) {
+            record = try HostRecord(in: directory)
+        } catch {
+            return .refused(error.description)
         }
         if let pause = DatastorePause(in: directory) { return .refused(pause.reason) }
         if role == .agent {
@@ -72,10 +75,11 @@ package enum UnitGate {
                 return .refused("this member was removed; the node will rejoin it to the cluster")
             }
             if record.phase == .server {
-                let certified = record.cluster.caHash
-                guard let authority = try? readFile(k3s.authority),
-                    K3sServerCA(authority).hash(record) == certified
-                else { return .refused("the CA on this machine does not match the certified CA") }
+                do throws(HostFailure) {
+                    try K3sServerCA(try readFile(k3s.authority)).check(record)
+                } catch {
+                    return .refused(error.description)
+                }
                 // K3s would overwrite a token that was rotated since the node's last probe.
                 let token = K3sServerToken(k3s: k3s, directory: directory)
                 _ = try? token.adoptNewest(isStarting: true)

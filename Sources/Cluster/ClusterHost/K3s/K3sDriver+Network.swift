@@ -17,25 +17,38 @@ extension K3sDriver {
 
     /// Requests the cluster's settings, unless they are known. If no server responds, K3s starts with
     /// the defaults; should it exit on those, the next start tries again.
-    func learnClusterConfig(_ record: HostRecord, servers: [IPAddress], secret: String) {
+    func learnClusterConfig(_ record: HostRecord, servers: [IPAddress], secret: String)
+        throws(HostFailure)
+    {
         guard !fileExists(reportedConfigFile), let (server, shown) = fetchServerCA(servers),
             K3sServerCA(shown).hash(record) == record.cluster.caHash,
             let config = K3sSupervisor(address: server, interrupt: interrupt)
                 .clusterConfig(secret: secret, authority: shown)
         else { return }
-        try? writeFile(reportedConfigFile, Array(config.text.utf8))
+        try writeFile(reportedConfigFile, Array(config.text.utf8))
+    }
+
+    func hostSteps(_ record: HostRecord) -> [HostStep] {
+        [
+            HostStep(.serviceRoute, addServiceRoutes),
+            HostStep(.apiEndpoints) { () throws(HostFailure) in
+                try self.removeStaleEndpoints(record)
+            },
+        ]
     }
 
     /// Gives a machine without a default route a route to Services. The kernel looks up a route before
     /// kube-proxy's rules translate a Service's address, so any route will do.
-    func maintainHost(_ record: HostRecord) {
-        removeStaleEndpoints(record)
-        guard let netlink = try? Netlink(), let mesh = netlink.index(of: k3s.interface) else {
-            return
-        }
-        for network in clusterConfig.serviceNetworks
-        where netlink.interface(towards: network.address) == nil {
-            try? netlink.add(serviceRoute(network, mesh))
+    private func addServiceRoutes() throws(HostFailure) {
+        do throws(NetlinkError) {
+            let netlink = try Netlink()
+            guard let mesh = netlink.index(of: k3s.interface) else { return }
+            for network in clusterConfig.serviceNetworks
+            where netlink.interface(towards: network.address) == nil {
+                try netlink.add(serviceRoute(network, mesh))
+            }
+        } catch {
+            throw HostFailure("\(error)")
         }
     }
 

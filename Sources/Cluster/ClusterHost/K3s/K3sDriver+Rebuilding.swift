@@ -12,7 +12,7 @@ extension K3sDriver {
         }
         try prepare(
             record, secret: try K3sServerToken.readSecret(in: seed.file("server-token")),
-            agentSecret: try? K3sServerToken.readSecret(in: seed.file("agent-token")),
+            agentSecret: try Self.agentSecret(in: seed.file("agent-token")),
             settings: settings)
         // A restore ignores `token-file` when it looks for a token (pkg/cli/server/server.go).
         try seed.install("server-token", at: k3s.serverToken)
@@ -29,7 +29,7 @@ extension K3sDriver {
         try discardAttempt()
         try prepare(
             record, secret: try K3sServerToken.readSecret(in: source + "/token"),
-            agentSecret: try? K3sServerToken.readSecret(in: source + "/agent-token"), settings: nil)
+            agentSecret: try Self.agentSecret(in: source + "/agent-token"), settings: nil)
         let usesEtcd = fileExists(source + "/db/etcd/member/wal")
         try makeDirectories(k3s.serverDirectory)
         try makeDirectory(k3s.serverDirectory + "/db")
@@ -43,13 +43,17 @@ extension K3sDriver {
 
     /// K3s moves keys from SQLite to etcd without their TTL (pkg/etcd/etcd.go), so the server's previous
     /// address would remain an endpoint of the `kubernetes` Service.
-    func removeStaleEndpoints(_ record: HostRecord) {
+    func removeStaleEndpoints(_ record: HostRecord) throws(HostFailure) {
         guard !hasRemovedStaleEndpoints, record.phase == .server,
             fileExists(k3s.serverDirectory + "/db/state.db.migrated")
         else { return }
-        hasRemovedStaleEndpoints =
-            (try? etcd?.client.removeKeysWithoutLease(
-                in: "/registry/masterleases", at: record.address)) != nil
+        try etcd?.client.removeKeysWithoutLease(in: "/registry/masterleases", at: record.address)
+        hasRemovedStaleEndpoints = true
+    }
+
+    /// A new secret in place of an unreadable one would lock the cluster's agents out.
+    private static func agentSecret(in file: String) throws(HostFailure) -> String? {
+        fileExists(file) ? try K3sServerToken.readSecret(in: file) : nil
     }
 
     /// An interrupted attempt has left nothing but a copy.

@@ -204,7 +204,7 @@ final class K3sDriver: TokenDriver {
                 : secrets.agent,
             settings: secrets.server.flatMap { K3sPlan.settings(granted: $0.settings) } ?? [])
         if record.role == .server {
-            learnClusterConfig(record, servers: record.endpoints, secret: secrets.agent)
+            try learnClusterConfig(record, servers: record.endpoints, secret: secrets.agent)
         }
     }
 
@@ -226,14 +226,15 @@ final class K3sDriver: TokenDriver {
     }
 
     /// Only agents need this. A server that has its data presents no token.
-    func followCARotation(_ record: HostRecord, servers: [IPAddress]) {
-        guard record.role == .agent, let text = try? readText(agentSecretFile) else { return }
+    func followCARotation(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
+        guard record.role == .agent else { return }
+        let text = try readText(agentSecretFile)
         let renewed = K3sToken.replacingHash(
             in: text, by: tokenHash(record, servers: servers))
-        if renewed != text { try? writeFile(agentSecretFile, Array(renewed.utf8)) }
+        if renewed != text { try writeFile(agentSecretFile, Array(renewed.utf8)) }
         let token = String(renewed.prefix { !$0.isWhitespace })
         if let secret = K3sBootstrapToken(token)?.text ?? K3sToken(token)?.secret {
-            learnClusterConfig(record, servers: servers, secret: secret)
+            try learnClusterConfig(record, servers: servers, secret: secret)
         }
     }
 

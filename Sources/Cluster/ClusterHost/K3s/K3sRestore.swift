@@ -37,9 +37,7 @@ package struct K3sRestore: DatastoreRestore {
         _ = try k3s.operatorFiles()
         let kept = resetDirectory + "/authority"
         let authority = try readFile(fileExists(kept) ? kept : k3s.authority)
-        guard K3sServerCA(authority).hash(record) == record.cluster.caHash else {
-            throw HostFailure("the CA on this machine does not match the certified CA")
-        }
+        try K3sServerCA(authority).check(record)
         if let snapshot {
             try SnapshotFile(path: snapshot).verify(kubernetesCA: authority)
             guard !K3sServerToken(k3s: k3s, directory: directory).isOutdated(snapshot: snapshot)

@@ -44,6 +44,13 @@ struct K3sServerCA {
         return isRenewed ? certified : own
     }
 
+    /// - Throws: unless this is the certified CA or was rotated from it.
+    func check(_ record: HostRecord) throws(HostFailure) {
+        guard hash(record) == record.cluster.caHash else {
+            throw HostFailure("the CA on this machine does not match the certified CA")
+        }
+    }
+
     /// Returns the CA hash for tokens of the record's cluster when its servers present this CA. A
     /// single certificate has only one hash.
     func tokenHash(_ record: HostRecord) -> Bytes32 {

@@ -125,13 +125,18 @@ final class KubeadmDriver: TokenDriver {
         try kubeadm.prepareResumption(record)
     }
 
-    func maintainHost(_ record: HostRecord) {
+    func hostSteps(_ record: HostRecord) -> [HostStep] {
+        [HostStep(.kubeletCertificate) { () throws(HostFailure) in try self.renewKubelet(record) }]
+    }
+
+    private func renewKubelet(_ record: HostRecord) throws(HostFailure) {
         certificateProblem = nil
         guard record.phase == .server else { return }
         do throws(HostFailure) {
             try kubeadm.replaceExpiredCertificate(record)
         } catch {
-            certificateProblem = "cannot replace the kubelet's certificate: \(error)"
+            certificateProblem = "\(HostConcern.kubeletCertificate.summary): \(error)"
+            throw error
         }
     }
 
