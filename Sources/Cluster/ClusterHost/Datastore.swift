@@ -60,6 +60,9 @@ package struct DatastoreSetup: Sendable {
     package var zone: String = ""
     /// Returns the mesh's shared API address, given a server's address.
     package var apiAddress: @Sendable (IPAddress) -> IPAddress? = { _ in nil }
+    private let sharedK3s: SharedK3sSettings = SharedK3sSettings()
+
+    var k3s: K3sSettings { sharedK3s.value(for: self) }
 
     package init(
         config: DaemonOptions, stateDirectory: String?,

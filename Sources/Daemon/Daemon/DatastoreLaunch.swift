@@ -56,7 +56,9 @@ package struct DatastoreLaunch: Sendable {
     package var runner: DatastoreRunner { datastore?.runner(setup) ?? .etcd }
 
     /// Paths outside the state directory whose existence means that a datastore was set up.
-    package var dataPaths: [String] { datastore?.k3s?(setup).datastorePaths ?? [] }
+    package var dataPaths: [String] {
+        setup.config.datastorePaths ?? datastore?.k3s?(setup).datastorePaths ?? []
+    }
 
     /// Reads the datastore's configuration, which requires root.
     var servesLAN: Bool { datastore?.servesLAN(setup) ?? false }

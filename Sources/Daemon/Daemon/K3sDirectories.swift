@@ -15,7 +15,8 @@ package struct K3sDirectories {
         K3sSettings(
             dataDirectory: dataDirectory ?? K3sSettings.defaultDataDirectory,
             configDirectory: configDirectory ?? K3sSettings.defaultConfigDirectory,
-            interface: "")
+            interface: ""
+        ).onThisMachine(findsData: dataDirectory == nil)
     }
 
     /// Returns the command that the K3s service runs before it starts.

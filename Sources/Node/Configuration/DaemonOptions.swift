@@ -68,6 +68,8 @@ package struct DaemonOptions: Hashable, Sendable {
     package var clusterPorts: ClusterPortMode = .auto
     /// Whether the datastore's own configuration named addresses outside the mesh at startup.
     package var servesClusterOnLAN: Bool = false
+    /// Where the datastore would have data, according to its own configuration at startup.
+    package var datastorePaths: [String]?
     package var proxy = ProxyOptions()
     /// A cloud-config's `HTTPS_PROXY` and related variables. They may contain a password, so they
     /// stay out of the environment that child processes inherit.

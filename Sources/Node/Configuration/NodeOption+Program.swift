@@ -42,8 +42,8 @@ extension NodeOption {
 
     package static let k3sDataDirectory = NodeOption(
         "k3s-data-dir", "dir",
-        "Set the data directory of K3s or k0s. (default: /var/lib/rancher/k3s or "
-            + "/var/lib/k0s)",
+        "Set the data directory of K3s or k0s. (default: the directory that K3s is configured "
+            + "with, or /var/lib/k0s)",
         takes: "an absolute path", absolutePath
     ) { $0.k3sDataDirectory = $1 }
 

@@ -29,15 +29,15 @@ package struct AdoptionUndo {
         installation = Installation(root: root, layout: .local)
         let config = installation.config
         let state = stateDirectory ?? installation.stateDirectory
-        let data =
-            k3sData ?? config?.k3sDataDirectory ?? K3sSettings.defaultDataDirectory
+        let data = k3sData ?? config?.k3sDataDirectory
         self.stateDirectory = state
         configDirectory =
             k3sConfiguration ?? config?.k3sConfigDirectory
             ?? K3sSettings.defaultConfigDirectory
-        k3s = K3sSettings(
-            dataDirectory: root + data, configDirectory: root + configDirectory,
-            interface: config?.interfaceName ?? "")
+        let settings = K3sSettings(
+            dataDirectory: root + (data ?? K3sSettings.defaultDataDirectory),
+            configDirectory: root + configDirectory, interface: config?.interfaceName ?? "")
+        k3s = root.isEmpty ? settings.onThisMachine(findsData: data == nil) : settings
         undo = K3sTakeoverUndo(k3s: k3s, directory: state + "/cluster")
         manager = root.isEmpty ? .present : nil
         do throws(HostFailure) {

@@ -21,9 +21,10 @@ package struct ProviderLeftovers {
 
     package init(root: String = "") {
         self.root = root
-        k3s = K3sSettings(
+        let settings = K3sSettings(
             dataDirectory: root + K3sSettings.defaultDataDirectory,
             configDirectory: root + K3sSettings.defaultConfigDirectory, interface: "")
+        k3s = root.isEmpty ? settings.onThisMachine(findsData: false) : settings
     }
 
     private var manager: ServiceManager? { root.isEmpty ? .present : nil }

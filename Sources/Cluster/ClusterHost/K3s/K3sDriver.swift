@@ -23,13 +23,13 @@ extension Datastore {
         var datastore = Datastore(kind: kind) { [kind] setup throws(DatastorePreflightError) in
             try DatastorePreflightError.check(setup.config.k3sBinary ?? "k3s", for: kind)
         } runner: { setup in
-            .k3s(K3sSettings(setup))
+            .k3s(setup.k3s)
         }
-        datastore.k3s = { K3sSettings($0) }
-        datastore.etcd = { setup, _ in K3sSettings(setup).etcd(interrupt: -1) }
-        datastore.servesLAN = { K3sSettings($0).operatorItems(of: "tls-san") != nil }
-        datastore.restore = { K3sRestore(k3s: K3sSettings($0), directory: $1) }
-        datastore.adminKubeconfig = { K3sSettings($0).adminKubeconfig }
+        datastore.k3s = { $0.k3s }
+        datastore.etcd = { setup, _ in setup.k3s.etcd(interrupt: -1) }
+        datastore.servesLAN = { $0.k3s.operatorItems(of: "tls-san") != nil }
+        datastore.restore = { K3sRestore(k3s: $0.k3s, directory: $1) }
+        datastore.adminKubeconfig = { $0.k3s.adminKubeconfig }
         return datastore
     }()
 }
@@ -88,7 +88,7 @@ final class K3sDriver: TokenDriver {
         fileExists(k3s.writeAheadLog) || fileExists(k3s.sqlite)
     }
 
-    var isForeign: Bool { !k3s.foreignFiles.isEmpty }
+    var isForeign: Bool { k3s.isForeign }
 
     /// K3s writes a tombstone file when its etcd member is removed, and keeps running without a
     /// member (K3s v1.34, pkg/executor/embed/etcd/etcd.go).
@@ -99,6 +99,8 @@ final class K3sDriver: TokenDriver {
 
     func memberLossReason(_ record: HostRecord) throws(HostFailure) -> String? {
         if let removal = removal(record) { return removal }
+        // Data that the operator has moved is not lost.
+        if !fileExists(k3s.writeAheadLog) { try k3s.checkService(unit(record.role)) }
         return fileExists(k3s.writeAheadLog)
             ? nil : "the datastore's data is missing on this machine"
     }
@@ -320,6 +322,7 @@ final class K3sDriver: TokenDriver {
     func settingsHash() throws(HostFailure) -> Bytes32? { try sharedSettings.hash() }
 
     func checkSettings(_ record: HostRecord) throws(HostFailure) {
+        try k3s.checkService(unit(record.role))
         if record.role == .agent {
             try agentSettings.check()
         } else {

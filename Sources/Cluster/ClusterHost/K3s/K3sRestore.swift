@@ -79,7 +79,7 @@ package struct K3sRestore: DatastoreRestore {
     package var version: K3sVersion? { DatastoreMaintenance.version(of: k3s.program) }
 
     package func check(_ seed: BackupSeed) throws(HostFailure) {
-        guard k3s.foreignFiles.isEmpty else {
+        guard !k3s.isForeign else {
             throw HostFailure(
                 "this machine has a K3s that no node manages; move its data elsewhere")
         }

@@ -2,6 +2,7 @@ import ClusterPlan
 import Configuration
 import FoundationEssentials
 import NetAddress
+import Synchronization
 
 /// The paths of K3s on this machine, and how it is started.
 package struct K3sSettings: Sendable {
@@ -24,6 +25,8 @@ package struct K3sSettings: Sendable {
     /// For a supervised K3s. A unit has its own environment file.
     package var proxy = ProxyVariables()
     var podZone: String?
+    /// Returns the ways in which K3s is started here; see ``onThisMachine(findsData:)``.
+    package var launches: @Sendable () -> [K3sLaunch] = { [] }
 
     package static let defaultDataDirectory = "/var/lib/rancher/k3s"
     package static let defaultConfigDirectory = "/etc/rancher/k3s"
@@ -43,7 +46,7 @@ package struct K3sSettings: Sendable {
         self.gate = gate
     }
 
-    init(_ setup: DatastoreSetup) {
+    fileprivate init(_ setup: DatastoreSetup) {
         let config = setup.config
         self.init(
             program: config.k3sBinary ?? "k3s",
@@ -53,6 +56,7 @@ package struct K3sSettings: Sendable {
             processManager: ProcessManager(config.initSystem), gate: setup.gate)
         podZone = setup.podZone
         proxy = ProxyVariables(environment: ProcessInfo.processInfo.environment)
+        self = onThisMachine(findsData: config.k3sDataDirectory == nil)
     }
 
     // The paths of K3s' own files.
@@ -83,9 +87,11 @@ package struct K3sSettings: Sendable {
     var agentToken: String { serverDirectory + "/agent-token" }
 
     /// The drop-ins in the order in which K3s reads them.
-    var dropInNames: [String] {
-        directoryEntries(dropInDirectory).filter { name in
-            let isDirectory = fileExists("\(dropInDirectory)/\(name)/")
+    var dropInNames: [String] { Self.dropInNames(in: dropInDirectory) }
+
+    private static func dropInNames(in directory: String) -> [String] {
+        directoryEntries(directory).filter { name in
+            let isDirectory = fileExists("\(directory)/\(name)/")
             return !isDirectory && [".yaml", ".yml"].contains { name.lowercased().hasSuffix($0) }
         }
     }
@@ -103,36 +109,34 @@ package struct K3sSettings: Sendable {
             interrupt: interrupt)
     }
 
-    /// The files that show a K3s server or agent that no node configured. A node writes its drop-in
-    /// before it first starts K3s, and removes the drop-in only together with K3s' data.
-    package var foreignFiles: [String] {
-        guard !fileExists(dropIn) else { return [] }
-        var configured = self
-        if let directory = operatorItems(of: "data-dir")?.first {
-            configured.dataDirectory = directory
-        }
-        return [self, configured]
-            .flatMap { [$0.writeAheadLog, $0.sqlite, $0.serverToken, $0.agentKubeconfig] }
-            .filter(fileExists)
-    }
-
-    /// Returns the values of `key` in the operator's files; `nil` if they lack it or cannot be read.
-    func operatorItems(of key: String) -> [String]? {
-        K3sConfig(readableAmong: operatorPaths)[key]
-    }
-
-    /// The configuration files that the node does not write, in the order in which K3s reads them.
-    private var operatorPaths: [String] {
+    /// Returns the configuration files that the node does not write, in the order in which K3s reads
+    /// them.
+    func operatorPaths(_ main: String) -> [String] {
         let own = [K3sPlan.dropInName, K3sAgentSettings.lateDropInName]
-        return [mainConfiguration].filter(fileExists)
-            + dropInNames.filter { !own.contains($0) }.map { "\(dropInDirectory)/\($0)" }
+        return [main].filter(fileExists)
+            + Self.dropInNames(in: main + ".d").filter { !own.contains($0) }.map {
+                "\(main).d/\($0)"
+            }
     }
 
     /// Returns the operator's files that K3s reads before and after the node's drop-in.
     func operatorFiles() throws(HostFailure) -> (earlier: [K3sConfigFile], later: [K3sConfigFile]) {
         var files: [K3sConfigFile] = []
-        for path in operatorPaths { files.append(try K3sConfigFile(path: path)) }
+        for path in operatorPaths(mainConfiguration) { files.append(try K3sConfigFile(path: path)) }
         return (files.filter { $0.path < dropIn }, files.filter { $0.path > dropIn })
+    }
+}
+
+/// Derives the settings once, so that all parts of a node use the same directories.
+final class SharedK3sSettings: Sendable {
+    private let settings: Mutex<K3sSettings?> = Mutex(nil)
+
+    func value(for setup: DatastoreSetup) -> K3sSettings {
+        settings.withLock { settings in
+            let value = settings ?? K3sSettings(setup)
+            settings = value
+            return value
+        }
     }
 }
 

@@ -57,12 +57,18 @@ struct K3sTakeover {
     // MARK: - Checks
 
     func plan() throws(HostFailure) -> AdoptionPlan {
-        guard !k3s.foreignFiles.isEmpty, !fileExists(HostPaths(directory: directory).record) else {
+        guard k3s.isForeign, !fileExists(HostPaths(directory: directory).record) else {
             throw HostFailure("this machine has no K3s that was set up without the node")
         }
-        if let other = k3s.operatorItems(of: "data-dir")?.first, other != k3s.dataDirectory {
+        let other = k3s.configuredDataDirectory
+        if other != k3s.dataDirectory, !fileExists(k3s.serverToken) {
             throw HostFailure(
                 "K3s has its data in \(other); start the node with --k3s-data-dir \(other)")
+        }
+        guard !k3s.foreignFiles.isEmpty else {
+            throw HostFailure(
+                "K3s is running, but its data is not in \(k3s.dataDirectory); start the node with "
+                    + "--k3s-data-dir")
         }
         guard fileExists(k3s.serverToken) else {
             throw HostFailure("this machine is an agent; run the command on a server")
@@ -85,24 +91,17 @@ struct K3sTakeover {
     private func localObstacles(arguments: String) throws(HostFailure) -> [String] {
         let (earlier, later) = try k3s.operatorFiles()
         let config = K3sConfig(files: earlier + later)
-        return K3sAdoption.obstacles(config: config, arguments: arguments)
-            + [commandLineAdvice(for: serviceCommands, manager: k3s.processManager)].compactMap {
-                $0
-            }
-    }
-
-    /// Kairos sets OpenRC's `command_args` in the environment file.
-    private var serviceCommands: String {
-        let units = ["k3s", "k3s-agent"]
-        switch k3s.processManager {
-        case .supervise: return ""
-        case .systemd:
-            return runProgram("systemctl", ["show", "-p", "ExecStart"] + units, limit: 10_000)
-                .output
-        case .openrc:
-            let files = units.flatMap { ["/etc/init.d/\($0)", "\(k3s.configDirectory)/\($0).env"] }
-            return files.compactMap { try? readText($0) }.joined(separator: "\n")
+        var obstacles = K3sAdoption.obstacles(config: config, arguments: arguments)
+        let commands = k3s.services.flatMap(\.arguments).joined(separator: " ")
+        if let advice = commandLineAdvice(for: commands, manager: k3s.processManager) {
+            obstacles.append(advice)
         }
+        do throws(HostFailure) {
+            try k3s.checkService("k3s")
+        } catch {
+            obstacles.append(error.description)
+        }
+        return obstacles
     }
 
     /// etcd lists its members also without a quorum.
@@ -154,17 +153,9 @@ struct K3sTakeover {
         removeFile(marker)
     }
 
-    /// Stops a K3s that was started from a shell. It renames its process after its role.
+    /// Stops a K3s that was started from a shell.
     private func stopProcesses() throws(HostFailure) {
-        let network = SystemFile.linkTarget("/proc/self/ns/net")
-        let running = directoryEntries("/proc").compactMap { pid_t($0) }.filter { id in
-            let command = (try? readFile("/proc/\(id)/cmdline")) ?? []
-            let words = command.split { $0 == 0 || $0 == 32 }.prefix(2)
-                .map { String(decoding: $0, as: UTF8.self).fileName }
-            return ["k3s", k3s.program.fileName].contains(words.first ?? "")
-                && ["server", "agent"].contains(words.last ?? "")
-                && SystemFile.linkTarget("/proc/\(id)/ns/net") == network
-        }
+        let running = K3sLaunch.processes(of: k3s.program).map(\.id)
         for (id, started) in running.map({ ($0, cprocess_start_time($0)) }) where started != 0 {
             kill(id, SIGTERM)
             for _ in 0..<Self.stopLimit * 10 where cprocess_start_time(id) == started {

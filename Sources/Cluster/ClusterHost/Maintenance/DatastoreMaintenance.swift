@@ -27,7 +27,7 @@ package struct DatastoreMaintenance: Sendable {
         var locations = [k3s.dataDirectory + "/agent"]
         if role == .server {
             locations += [k3s.serverDirectory + "/tls", k3s.serverDirectory + "/tls/etcd"]
-            let value = { (key: String) in setting(key, of: k3s) }
+            let value = { (key: String) in k3s.operatorItems(of: key)?.last }
             report.takesSnapshots = value("etcd-disable-snapshots") != "true"
             // Accept any custom schedule, but still report a month without a snapshot.
             if value("etcd-snapshot-schedule-cron") != nil { report.interval = 14 * 86_400 }
@@ -61,11 +61,6 @@ package struct DatastoreMaintenance: Sendable {
         return directoryEntries(agent + "/images").isEmpty && directoryEntries(blobs).isEmpty
     }
 
-    private func setting(_ key: String, of k3s: K3sSettings) -> String? {
-        let dropIns = k3s.dropInNames.map { k3s.dropInDirectory + "/" + $0 }
-        return K3sConfig(readableAmong: [k3s.mainConfiguration] + dropIns)[key]?.first
-    }
-
     /// - Parameter program: a path, or a name in the standard directories.
     static func version(of program: String) -> K3sVersion? {
         guard let path = locateProgram(program) else { return nil }
@@ -78,7 +73,7 @@ package struct DatastoreMaintenance: Sendable {
     /// The node's snapshots and those of K3s, oldest first.
     var snapshots: [StoredSnapshot] {
         let ofK3s = k3s.map {
-            setting("etcd-snapshot-dir", of: $0) ?? $0.serverDirectory + "/db/snapshots"
+            $0.operatorItems(of: "etcd-snapshot-dir")?.last ?? $0.serverDirectory + "/db/snapshots"
         }
         return [store?.path, ofK3s].compactMap(\.self).flatMap(StoredSnapshot.all)
             .sorted { ($0.createdUnixSeconds, $0.path) < ($1.createdUnixSeconds, $1.path) }

@@ -107,10 +107,11 @@ extension SettingsLoader {
                     + "the mesh through a proxy"
             )
         }
-        config.servesClusterOnLAN =
-            DatastoreLaunch(
-                config, mesh: .init(config, token: token), stateDirectory: location.path
-            ).servesLAN
+        // Both need root, which a sandboxed node gives up.
+        let launch = DatastoreLaunch(
+            config, mesh: .init(config, token: token), stateDirectory: location.path)
+        config.servesClusterOnLAN = launch.servesLAN
+        config.datastorePaths = launch.dataPaths
         if config.api == DaemonOptions.defaultAPI { config.api = DefaultAPIAddress.forNode }
         if let file = config.proxy.loginFile {
             let text = try read(file, "--proxy-login")

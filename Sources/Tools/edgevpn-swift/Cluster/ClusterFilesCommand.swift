@@ -25,7 +25,7 @@ extension ClusterCommand {
             abstract: "Check whether K3s may start on this machine.",
             discussion: """
                 The K3s service runs this check before every start. It exits with status 0 if K3s \
-                may start, and 3 if not. It reads only local files, so it also works while the \
+                may start, and 3 if not. It reads only local state, so it also works while the \
                 node is stopped. If the result is uncertain, it exits with status 3, and the node \
                 starts the service later.
                 """)
@@ -35,7 +35,8 @@ extension ClusterCommand {
         @Option(
             name: .customLong("k3s-data-dir"),
             help: ArgumentHelp(
-                "Use this K3s data directory. (default: /var/lib/rancher/k3s)", valueName: "dir"))
+                "Use this K3s data directory. (default: the one that K3s is configured with)",
+                valueName: "dir"))
         var k3sDataDir: String?
         @Option(
             name: .customLong("k3s-config-dir"),

@@ -138,7 +138,7 @@ def parse(arguments, is_agent=False):
             given[name] = value
         index += 1
     environment = {key: os.environ[name] for name, key in ENVIRONMENT.items() if name in os.environ}
-    named = given.get("config", environment.get("config"))
+    named = environment.get("config") or given.get("config")
     merged = read_files(named or "/etc/rancher/k3s/config.yaml", named is not None)
     # Only a server skips unknown keys. K3s v1.34 pkg/configfilearg/defaultparser.go, `ValidFlags`
     for key in [*merged, *given] if is_agent else []:
@@ -147,9 +147,8 @@ def parse(arguments, is_agent=False):
     for key in [key for key in merged if key not in FLAGS | LISTS | VALUES]:
         print("Unknown flag --%s found in config.yaml, skipping" % key, file=sys_stderr())
         del merged[key]
-    merged.update(environment)
-    merged.update(given)
-    return Options(merged)
+    # The files' keys become flags, and a variable counts only for a flag that is missing.
+    return Options({**environment, **merged, **given, **({"config": named} if named else {})})
 
 
 def sys_stderr():

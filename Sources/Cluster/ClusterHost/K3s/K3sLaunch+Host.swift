@@ -1,0 +1,45 @@
+import ClusterPlan
+import Glibc
+import LinuxIO
+
+extension K3sLaunch {
+    /// Returns the services of K3s on this machine, and its processes in this network namespace.
+    package static func installed(program: String) -> [K3sLaunch] {
+        ["k3s", "k3s-agent"].compactMap { systemdUnit($0) ?? openRCService($0) }
+            + processes(of: program).map {
+                K3sLaunch(unit: nil, isRunning: true, arguments: $0.arguments)
+            }
+    }
+
+    private static func systemdUnit(_ unit: String) -> K3sLaunch? {
+        guard fileExists("/run/systemd/system") else { return nil }
+        let properties = "--property=ExecStart,Environment,EnvironmentFiles,ActiveState"
+        let shown = runProgram("systemctl", ["show", properties, unit + ".service"], limit: 20_000)
+        return K3sLaunch(unit: unit, systemdProperties: shown.output) { try? readText($0) }
+    }
+
+    /// Kairos sets `command_args` in the environment file, which the service sources last.
+    private static func openRCService(_ unit: String) -> K3sLaunch? {
+        guard OpenRCFiles.hasService(unit) else { return nil }
+        let files = [
+            "/etc/conf.d/\(unit)", "/etc/init.d/\(unit)", "/etc/environment",
+            OpenRCFiles.environmentFile(unit),
+        ]
+        return K3sLaunch(unit: unit, openRCScripts: files.compactMap { try? readText($0) })
+    }
+
+    /// K3s renames its process after its role, and usually hides the other arguments.
+    static func processes(of program: String) -> [(id: pid_t, arguments: [String])] {
+        let network = SystemFile.linkTarget("/proc/self/ns/net")
+        return directoryEntries("/proc").compactMap { pid_t($0) }.compactMap { id in
+            let command = (try? readFile("/proc/\(id)/cmdline")) ?? []
+            let words = command.split { $0 == 0 || $0 == 32 }
+                .map { String(decoding: $0, as: UTF8.self) }
+            guard ["k3s", program.fileName].contains(words.first?.fileName),
+                ["server", "agent"].contains(words.dropFirst().first),
+                SystemFile.linkTarget("/proc/\(id)/ns/net") == network
+            else { return nil }
+            return (id, words)
+        }
+    }
+}
