@@ -46,6 +46,57 @@ struct HostFindingTests {
         #expect(isHealthy() && codes == ["datastore-config-outdated"])
     }
 
+    @Test("An operator's pause blocks every start, outlasts a canceled restore, and is a finding")
+    func operatorPause() throws {
+        #expect(throws: HostFailure.self) { try machine.daemon.pause(.requested) }
+        try bootstrap()
+        #expect(isHealthy())
+        try machine.daemon.pause(.requested)
+        try machine.daemon.pause(DatastorePause(.held, reason: "n2 restores"))
+        machine.daemon.resume(.held)
+        _ = machine.box.takeAll()
+        let (reason, path) = (DatastorePause.requested.reason, machine.scratch.path)
+        #expect(machine.ask(.restartExisting()) == .startFailed(.inProgress, reason: reason))
+        let k3s = K3sSettings(
+            dataDirectory: path + "/data", configDirectory: path + "/etc", interface: "")
+        let verdict = UnitGate.verdict(directory: path + "/cluster", k3s: k3s, role: .server)
+        #expect(verdict == .refused(reason) && codes == ["datastore-paused"])
+
+        machine.daemon.resume(.requested)
+        _ = machine.ask(.restartExisting())
+        #expect(isHealthy() && codes == [])
+    }
+
+    @Test(
+        "A missing cgroup controller is reported for both versions",
+        arguments: [
+            ("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io pids\n", ["memory"]),
+            ("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io memory pids\n", []),
+            ("proc/self/cgroup", "2:cpu,cpuacct:/memory\n1:name=systemd:/\n0::/\n", ["memory"]),
+            ("proc/self/cgroup", "3:memory:/\n2:cpu,cpuacct:/\n", []),
+            ("proc/self/cgroup", "0::/\n", []),
+        ])
+    func missingCgroups(file: String, text: String, missing: [String]) {
+        machine.put(file, text)
+        let expected = missing.isEmpty ? nil : HostProblem.missingCgroups(missing, bootFile: nil)
+        #expect(Cgroups(root: machine.scratch.path).problem == expected)
+    }
+
+    @Test("The fix for a Raspberry Pi extends the first line of its kernel command line")
+    func cgroupFix() throws {
+        machine.put("sys/fs/cgroup/cgroup.controllers", "cpuset cpu\n")
+        machine.put("boot/cmdline.txt", "This file has moved.\n")
+        machine.put("boot/firmware/cmdline.txt", "rootwait\r\n")
+        let remedy = Cgroups(root: machine.scratch.path).problem?.diagnostic.remedy
+        guard case .shell(let line, _) = remedy?.steps.first?.action else {
+            throw HostFailure("the fix is not a command")
+        }
+        run(["/bin/sh", "-c", line])
+        #expect(
+            machine.text("boot/firmware/cmdline.txt")
+                == "rootwait cgroup_memory=1 cgroup_enable=memory\n")
+    }
+
     @Test("A damaged record is reported as damaged, not as a missing role")
     func damagedRecord() throws {
         try bootstrap()

@@ -157,6 +157,11 @@ extension DocumentedRoute {
                 UpgradeCluster.self, "startUpgrade", "Start upgrading K3s on all machines",
                 "`file` is the absolute path of the new binary on every machine. `anyVersion` "
                     + "allows a version change that Kubernetes does not support."),
+            Self(
+                PauseDatastore.self, "pauseDatastore",
+                "Stop this machine's datastore, and keep it stopped",
+                "Returns once the datastore has exited, or 409 if this machine has not joined."),
+            Self(ResumeDatastore.self, "resumeDatastore", "End the pause of the datastore"),
             Self(ShowUpgrade.self, "getUpgrade", "Get the progress of a K3s upgrade"),
             Self(
                 PlanDeparture.self, "planDeparture",

@@ -44,6 +44,11 @@ package struct DatastoreAccess: Sendable {
     package func execute(_ command: HostCommand) { try? send(.execute(command)) }
     package func shutDown() { try? send(.shutDown) }
 
+    /// Starts or ends the operator's pause. A pause returns once the datastore has exited.
+    package func setPaused(_ isPaused: Bool) throws(HostFailure) {
+        try send(isPaused ? .pause(.requested) : .resume(.requested))
+    }
+
     package func yieldLeadership() async {
         try? await runBlocking { () throws(HostFailure) in try send(.yieldLeadership) }
     }
@@ -64,11 +69,13 @@ package struct DatastoreAccess: Sendable {
     }
 
     /// The findings about the datastore's host.
-    package func findings() async -> [Diagnostic] {
+    ///
+    /// - Parameter isServing: whether the datastore works here, which shows that it has what it needs.
+    package func findings(isServing: Bool) async -> [Diagnostic] {
         let found: [HostProblem]? = try? await runBlocking {
             () throws(HostFailure) -> [HostProblem] in try query(.listProblems)
         }
-        return (found ?? []).map(\.diagnostic)
+        return (found ?? []).filter { !isServing || !$0.isPrerequisite }.map(\.diagnostic)
     }
 
     package func report() -> MaintenanceReport? { try? query(.maintenanceReport) }
@@ -140,7 +147,7 @@ package struct DatastoreAccess: Sendable {
         case .save(let checkpoint): try send(.remember(checkpoint))
         case .hold(let reason): try send(.pause(DatastorePause(.held, reason: reason)))
         case .discard(let reason): try send(.pause(DatastorePause(.outdated, reason: reason)))
-        case .resume: try send(.resume)
+        case .resume: try send(.resume(.held))
         case .reset(let snapshot, let number): try send(.reset(snapshot: snapshot, number: number))
         case .commit: try send(.commit)
         case .checkReady:

@@ -12,7 +12,7 @@ package enum DatastoreRequest: Codable, Sendable {
     case yieldLeadership
     case shutDown
     case pause(DatastorePause)
-    case resume
+    case resume(DatastorePause.Kind)
     case restart(reason: String)
 
     case takeSnapshot

@@ -58,13 +58,13 @@ package struct DatastoreServer: Sendable {
         case .yieldLeadership: executor.yieldLeadership()
         case .shutDown: executor.shutDown()
         case .pause(let pause): try executor.pause(pause)
-        case .resume: executor.resume()
+        case .resume(let kind): executor.resume(kind)
         case .restart(let reason): executor.restart(reason: reason)
         case .takeSnapshot: if k3s == nil { try store?.saveIfDue(at: UInt64(clamping: time(nil))) }
         case .saveSnapshot: return try snapshotStore().save(as: "manual-\(time(nil)).db")
         case .listSnapshots: return maintenance.snapshots
         case .listPreviousData: return previousData
-        case .listProblems: return executor.problems
+        case .listProblems: return executor.problems + missingCgroups
         case .maintenanceReport: return maintenance.report()
         case .updateCertificate(let node, let ipv6, let name):
             return try updateEtcdCertificate(in: directory, node: node, ipv6: ipv6, dnsName: name)
@@ -90,7 +90,10 @@ package struct DatastoreServer: Sendable {
             try withOpenFile(snapshot) { path throws(HostFailure) in
                 try restorable().reset(to: path, number: number)
             }
-        case .commit: try restorable().commit()
+        case .commit:
+            try restorable().commit()
+            // The other servers can rejoin only once this one runs.
+            executor.resume(.requested)
         case .appendBackupSection(let key):
             try restorable().appendBackupSection(
                 fileKey: SecretBytes(copying: key), etcd: snapshotStore().etcd)
@@ -113,6 +116,10 @@ package struct DatastoreServer: Sendable {
         return true
     }
 
+    private var missingCgroups: [HostProblem] {
+        adminKubeconfig == nil ? [] : [Cgroups.installed.problem].compactMap(\.self)
+    }
+
     private var renamedDataDirectories: [String] {
         let ofK3s = k3s.map { [$0.dataDirectory, $0.serverDirectory + "/db"] } ?? []
         return [executor.directory.parentPath, executor.directory] + ofK3s + dataDirectories
@@ -122,7 +129,7 @@ package struct DatastoreServer: Sendable {
     private var previousData: [PreviousData] {
         let directory = executor.directory
         // A restore in progress may still go back to the data that it has renamed.
-        guard DatastorePause(in: directory) == nil else { return [] }
+        guard [nil, .requested].contains(DatastorePause(in: directory)?.kind) else { return [] }
         // An adoption reads the data that it has renamed until the cluster runs.
         let phase = (try? HostRecord(in: directory))?.phase
         return PreviousData.all(in: renamedDataDirectories.filter(isLowOnSpace)).filter {

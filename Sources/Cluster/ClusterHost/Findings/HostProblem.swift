@@ -6,6 +6,22 @@ package enum HostProblem: Codable, Hashable, Sendable {
     /// The cause stays in `file` until the operator deletes that.
     case failedHook(cause: String, file: String)
 
+    /// By `cluster pause`.
+    case paused
+    /// `bootFile` holds the kernel command line of a Raspberry Pi.
+    case missingCgroups([String], bootFile: String?)
+
+    /// The codes that belong to no ``HostConcern``.
+    package enum Code: String, FindingCode {
+        case paused = "datastore-paused"
+        case missingCgroups = "cgroups-missing"
+
+        package var section: String { "cluster" }
+    }
+
+    /// Whether the datastore cannot start with this problem.
+    var isPrerequisite: Bool { if case .missingCgroups = self { true } else { false } }
+
     package var diagnostic: Diagnostic {
         switch self {
         case .failedStep(let concern, let cause):
@@ -18,6 +34,17 @@ package enum HostProblem: Codable, Hashable, Sendable {
                 "\(HostConcern.afterHook.summary) (\(cause))",
                 remedy: Remedy(.manual(HostConcern.afterHook.advice))
                     .then(.shell("rm \(file.shellQuoted)")))
+        case .paused:
+            Diagnostic(
+                code: Code.paused, .problem, "an operator paused the datastore on this machine",
+                remedy: Remedy(
+                    .shell("edgevpn-swift cluster resume"), "if the maintenance is finished"))
+        case .missingCgroups(let names, let bootFile):
+            Diagnostic(
+                code: Code.missingCgroups, .problem,
+                "Kubernetes cannot start, because the kernel lacks these cgroup controllers: "
+                    + names.joined(separator: ", "),
+                remedy: Cgroups.remedy(for: names, bootFile: bootFile))
         }
     }
 }

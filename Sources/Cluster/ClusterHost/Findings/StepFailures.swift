@@ -54,6 +54,7 @@ extension ClusterExecutor {
         let hook = (try? readText(file)).map {
             HostProblem.failedHook(cause: String($0.prefix { !$0.isNewline }), file: file)
         }
-        return failures.problems + [hook].compactMap(\.self)
+        let isPaused = DatastorePause(in: directory)?.kind == .requested
+        return (isPaused ? [.paused] : failures.problems) + [hook].compactMap(\.self)
     }
 }

@@ -176,6 +176,8 @@ package final class SystemdService: InitSystem {
     package func stop() {
         guard let unit else { return }
         _ = run(["stop", unit + ".service"], limit: 90_000)
+        // A paused datastore is stopped again every few seconds.
+        guard bindingDropIns.contains(where: fileExists) else { return }
         removeBindingDropIn()
         _ = run(["daemon-reload"], limit: 20_000)
     }
@@ -253,10 +255,14 @@ package final class SystemdService: InitSystem {
         runProgram(systemPaths.systemctl, words, limit: limit)
     }
 
-    private func removeBindingDropIn() {
-        for unit in ["k3s", "k3s-agent"] {
-            removeFile("\(systemPaths.transient)/\(unit).service.d/91-edgevpn-bound.conf")
+    private var bindingDropIns: [String] {
+        ["k3s", "k3s-agent"].map {
+            "\(systemPaths.transient)/\($0).service.d/91-edgevpn-bound.conf"
         }
+    }
+
+    private func removeBindingDropIn() {
+        bindingDropIns.forEach(removeFile)
     }
 
     private func commandLine(_ words: [String]) -> String {

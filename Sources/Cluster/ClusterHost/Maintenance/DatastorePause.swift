@@ -2,15 +2,17 @@ import ClusterPlan
 import Dispatch
 import MeshBase
 
-/// A marker file that keeps the datastore from starting with its current data, because `cluster
-/// restore` is in progress or has superseded that data. The file is in the cluster directory, so it
-/// is moved away together with the data.
+/// A marker file that keeps the datastore from starting with its current data: an operator has paused
+/// it, or `cluster restore` is in progress or has superseded that data. The file is in the cluster
+/// directory, so it is moved away together with the data.
 package struct DatastorePause: Codable, Hashable, Sendable {
     package enum Kind: String, Codable, Sendable {
         /// Paused until the restore succeeds or fails.
         case held
         /// Paused permanently. The machine must rejoin.
         case outdated
+        /// Paused until `cluster resume`, or until a restore succeeds.
+        case requested
     }
 
     package var kind: Kind
@@ -22,12 +24,23 @@ package struct DatastorePause: Codable, Hashable, Sendable {
         self.reason = reason
     }
 
-    private static func path(_ directory: String) -> String { directory + "/paused" }
+    package static let requested: DatastorePause = DatastorePause(
+        .requested,
+        reason: "an operator paused the datastore; to start it, run `edgevpn-swift cluster resume`")
+
+    /// The operator's pause has its own file, so that it outlasts a restore that fails.
+    private static func path(_ kind: Kind, in directory: String) -> String {
+        directory + (kind == .requested ? "/paused-by-operator" : "/paused")
+    }
 
     /// - Parameter directory: `state-dir/cluster`.
     package init?(in directory: String) {
-        let path = DatastorePause.path(directory)
-        guard fileExists(path) else { return nil }
+        let path = Self.path(.held, in: directory)
+        guard fileExists(path) else {
+            guard fileExists(Self.path(.requested, in: directory)) else { return nil }
+            self = .requested
+            return
+        }
         // Fail closed: an unreadable file still blocks the start.
         let lines = ((try? readText(path)) ?? "").split(separator: "\n", maxSplits: 1)
         kind = lines.first.flatMap { Kind(rawValue: String($0)) } ?? .held
@@ -36,11 +49,11 @@ package struct DatastorePause: Codable, Hashable, Sendable {
 
     func store(in directory: String) throws(HostFailure) {
         try writeFile(
-            DatastorePause.path(directory), Array("\(kind.rawValue)\n\(reason)\n".utf8))
+            Self.path(kind, in: directory), Array("\(kind.rawValue)\n\(reason)\n".utf8))
     }
 
-    static func remove(from directory: String) {
-        removeFile(path(directory))
+    static func remove(_ kind: Kind, from directory: String) {
+        removeFile(path(kind, in: directory))
     }
 
     /// While paused, replaces a start command with one that stops any process left by an earlier
@@ -63,14 +76,22 @@ extension ClusterExecutor {
     /// Stops the datastore and keeps it stopped, even across node restarts. Returns once it has
     /// exited.
     package func pause(_ pause: DatastorePause) throws(HostFailure) {
+        if pause.kind == .requested {
+            // A start that is part of a bootstrap or a join does not check for a pause.
+            let phase = try HostRecord.stored(in: directory)?.phase
+            guard phase == .server || phase == .agent else {
+                throw HostFailure("this machine has not joined the cluster")
+            }
+        }
         try pause.store(in: directory)
+        if pause.kind == .requested { yieldLeadership() }
         // The coordinator then attempts a restart, which fails with the reason for the pause.
         stop(reason: pause.reason)
     }
 
-    /// Allows the datastore to start again with its current data.
-    package func resume() {
-        DatastorePause.remove(from: directory)
+    /// Ends a pause. Unless there is another, the datastore starts again with its current data.
+    package func resume(_ kind: DatastorePause.Kind = .held) {
+        DatastorePause.remove(kind, from: directory)
     }
 
     /// Stops the datastore after all queued commands have finished, and reports that as an exit.

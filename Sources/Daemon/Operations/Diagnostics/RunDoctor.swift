@@ -46,7 +46,7 @@ extension RunningNode {
         details.warnings += await firewallFindings(status) + runtime.upkeepFindings()
         details.warnings += await backupFindings(status) + runtime.read { $0.nameConflicts }
         if isProbing {
-            details.warnings += await maintenance?.host.findings() ?? []
+            details.warnings += await datastoreFindings(status)
             details.previousData = await maintenance?.host.previousData() ?? []
             details.dataNewerThanBackup = await dataNewerThanBackup()
             details.newestBackup = await runtime.backups.backups.last?.path

@@ -2,6 +2,8 @@ import ClusterHost
 import ClusterPlan
 import HTTPAPI
 import Logging
+import MeshBase
+import MeshNode
 import Runtime
 
 extension RunningNode {
@@ -26,6 +28,12 @@ extension RunningNode {
                     runtime: runtime, datastore: access, zone: zone, logger: logger))
         }
         return services
+    }
+
+    /// The findings about the datastore's host.
+    func datastoreFindings(_ status: NodeStatus) async -> [Diagnostic] {
+        guard runtime.options.clusterRole != .none else { return [] }
+        return await maintenance?.host.findings(isServing: status.cluster.isServing) ?? []
     }
 
     /// Runs a blocking request to this machine's etcd.
