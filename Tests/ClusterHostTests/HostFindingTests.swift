@@ -97,6 +97,25 @@ struct HostFindingTests {
                 == "rootwait cgroup_memory=1 cgroup_enable=memory\n")
     }
 
+    @Test("Only the certificates that K3s renews can call for a restart", .needs("openssl"))
+    func leftoverCertificates() throws {
+        try bootstrap()
+        #expect(isHealthy())
+        let data = machine.scratch.path + "/data"
+        let script = """
+            cd \(data); mkdir agent
+            new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -keyout key"
+            $new -days 5 | tee server/tls/client-kube-proxy.crt server/tls/oidc.crt >server/tls/client-k3s-controller.crt
+            $new -days 200 >agent/client-kube-proxy.crt
+            $new -days 300 >server/tls/client-admin.crt
+            """
+        #expect(run(["/bin/sh", "-ec", script]).status == 0)
+        let k3s = K3sSettings(program: "/none", dataDirectory: data, interface: "")
+        let access = DatastoreAccess(
+            DatastoreServer(executor: machine.daemon, k3s: k3s, restore: nil))
+        #expect(access.report()?.certificateFile == data + "/agent/client-kube-proxy.crt")
+    }
+
     @Test("A damaged record is reported as damaged, not as a missing role")
     func damagedRecord() throws {
         try bootstrap()

@@ -79,7 +79,8 @@ import Testing
         #expect(
             settings(try unit("", variables: "K3S_CONFIG_FILE=\(scratch.path)/own.yaml")).isForeign)
         try put("etc/config.yaml.d/90-edgevpn.yaml")
-        #expect(!moved.isForeign && !settings(try unit("", state: "active")).isForeign)
+        let own = settings(try unit("", state: "active"))
+        #expect(!moved.isForeign && !own.isForeign)
     }
 
     @Test("The node does not start a service that would use other data or other files")

@@ -20,7 +20,8 @@ struct K3sUpgradeTests {
 
     init() {
         upgrade = K3sUpgrade(
-            k3s: K3sSettings(program: scratch.path + "/bin/k3s", interface: ""),
+            k3s: K3sSettings(
+                program: scratch.path + "/bin/k3s", dataDirectory: scratch.path, interface: ""),
             directory: scratch.path)
         mkdir(bin, 0o755)
         makeK3s(bin + "/k3s", version: "v1.32.4+k3s1")
@@ -51,6 +52,29 @@ struct K3sUpgradeTests {
         #expect(throws: HostFailure.self) { try upgrade.replace(with: candidate, hash: .zero) }
         #expect(executed.isEmpty)
         #expect(contents(bin + "/k3s") == before && directoryEntries(bin) == ["k3s"])
+    }
+
+    @Test("A K3s that rejects a root without keyCertSign is not installed", .needs("openssl"))
+    func rootWithoutCertificateSigning() throws {
+        let script = """
+            cd \(scratch.path); mkdir -p server/tls
+            for key in root ca; do openssl ecparam -name prime256v1 -genkey -noout -out $key.key; done
+            new="openssl req -x509 -config /dev/null -addext basicConstraints=CA:true"
+            $new -key root.key -subj /CN=root >plain.crt
+            $new -key root.key -subj /CN=root -addext keyUsage=keyCertSign >signing.crt
+            $new -key ca.key -subj /CN=ca -addext keyUsage=keyCertSign -CA plain.crt -CAkey root.key >ca.crt
+            cat ca.crt plain.crt >server/tls/server-ca.crt
+            """
+        #expect(run(["/bin/sh", "-ec", script]).status == 0)
+        makeK3s(candidate, version: "v1.36.4+k3s1")
+        _ = try upgrade.check(candidate, expecting: nil)
+        makeK3s(candidate, version: "v1.36.5+k3s1")
+        let failure = #expect(throws: HostFailure.self) {
+            try upgrade.check(candidate, expecting: nil)
+        }
+        #expect(failure?.description.contains("keyCertSign") == true)
+        run(["/bin/sh", "-c", "cd \(scratch.path); cat signing.crt >>server/tls/server-ca.crt"])
+        _ = try upgrade.check(candidate, expecting: nil)
     }
 
     @Test("Only a copy in a private directory is run, and the directory is removed afterwards")

@@ -101,6 +101,40 @@ import Testing
     }
 
     @Test(
+        "etcd 3.6 needs 3.5.26 first, and an earlier etcd needs a snapshot",
+        arguments: [
+            ("v1.33.7+k3s1", "v1.34.2+k3s1", "unsupported"),
+            ("v1.33.7+k3s3", "v1.34.2+k3s1", "fine"),
+            ("v1.33.2+k3s1", "v1.33.13+k3s1", "unsupported"),
+            ("v1.32.11+k3s3", "v1.33.13+k3s1", "fine"),
+            ("v1.32.9+k3s1", "v1.33.10+k3s1", "fine"),
+            ("v1.34.2+k3s1", "v1.33.10+k3s1", "snapshot"),
+            ("v1.33.13+k3s1", "v1.33.10+k3s1", "snapshot"),
+            ("v1.37.0+k3s1", "v1.36.5+k3s1", "snapshot"),
+            ("v1.38.0+k3s1", "v1.37.1+k3s1", "snapshot"), ("v1.38.2+k3s1", "v1.38.1+k3s1", "fine"),
+            ("v1.36.5+k3s1", "v1.35.9+k3s1", "unsupported"),
+            ("v1.33.10+k3s1", "v1.37.1+k3s1", "skips"),
+        ])
+    func etcdVersions(from: String, to: String, expected: String) throws {
+        let (old, new) = (try #require(K3sVersion(from)), try #require(K3sVersion(to)))
+        let verdicts: [(name: String, applies: Bool)] = [
+            ("snapshot", old.needsSnapshot(toReturnTo: new)),
+            ("skips", old.skipsEtcdVersion(to: new)),
+            ("unsupported", old.objection(to: new) != nil), ("fine", true),
+        ]
+        #expect(verdicts.first(where: \.applies)?.name == expected)
+    }
+
+    @Test("A read-only K3s binary is published, and changes the advice about versions")
+    func readOnlyBinary() throws {
+        var report = MaintenanceReport()
+        report.isBinaryReadOnly = true
+        #expect(try MaintenanceReport(decoding: report.encoded) == report)
+        let finding = MaintenanceReport.versionFinding([("a", "v1"), ("b", "v2")], hasImages: true)
+        #expect(finding?.remedy.text.contains("system image") == true)
+    }
+
+    @Test(
         "The version is read whatever the K3s binary is called",
         arguments: ["k3s", "k3s.previous", "k3s-arm64", "download (1)", "new version"])
     func versionUnderAnyName(_ name: String) {

@@ -35,11 +35,12 @@ struct AdviceTests {
             // HealthTests covers the findings, and BootstrapAdvice checks the type. The others run only during a restore.
             "cluster restore": [
                 "Remedy+Text", "RestoreCoordinator", "RestoreRun", "DatastoreHost+Rebuilding",
-                "BootstrapAdvice",
+                "BootstrapAdvice", "UpgradeCoordinator",
             ],
             // Only K3s reports a version.
             "cluster upgrade": ["MaintenanceReport", "UpgradeCoordinator"],
-            "cluster env": ["KubectlCredentials"], "cluster kubeconfig": [], "cluster snapshot": [],
+            "cluster env": ["KubectlCredentials"], "cluster kubeconfig": [],
+            "cluster snapshot": ["UpgradeCoordinator"],
         ]
         for (file, command) in try suggestedCommands() {
             let name = URL(fileURLWithPath: file).deletingPathExtension().lastPathComponent

@@ -146,6 +146,7 @@ extension Simulation {
         case .checkBinary(let path, _):
             return K3sVersion(String(path.dropFirst())).map { .binary($0, hash: .zero) }
                 ?? .failed("\(path) is not a K3s binary")
+        case .saveUpgradeSnapshot: return .snapshot(path: "/before-upgrade.db")
         case .install(let path, _):
             if chance(faults.hostFailure) { return .failed("simulated failure") }
             datastores[node].install(String(path.dropFirst()), at: now)

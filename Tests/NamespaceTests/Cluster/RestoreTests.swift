@@ -93,21 +93,22 @@ import Testing
         }
     }
 
-    @Test("cluster upgrade upgrades K3s on every machine and rejects unsafe versions")
+    @Test("cluster upgrade upgrades K3s on every machine, and its snapshot rolls that back")
     func clusterUpgradeUpgradesEveryMachine() async throws {
         try await withClusterLab(
             count: 2, policy: ["--nodes", "2", "--servers", "1"], kind: .k3s
         ) { cluster in
             let nodes = cluster.nodes
-            let first = try cluster.k3s(version: "v1.0.0+standin")
+            let first = try cluster.k3s(version: "v1.36.0+standin")
             for node in nodes { try node.start(["--k3s-binary", try await node.ownK3s(first)]) }
             try await cluster.settle(nodes, servers: 1, agents: 1, within: .seconds(240))
-            let next = try cluster.k3s(version: "v1.1.0+standin")
+            let next = try cluster.k3s(version: "v1.37.0+standin")
             let server = try await cluster.server()
 
-            let far = try await server.upgrade(to: try cluster.k3s(version: "v1.7.0+standin"))
+            let far = try await server.upgrade(to: try cluster.k3s(version: "v1.39.0+standin"))
             #expect(far.status == 3 && far.output.contains("one minor version"), "\(far.output)")
             let before = nodes.map { $0.text(of: "\($0.directory)/bin/k3s") }
+            try await server.keep("early")
             let done = try await server.upgrade(to: next)
             let state = await cluster.stateDescription()
             #expect(done.status == 0, "\(done.output)\n\(state)")
@@ -115,9 +116,9 @@ import Testing
                 "get", "nodes", "--no-headers", "-o",
                 "custom-columns=V:.status.nodeInfo.kubeletVersion",
             ])
-            #expect(kubelets.output == "v1.1.0+standin\nv1.1.0+standin\n")
+            #expect(kubelets.output == "v1.37.0+standin\nv1.37.0+standin\n")
             let doctor = try await server.ask(["doctor"]).output
-            #expect(!doctor.contains("v1.0.0+standin"), "\(doctor)")
+            #expect(!doctor.contains("v1.36.0+standin"), "\(doctor)")
             let executed = server.text(of: "\(cluster.lab.directory)/executed")
             #expect(!executed.isEmpty && !executed.contains(next), "only copies run: \(executed)")
             for (node, old) in zip(nodes, before) {
@@ -125,8 +126,31 @@ import Testing
                 #expect(node.text(of: "\(node.directory)/bin/k3s.previous") == old)
             }
             try await cluster.settle(nodes, servers: 1, agents: 1, within: .seconds(30))
-            let back = try await server.upgrade(to: "\(server.directory)/bin/k3s.previous")
-            #expect(back.status == 3 && back.output.contains("older"), "\(back.output)")
+            try await server.keep("late")
+
+            // The previous version has an earlier etcd, so only the snapshot leads back.
+            let previous = "\(server.directory)/bin/k3s.previous"
+            let back = try await server.upgrade(to: previous, ["--any-version"])
+            #expect(back.status == 3 && back.output.contains("cluster pause"), "\(back.output)")
+            for node in nodes {
+                #expect(try await node.ask(["cluster", "pause"]).status == 0)
+                let binary = "\(node.directory)/bin/k3s"
+                try await node.host.run(["mv", binary + ".previous", binary])
+                let findings = try await node.ask(["doctor"]).output
+                #expect(findings.contains("cluster resume") && node.k3s() == nil, "\(findings)")
+            }
+            let snapshot = try #require(
+                done.output.split(whereSeparator: \.isWhitespace).first {
+                    $0.contains("/before-upgrade-")
+                })
+            let restored = try await server.restore([String(snapshot)])
+            #expect(restored.status == 0, "\(restored.output)")
+            for node in nodes where node !== server {
+                #expect(node.k3s() == nil, "an agent stays paused")
+                #expect(try await node.ask(["cluster", "resume"]).status == 0)
+            }
+            try await server.holds(["early"])
+            try await cluster.settle(nodes, servers: 1, agents: 1, within: .seconds(60))
         }
     }
 }
@@ -168,12 +192,14 @@ extension ClusterNode {
         return "\(location)/k3s"
     }
 
-    fileprivate func upgrade(to file: String) async throws -> (status: Int32, output: String) {
+    fileprivate func upgrade(to file: String, _ flags: [String] = []) async throws -> (
+        status: Int32, output: String
+    ) {
         try await host.attempt(
             [
                 try Lab.binary(), "cluster", "upgrade", "--k3s", file, "--api",
                 "unix:\(directory)/api",
-            ], within: .seconds(240))
+            ] + flags, within: .seconds(240))
     }
 
     /// Writes a marker that shows which snapshot was restored.

@@ -162,6 +162,9 @@ package struct DatastoreAccess: Sendable {
                     number: request.number, hash: request.hash, path: request.path, owner: owner))
             guard let proof else { return .servers(try query(.servers)) }
             return .proof(proof)
+        case .saveUpgradeSnapshot:
+            let saved: StoredSnapshot = try query(.saveUpgradeSnapshot)
+            return .snapshot(path: saved.path)
         case .install(let path, let hash):
             return .version(try query(.upgrade(path: path, hash: hash)))
         case .restart(let reason): try send(.restart(reason: reason))

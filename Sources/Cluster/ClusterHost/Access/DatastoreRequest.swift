@@ -43,6 +43,7 @@ package enum DatastoreRequest: Codable, Sendable {
     case planAdoption
 
     case installedVersion
+    case saveUpgradeSnapshot
     case kubeletStatus
     case upgradeProof(number: UInt64, hash: Bytes32, path: String, owner: NodeID)
     case checkUpgrade(path: String, hash: Bytes32?)
@@ -66,7 +67,7 @@ package enum DatastoreRequest: Codable, Sendable {
         case .prepareSeed(.snapshot(let path, let secrets), _):
             isSafeArgument(path) && isSafeArgument(secrets ?? "")
         case .yieldLeadership, .saveSnapshot, .listSnapshots, .listPreviousData, .planAdoption: true
-        case .rebuildOrigin, .listNewerData, .listProblems: true
+        case .rebuildOrigin, .listNewerData, .listProblems, .saveUpgradeSnapshot: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
             .commit, .installedVersion, .kubeletStatus:

@@ -103,6 +103,9 @@ package struct DatastoreServer: Sendable {
             return origin.newerData(in: renamedDataDirectories, beside: directory)
         case .planAdoption: return try K3sTakeover(k3s: k3sSettings(), directory: directory).plan()
         case .installedVersion: return try upgrade().installed()
+        case .saveUpgradeSnapshot:
+            return try snapshotStore().saveBeforeUpgrade(
+                from: try upgrade().installed(), at: UInt64(clamping: time(nil)))
         case .kubeletStatus: return try upgrade().kubeletStatus()
         case .upgradeProof(let number, let hash, let path, let owner):
             let order = ClusterUpgradeRequest(number: number, phase: .check, hash: hash, path: path)

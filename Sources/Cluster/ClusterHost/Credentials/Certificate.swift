@@ -39,6 +39,14 @@ struct Certificate: Hashable {
 
     var isCA: Bool { object.use { X509_get_extension_flags($0) & UInt32(EXFLAG_CA) != 0 } }
 
+    /// Whether the key usage extension is present and has `keyCertSign`.
+    var maySignCertificates: Bool {
+        object.use {
+            X509_get_extension_flags($0) & UInt32(EXFLAG_KUSAGE) != 0
+                && X509_get_key_usage($0) & UInt32(KU_KEY_CERT_SIGN) != 0
+        }
+    }
+
     var subjectKeyID: [UInt8]? { object.use { bytes(of: X509_get0_subject_key_id($0)) } }
 
     var authorityKeyID: [UInt8]? { object.use { bytes(of: X509_get0_authority_key_id($0)) } }

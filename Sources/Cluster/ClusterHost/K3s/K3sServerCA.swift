@@ -20,10 +20,16 @@ struct K3sServerCA {
     /// The CA hash in K3s' tokens: the hash of the file if it has one certificate, and otherwise
     /// the hash of the first certificate's root (K3s' pkg/clientaccess/token.go, `hashCA`).
     var tokenHash: Bytes32 {
-        var visited: Set<Certificate> = []
-        guard certificates.count > 1, let root = root(of: certificates[0], visited: &visited)
-        else { return sha256(file) }
-        return sha256(root.der)
+        // Current releases use only the first kind of chain, and earlier ones any.
+        let root = root(among: \.maySignCertificates) ?? root(among: \.isCA)
+        return sha256(root?.der ?? file)
+    }
+
+    /// Whether a K3s with ``K3sVersion/requiresCertificateSigning`` would reject this CA.
+    var lacksCertificateSigning: Bool {
+        guard let first = certificates.first else { return false }
+        return !first.maySignCertificates
+            || root(among: \.isCA) != nil && root(among: \.maySignCertificates) == nil
     }
 
     /// Returns the certified hash if this is the certified CA or was rotated from it, and otherwise
@@ -70,13 +76,22 @@ struct K3sServerCA {
         return found
     }
 
+    /// Returns the first certificate's root, through the other certificates that qualify.
+    private func root(among qualifies: (Certificate) -> Bool) -> Certificate? {
+        var visited: Set<Certificate> = []
+        let pool = certificates.dropFirst().filter(qualifies)
+        return certificates.first.flatMap { root(of: $0, in: pool, visited: &visited) }
+    }
+
     /// Self-signed issuers come first, as in Go's `Certificate.Verify`.
-    private func root(of child: Certificate, visited: inout Set<Certificate>) -> Certificate? {
+    private func root(
+        of child: Certificate, in pool: [Certificate], visited: inout Set<Certificate>
+    ) -> Certificate? {
         guard visited.insert(child).inserted else { return nil }
-        let issuers = certificates.dropFirst().filter { $0.isIssuer(of: child) }
+        let issuers = pool.filter { $0.isIssuer(of: child) }
         if let root = issuers.first(where: { $0.isRoot }) { return root }
         for issuer in issuers {
-            if let root = root(of: issuer, visited: &visited) { return root }
+            if let root = root(of: issuer, in: pool, visited: &visited) { return root }
         }
         return nil
     }

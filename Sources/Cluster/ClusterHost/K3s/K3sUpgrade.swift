@@ -45,6 +45,12 @@ package struct K3sUpgrade: Sendable {
         try withVerifiedCopy(of: path, expecting: expected) { _ in }
     }
 
+    /// Whether the binary is part of a system image, as on Kairos.
+    var isReadOnly: Bool {
+        guard let path = try? program() else { return false }
+        return access(path.parentPath, W_OK) != 0 && errno == EROFS
+    }
+
     /// The version that is installed.
     package func installed() throws(HostFailure) -> K3sVersion {
         guard let version = DatastoreMaintenance.version(of: try program()) else {
@@ -103,9 +109,19 @@ package struct K3sUpgrade: Sendable {
             guard let version = DatastoreMaintenance.version(of: copy) else {
                 throw HostFailure("\(path) is not a K3s binary for this machine")
             }
+            try checkCA(for: version)
             try body(copy)
             return (version, hash)
         }
+    }
+
+    private func checkCA(for version: K3sVersion) throws(HostFailure) {
+        guard version.requiresCertificateSigning, fileExists(k3s.authority),
+            K3sServerCA(try readFile(k3s.authority)).lacksCertificateSigning
+        else { return }
+        throw HostFailure(
+            "\(version.text) does not start with \(k3s.authority), whose chain lacks the key usage "
+                + "keyCertSign; first rotate the CA")
     }
 
     private func makeStagingDirectory(
@@ -113,6 +129,10 @@ package struct K3sUpgrade: Sendable {
     ) throws(HostFailure) -> String {
         var template = Array("\(parent)/\(K3sUpgrade.stagingPrefix)XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
+            guard errno != EROFS else {
+                throw HostFailure(
+                    "\(parent) is read-only, as on Kairos, so upgrade K3s with the system image")
+            }
             throw HostFailure("cannot write to \(parent): \(errnoText(errno))")
         }
         // The datastore may be on the same disk, and must not find it full.

@@ -40,14 +40,37 @@ package struct DatastoreMaintenance: Sendable {
                 guard let end = certificateExpiry(in: path) else { continue }
                 if name.contains("-ca") {
                     report.caExpiry = min(report.caExpiry ?? end, end)
-                } else if end < report.certificateExpiry ?? .max {
+                } else if Self.isRenewed(path.dropFirst(k3s.dataDirectory.count)),
+                    end < report.certificateExpiry ?? .max
+                {
                     (report.certificateExpiry, report.certificateFile) = (end, path)
                 }
             }
         }
         report.version = Self.version(of: k3s.program)?.text ?? ""
         report.lacksImages = lacksImages(k3s)
+        report.isBinaryReadOnly = K3sUpgrade(k3s: k3s, directory: directory).isReadOnly
         return report
+    }
+
+    /// The certificates that K3s issues at its start (pkg/util/services/services.go). A restart does
+    /// not renew the operator's files, or those that only earlier releases issued.
+    private static let renewedCertificates: [String: Set<String>] = [
+        "/agent": [
+            "client-kubelet", "serving-kubelet", "client-kube-proxy", "client-k3s-controller",
+        ],
+        "/server/tls": [
+            "client-admin", "client-auth-proxy", "client-controller", "client-k3s-cloud-controller",
+            "client-kube-apiserver", "client-scheduler", "client-supervisor",
+            "serving-kube-apiserver",
+        ],
+        "/server/tls/etcd": ["client", "peer-server-client", "server-client"],
+    ]
+
+    /// - Parameter path: within the data directory.
+    private static func isRenewed(_ path: Substring) -> Bool {
+        let stem = String(path.dropLast(".crt".count))
+        return renewedCertificates[stem.parentPath]?.contains(stem.fileName) ?? false
     }
 
     /// Whether K3s' agent has run for ten minutes without any image. Bundled images are read from

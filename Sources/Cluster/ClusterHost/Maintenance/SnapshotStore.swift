@@ -42,19 +42,34 @@ struct SnapshotStore {
     ///
     /// - Parameter now: seconds since 1970.
     func saveIfDue(at now: UInt64) throws(HostFailure) {
-        let last = scheduled.max { $0.number < $1.number }
+        let last = files(Self.scheduledPrefix).max { $0.number < $1.number }
         let lastTime = last.map { UInt64(clamping: modificationTime("\(path)/\($0.name)")) }
         guard isServer(directory: directory), SnapshotRetention.isDue(newest: lastTime, at: now)
         else { return }
-        let number = SnapshotRetention.nextNumber(after: last?.number, at: now)
-        try save(as: "\(Self.scheduledPrefix)\(number).db")
-        for name in SnapshotRetention.surplus(scheduled) { removeFile("\(path)/\(name)") }
+        try saveNext(Self.scheduledPrefix, at: now)
     }
 
-    private var scheduled: [SnapshotRetention.File] {
-        directoryEntries(path).filter { $0.hasPrefix(Self.scheduledPrefix) && !isDraft($0) }.map {
-            name in
-            let digits = name.dropFirst(Self.scheduledPrefix.count).prefix { $0.isNumber }
+    /// Takes the snapshot through which `version` can be restored. These are pruned separately.
+    func saveBeforeUpgrade(from version: K3sVersion, at now: UInt64) throws(HostFailure)
+        -> StoredSnapshot
+    {
+        let label = version.text.replacing("+", with: "-")
+        return try saveNext("before-upgrade-", label: isSafeName(label) ? "-" + label : "", at: now)
+    }
+
+    @discardableResult
+    private func saveNext(_ prefix: String, label: String = "", at now: UInt64) throws(HostFailure)
+        -> StoredSnapshot
+    {
+        let number = SnapshotRetention.nextNumber(after: files(prefix).map(\.number).max(), at: now)
+        let saved = try save(as: "\(prefix)\(number)\(label).db")
+        for name in SnapshotRetention.surplus(files(prefix)) { removeFile("\(path)/\(name)") }
+        return saved
+    }
+
+    private func files(_ prefix: String) -> [SnapshotRetention.File] {
+        directoryEntries(path).filter { $0.hasPrefix(prefix) && !isDraft($0) }.map { name in
+            let digits = name.dropFirst(prefix.count).prefix { $0.isNumber }
             return SnapshotRetention.File(
                 name: name, size: fileSize("\(path)/\(name)") ?? 0, number: UInt64(digits) ?? 0)
         }

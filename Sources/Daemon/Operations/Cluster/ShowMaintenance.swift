@@ -70,7 +70,8 @@ extension NodeRuntime {
             }
         }
         let versions = MaintenanceReport.versionFinding(
-            reports.map { ($0.name, $0.report.version) })
+            reports.map { ($0.name, $0.report.version) },
+            hasImages: reports.contains(where: \.report.isBinaryReadOnly))
         return findings + [versions].compactMap(\.self)
     }
 

@@ -22,6 +22,8 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
     package var caExpiry: UInt64?
     /// Whether K3s has run for a while and has no container images, imported or pulled.
     package var lacksImages = false
+    /// Whether only a new system image can replace the K3s binary. Earlier releases do not publish it.
+    package var isBinaryReadOnly: Bool = false
     /// The datastore's version, such as `v1.32.4+k3s1`.
     package var version = ""
 
@@ -41,7 +43,10 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(UInt8(1))
-        writer.write(UInt8((takesSnapshots ? 1 : 0) | (lacksImages ? 2 : 0)))
+        let flags: [UInt8] = [
+            takesSnapshots ? 1 : 0, lacksImages ? 2 : 0, isBinaryReadOnly ? 4 : 0,
+        ]
+        writer.write(flags.reduce(0, |))
         writer.write(interval)
         for time in [newestSnapshot, since, certificateExpiry, caExpiry] {
             writer.write(time ?? 0)
@@ -57,6 +62,7 @@ package struct MaintenanceReport: Codable, Hashable, Sendable {
         let flags = try reader.readByte()
         takesSnapshots = flags & 1 != 0
         lacksImages = flags & 2 != 0
+        isBinaryReadOnly = flags & 4 != 0
         interval = try reader.readUInt32()
         var times: [UInt64?] = []
         for _ in 0..<4 {
@@ -103,8 +109,10 @@ extension MaintenanceReport {
     }
 
     /// Returns a finding if the machines run different K3s versions.
+    ///
+    /// - Parameter hasImages: whether any machine has ``isBinaryReadOnly``.
     package static func versionFinding(
-        _ versions: [(host: String, version: String)]
+        _ versions: [(host: String, version: String)], hasImages: Bool = false
     ) -> Diagnostic? {
         let hosts = Dictionary(grouping: versions.filter { !$0.version.isEmpty }, by: \.version)
         guard hosts.count > 1 else { return nil }
@@ -113,8 +121,11 @@ extension MaintenanceReport {
         }
         return Diagnostic(
             upkeep: "K3s versions differ: \(groups.joined(separator: " and "))",
-            fix: "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
-                + "machines")
+            fix: hasImages
+                ? "upgrade the system image on the machines with the older version, servers first "
+                    + "and one at a time"
+                : "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
+                    + "machines")
     }
 
     private func imagesFinding(_ host: String) -> Diagnostic? {

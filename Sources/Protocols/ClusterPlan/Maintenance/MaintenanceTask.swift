@@ -31,6 +31,8 @@ package enum MaintenanceTask: Hashable, Sendable {
     case readInstalledVersion
     /// Results in `proof` on a server, and in `servers` on a machine without the servers' secret.
     case proveUpgrade(ClusterUpgradeRequest, owner: NodeID)
+    /// Takes the snapshot through which an upgrade can be rolled back. Results in `snapshot`.
+    case saveUpgradeSnapshot
     /// Results in `version`.
     case install(path: String, hash: Bytes32)
     case restart(reason: String)
@@ -50,6 +52,7 @@ package enum MaintenanceResult: Hashable, Sendable {
     case servers([IPAddress])
     case binary(K3sVersion, hash: Bytes32)
     case version(K3sVersion)
+    case snapshot(path: String)
     case kubelet(KubeletStatus)
     case report(MaintenanceReport)
 

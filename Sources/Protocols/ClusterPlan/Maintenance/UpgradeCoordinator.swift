@@ -3,7 +3,7 @@ import MeshBase
 /// A state machine without I/O for the machine on which `cluster upgrade` runs. It validates the
 /// command, acquires a lease, and publishes the requests of an ``UpgradeRun``.
 ///
-///     idle -> submitted -> checking -> comparing -> proving -> acquiring -> running
+///     idle -> submitted -> checking -> comparing -> proving -> saving -> acquiring -> running
 package struct UpgradeCoordinator: Sendable {
     /// The state of the lease for ``leaseSession``.
     package enum Lease: Hashable, Sendable {
@@ -11,13 +11,25 @@ package struct UpgradeCoordinator: Sendable {
         case missing(reason: String)
     }
 
+    /// A validated command on its way to the lease.
+    private struct Plan: Hashable, Sendable {
+        var request: ClusterUpgradeRequest
+        var allowsAnyVersion: Bool
+        /// `false` if the command continues an upgrade that has already passed this server.
+        var needsSnapshot: Bool = true
+        var machines: [UpgradeRun.Machine] = []
+        /// The progress message about the snapshot.
+        var note: String?
+    }
+
     private enum Stage: Hashable, Sendable {
         case idle
         case submitted(UpgradeCommand, number: UInt64)
         case checking(UpgradeCommand, number: UInt64)
-        case comparing(ClusterUpgradeRequest, K3sVersion, allowsAnyVersion: Bool)
-        case proving(ClusterUpgradeRequest)
-        case acquiring(ClusterUpgradeRequest, [UpgradeRun.Machine], until: BootInstant)
+        case comparing(Plan, K3sVersion)
+        case proving(Plan)
+        case saving(Plan)
+        case acquiring(Plan, until: BootInstant)
         case running(ClusterUpgradeRequest)
     }
 
@@ -27,6 +39,7 @@ package struct UpgradeCoordinator: Sendable {
     private static let leaseLimit: Duration = .seconds(60)
     private static let notServer = MaintenanceRejection(
         .refused, "this machine is not a server of the cluster", fix: "run the command on a server")
+    private static let otherFile: String = "nothing was changed; specify another file"
 
     private var stage: Stage = .idle
     private var run: UpgradeRun?
@@ -38,8 +51,9 @@ package struct UpgradeCoordinator: Sendable {
     /// The session for which the caller must request the lease, and release it afterward.
     package var leaseSession: UInt64? {
         switch stage {
-        case .acquiring(let request, _, _), .running(let request): request.number
-        case .idle, .submitted, .checking, .comparing, .proving: nil
+        case .acquiring(let plan, _): plan.request.number
+        case .running(let request): request.number
+        case .idle, .submitted, .checking, .comparing, .proving, .saving: nil
         }
     }
 
@@ -78,21 +92,23 @@ package struct UpgradeCoordinator: Sendable {
         defer { deadline = leaseSession == nil ? nil : view.now + MaintenanceView.checkInterval }
         if run == nil { closeInterruptedUpgrade(view, into: &actions) }
         switch stage {
-        case .idle, .checking, .comparing, .proving: break
+        case .idle, .checking, .comparing, .proving, .saving: break
         case .submitted(let command, let number):
             guard view.cluster.role == .server else {
                 return reject(Self.notServer, into: &actions)
             }
             stage = .checking(command, number: number)
             actions.append(.run(.checkBinary(path: command.file, hash: nil)))
-        case .acquiring(let request, let machines, _) where lease == .held:
+        case .acquiring(let plan, _) where lease == .held:
+            let request = plan.request
             stage = .running(request)
             run = UpgradeRun(
-                number: request.number, machines: machines, own: view.node, at: view.now)
+                number: request.number, machines: plan.machines, own: view.node, at: view.now)
+            if let note = plan.note { run?.say(note) }
             actions += [
                 .publish(key: ClusterUpgradeRequest.key, value: request.encoded), .reply(nil),
             ]
-        case .acquiring(_, _, let limit):
+        case .acquiring(_, let limit):
             guard limit <= view.now, case .missing(let reason) = lease else { return }
             let rejection = MaintenanceRejection(
                 .unavailable, "cannot acquire the upgrade lease: \(reason)",
@@ -116,32 +132,86 @@ package struct UpgradeCoordinator: Sendable {
         _ result: MaintenanceResult, _ view: MaintenanceView,
         into actions: inout [MaintenanceAction]
     ) {
-        let fix = "nothing was changed; specify another file"
+        do throws(MaintenanceRejection) {
+            try proceed(with: result, view, into: &actions)
+        } catch {
+            reject(error, into: &actions)
+        }
+    }
+
+    private mutating func proceed(
+        with result: MaintenanceResult, _ view: MaintenanceView,
+        into actions: inout [MaintenanceAction]
+    ) throws(MaintenanceRejection) {
         switch (stage, result) {
         case (.checking(let command, let number), .binary(let version, let hash)):
             let request = ClusterUpgradeRequest(
                 number: number, phase: .check, hash: hash, path: command.file)
-            stage = .comparing(request, version, allowsAnyVersion: command.allowsAnyVersion)
+            let plan = Plan(request: request, allowsAnyVersion: command.allowsAnyVersion)
+            stage = .comparing(plan, version)
             actions.append(.run(.readInstalledVersion))
-        case (.comparing(let request, let version, let allowsAnyVersion), .version(let installed)):
-            if !allowsAnyVersion, let objection = installed.objection(to: version) {
-                let text = objection + " (pass --any-version to override)"
-                return reject(MaintenanceRejection(.refused, text, fix: fix), into: &actions)
+        case (.comparing(var plan, let version), .version(let installed)):
+            try checkChange(from: installed, to: version, view, isForced: plan.allowsAnyVersion)
+            plan.needsSnapshot = installed != version
+            stage = .proving(plan)
+            actions.append(.run(.proveUpgrade(plan.request, owner: view.node)))
+        case (.proving(var plan), .proof(let proof)):
+            plan.request.proof = proof
+            plan.machines = try machines(view)
+            guard plan.needsSnapshot else { return acquireLease(for: plan, at: view.now) }
+            stage = .saving(plan)
+            actions.append(.run(.saveUpgradeSnapshot))
+        case (.proving, _): throw Self.notServer
+        case (.saving(var plan), .snapshot(let path)):
+            plan.note = "saved a snapshot for a rollback: \(path)"
+            acquireLease(for: plan, at: view.now)
+        case (.saving(var plan), .failed(let reason)):
+            guard plan.allowsAnyVersion else {
+                throw MaintenanceRejection(
+                    .refused, "cannot take a snapshot for a rollback: \(reason)",
+                    fix: "fix that error, or pass --any-version to upgrade without a snapshot")
             }
-            stage = .proving(request)
-            actions.append(.run(.proveUpgrade(request, owner: view.node)))
-        case (.proving(var request), .proof(let proof)):
-            request.proof = proof
-            do {
-                stage = .acquiring(request, try machines(view), until: view.now + Self.leaseLimit)
-                deadline = view.now
-            } catch {
-                reject(error, into: &actions)
-            }
-        case (.proving, _): reject(Self.notServer, into: &actions)
+            plan.note = "continuing without a snapshot: \(reason)"
+            acquireLease(for: plan, at: view.now)
         case (.checking, .failed(let reason)), (.comparing, .failed(let reason)):
-            reject(MaintenanceRejection(.refused, reason, fix: fix), into: &actions)
+            throw MaintenanceRejection(.refused, reason, fix: Self.otherFile)
         default: break
+        }
+    }
+
+    private mutating func acquireLease(for plan: Plan, at now: BootInstant) {
+        stage = .acquiring(plan, until: now + Self.leaseLimit)
+        deadline = now
+    }
+
+    /// - Parameter isForced: overrides what is unsupported, but not what leaves a server down.
+    private func checkChange(
+        from installed: K3sVersion, to next: K3sVersion, _ view: MaintenanceView, isForced: Bool
+    ) throws(MaintenanceRejection) {
+        guard !installed.needsSnapshot(toReturnTo: next) else {
+            throw MaintenanceRejection(
+                .refused,
+                "\(next.text) is older than \(installed.text), and its etcd cannot open the current data",
+                fix:
+                    "nothing was changed; to roll back, run `edgevpn-swift cluster pause` and install "
+                    + "\(next.text) on every machine, run `edgevpn-swift cluster restore FILE` with "
+                    + "the before-upgrade file that `edgevpn-swift cluster snapshot list` shows, and "
+                    + "run `edgevpn-swift cluster resume` on the agents")
+        }
+        guard !installed.skipsEtcdVersion(to: next) else {
+            throw MaintenanceRejection(
+                .refused,
+                "\(next.text) skips a version of etcd; upgrade from \(installed.text) one minor "
+                    + "version at a time", fix: Self.otherFile)
+        }
+        let reports = view.decoded(MaintenanceReport.key, MaintenanceReport.init(decoding:))
+        let others = view.cluster.members.compactMap(\.node).filter { $0 != view.node }
+            .compactMap { reports[$0].flatMap { K3sVersion($0.version) } }
+        let objection =
+            installed.objection(to: next) ?? others.compactMap { $0.etcdObjection(to: next) }.first
+        if let objection, !isForced {
+            throw MaintenanceRejection(
+                .refused, objection + " (pass --any-version to override)", fix: Self.otherFile)
         }
     }
 

@@ -144,7 +144,7 @@ package struct UpgradeRun: Hashable, Sendable {
         since = now
     }
 
-    private mutating func say(_ line: String) {
+    mutating func say(_ line: String) {
         if lines.count < UpgradeRun.lineLimit { lines.append(line) }
     }
 
@@ -154,19 +154,4 @@ package struct UpgradeRun: Hashable, Sendable {
     }
 
     private func counted(_ count: Int) -> String { count == 1 ? "1 machine" : "\(count) machines" }
-}
-
-extension K3sVersion {
-    /// Returns why Kubernetes does not support an upgrade to `next`, or `nil` if it does.
-    package func objection(to next: K3sVersion) -> String? {
-        if next.major != major { return "\(next.text) has a different major version than \(text)" }
-        if next.minor < minor {
-            return
-                "\(next.text) is older than \(text) and may be unable to read its datastore"
-        }
-        if next.minor > minor + 1 {
-            return "Kubernetes must be upgraded from \(text) one minor version at a time"
-        }
-        return nil
-    }
 }

@@ -12,7 +12,10 @@ extension ClusterCommand {
                 on a server. Each machine makes a private copy and verifies its hash before it runs \
                 the copy. Servers are upgraded first, each while all servers are ready. The upgrade \
                 stops at the first machine that does not become ready. The previous binary is kept \
-                as k3s.previous: pass that file to roll back.
+                as k3s.previous, and this server first takes a snapshot.
+
+                To roll back, pass k3s.previous. If that has an earlier version of etcd, the command \
+                changes nothing, and prints the steps that restore the snapshot.
                 """)
 
         @Option(
@@ -22,14 +25,18 @@ extension ClusterCommand {
                 valueName: "file"))
         var file: String
 
-        @Flag(help: "Allow a downgrade to an earlier minor version, or skipping a minor version.")
+        @Flag(
+            help:
+                "Allow a version change that Kubernetes or etcd does not support, and continue without a snapshot if that fails."
+        )
         var anyVersion = false
 
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let client = try node.client(timeout: .seconds(120))
+            // The snapshot is taken before the response.
+            let client = try node.client(timeout: .seconds(600))
             let begun = try await client.ask(
                 UpgradeCluster(
                     file: try absolutePath(file, option: "--k3s"), anyVersion: anyVersion))
@@ -37,7 +44,7 @@ extension ClusterCommand {
                 begun,
                 fix:
                     "the upgrade stopped at that machine; fix it and run this command "
-                    + "again, or roll back by passing the k3s.previous file to --k3s"
+                    + "again, or pass the k3s.previous file to --k3s to roll back"
             ) {
                 try await client.ask(ShowUpgrade())
             }

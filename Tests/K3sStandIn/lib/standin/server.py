@@ -317,8 +317,10 @@ class Server:
             # pkg/etcd/etcd.go, Reset (2024): with S3 enabled, the path is an object in the bucket.
             if self.options.flag("etcd-s3"):
                 raise Failure("failed to download snapshot from S3")
-            files = read(os.path.realpath(snapshot) + ".bootstrap").decode()
-            store_bootstrap(self.tls, unpack(files, self.server_token))
+            # A snapshot that the node took has no such file, and is of this cluster.
+            files = os.path.realpath(snapshot) + ".bootstrap"
+            if os.path.exists(files) or not os.path.exists(self.tls + "/server-ca.key"):
+                store_bootstrap(self.tls, unpack(read(files).decode(), self.server_token))
             if os.path.isdir(etcd.data + "/member"):
                 os.rename(etcd.data, "%s-old-%d" % (etcd.data, time.time()))
             write(etcd.data + "/name", name)
