@@ -103,6 +103,40 @@ struct RestoreHostTests {
         #expect(failure?.description.contains("before the server token was rotated") == true)
     }
 
+    @Test("A compressed snapshot is verified and restored like a plain one", arguments: [0, 1, 9])
+    func compressedSnapshot(level: Int) async {
+        let machine = Machine(
+            script: """
+                for word; do case $word in *restore-path=*) cp "${word#*=}" $D/loaded ;; esac; done
+                \(Self.confirmation)
+                """)
+        // Text has matches of many lengths and distances.
+        let text = (0..<9_000).map { "/registry/\($0 * $0 % 1_009)" }.joined()
+        let plain = machine.snapshot("plain", holding: text + "\n" + machine.authority)
+        let script = """
+            import sys, zipfile
+            with zipfile.ZipFile(sys.argv[1] + '.zip', 'w', zipfile.ZIP_DEFLATED, compresslevel=\(level)) as archive:
+                archive.write(sys.argv[1], 'snapshot')
+            whole = open(sys.argv[1] + '.zip', 'rb').read()
+            half = len(whole) // 2
+            open(sys.argv[1] + '-short.zip', 'wb').write(whole[:half])
+            open(sys.argv[1] + '-damaged.zip', 'wb').write(whole[:half] + b'x' * 9 + whole[half + 9:])
+            """
+        run(["/usr/bin/env", "python3", "-c", script, plain])
+        let executor = ClusterExecutor(settings: settings(machine.cluster, key: 1)) { _ in }
+        defer { executor.shutDown() }
+        let host = DatastoreAccess(
+            DatastoreServer(executor: executor, k3s: nil, restore: machine.restore))
+        for bad in ["-short.zip", "-damaged.zip"] {
+            let result = await host.perform(.checkSnapshot(plain + bad, allowsForeign: false))
+            #expect(result != .done && "\(result)".contains(bad))
+        }
+        #expect(await host.perform(.checkSnapshot(plain + ".zip", allowsForeign: false)) == .done)
+        #expect(await host.perform(.reset(snapshot: plain + ".zip", number: 1)) == .done)
+        #expect(run(["/usr/bin/cmp", plain, machine.databases + "/loaded"]).status == 0)
+        #expect(!directoryEntries(machine.scratch.path).contains { $0.contains("-snapshot") })
+    }
+
     @Test("A large restore number counts only with a server's proof")
     func largeRestoreNumberNeedsServerProof() async throws {
         let machine = Machine()

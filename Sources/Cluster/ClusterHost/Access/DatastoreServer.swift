@@ -83,11 +83,11 @@ package struct DatastoreServer: Sendable {
         case .restoreProof(let cluster, let number, let restorer):
             return try restorable().proof(cluster, number: number, restorer: restorer)
         case .checkRestore(let snapshot, let allowsForeign):
-            try withOpenFile(snapshot) { path throws(HostFailure) in
+            try withSnapshot(snapshot, for: "restore") { path throws(HostFailure) in
                 try restorable().check(snapshot: path, allowsForeign: allowsForeign)
             }
         case .reset(let snapshot, let number):
-            try withOpenFile(snapshot) { path throws(HostFailure) in
+            try withSnapshot(snapshot, for: "restore") { path throws(HostFailure) in
                 try restorable().reset(to: path, number: number)
             }
         case .commit:
@@ -145,17 +145,30 @@ package struct DatastoreServer: Sendable {
         guard case .snapshot(let file, let secrets) = source else {
             return try restorable().prepareSeed(from: source, keeps: keeps)
         }
-        try withOpenFile(file) { opened throws(HostFailure) in
+        try withSnapshot(file, for: "rebuild") { opened throws(HostFailure) in
             try restorable().prepareSeed(
                 from: .snapshot(path: opened ?? file, secrets: secrets), keeps: keeps)
         }
     }
 
+    /// `body` gets a checked and uncompressed snapshot.
+    ///
+    /// - Parameter operation: names the temporary file, because a restore and a rebuild can overlap.
+    private func withSnapshot(
+        _ path: String?, for operation: String, _ body: (String?) throws(HostFailure) -> Void
+    ) throws(HostFailure) {
+        guard let path else { return try body(nil) }
+        try withOpenFile(path) { opened throws(HostFailure) in
+            try CompressedSnapshot(path: opened).withPlainFile(
+                at: "\(executor.directory).\(operation)-snapshot", body)
+        }
+    }
+
     /// Opens and checks a file. `body` gets a path that leads to that very file, also in a child.
-    private func withOpenFile(_ path: String?, _ body: (String?) throws(HostFailure) -> Void)
+    private func withOpenFile(_ path: String, _ body: (String) throws(HostFailure) -> Void)
         throws(HostFailure)
     {
-        guard let path, let inputPolicy else { return try body(path) }
+        guard let inputPolicy else { return try body(path) }
         guard path.utf8.first == UInt8(ascii: "/") else {
             throw HostFailure("\(path) is not an absolute path")
         }

@@ -31,7 +31,8 @@ struct SnapshotFile {
         let size = Int(entry.st_size)
         guard size % SnapshotFile.sector == SnapshotFile.checksum else {
             throw HostFailure(
-                "\(path) is not a complete snapshot (if it is compressed, unpack it first)")
+                "\(path) is not a complete snapshot (if it is compressed and not a ZIP file, unpack it first)"
+            )
         }
         let found = try read(descriptor, size: size, signatures: signatures)
         guard found.isWhole else {
