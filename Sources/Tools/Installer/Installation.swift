@@ -1,6 +1,7 @@
 import Configuration
 import Daemon
 import Glibc
+import Kairos
 import LinuxIO
 import ProcessSupport
 import Storage
@@ -146,12 +147,18 @@ package struct Installation {
         let scripts = hasOpenRC ? "/etc/init.d" : "/usr/share/edgevpn-swift/init.d"
         let script = Part("\(scripts)/edgevpn-swift", openRCScript, mode: 0o755)
         if layout == .package {
-            let provider = Part(Installation.provider, .link(to: program))
+            let kairos = [
+                Part(Installation.provider, .link(to: program)),
+                Part(KairosLayout.path, KairosLayout.text),
+                // The persistent copy gets this directory's mode.
+                Part("/etc/edgevpn/hooks/", .later),
+            ]
             return [
                 Part(Installation.packageUnit, systemdUnit), script,
                 Part("\(Installation.packageUnits)/edgevpn-swift-pair.service", pairingUnit),
                 Part("\(scripts)/edgevpn-swift-pair", pairingOpenRCScript, mode: 0o755),
-            ] + (exists(Installation.providers) ? [provider] : [])
+                Part("/usr/share/edgevpn-swift/kairos.yaml", KairosLayout.text),
+            ] + (exists(Installation.providers) ? kairos : [])
         }
         var parts: [Part] = []
         if exists("/usr/lib/systemd/systemd") || exists("/lib/systemd/systemd") {
@@ -245,9 +252,10 @@ package struct Installation {
 
     // MARK: - Removing
 
-    /// Removes the only file that the package manager does not track.
+    /// Removes the files that the package manager does not track.
     func removeProvider() {
         unlink(root + Installation.provider)
+        unlink(root + KairosLayout.path)
     }
 
     /// Removes everything in the manifest, including the manifest.

@@ -41,21 +41,32 @@ struct KairosImageTests {
                 mkdir -p root/system/providers
                 mkdir -p root/etc/rancher/k3s
                 touch root/system/providers/agent-provider-kairos root/etc/rancher/k3s/k3s.env
+                ln -s /system/providers/agent-provider-kairos root/usr/bin/kairos
                 \(copies.joined(separator: "\n"))
                 cp '\(build)' root/build
                 chroot root sh -e /build
                 ls root/etc/rancher/k3s
                 readlink root/system/providers/*
                 ls root/usr/lib/systemd/system/edgevpn-swift*
+                [ ! -L root/usr/bin/kairos ]
+                # A newer kairos-init installs Kairos' own binary there.
+                touch root/usr/bin/kairos
+                chroot root sh -e /build
+                ls root/usr/bin/kairos
+                mkdir -p root/run/cos
+                echo 'PERSISTENT_STATE_PATHS="/etc/cni /opt"' >root/run/cos/cos-layout.env
+                sed '1,/- |/d' root/system/oem/*.yaml | chroot root sh -e
+                cat root/run/cos/cos-layout.env
                 chroot root edgevpn-swift uninstall --as-package
-                ls root/system/providers
+                find root/system ! -type d
                 """
             let output = try await host.run(["unshare", "-m", "sh", "-c", script])
             #expect(
                 output.split(separator: "\n") == [
                     "/usr/bin/edgevpn-swift",
                     "root/usr/lib/systemd/system/edgevpn-swift-pair.service",
-                    "root/usr/lib/systemd/system/edgevpn-swift.service",
+                    "root/usr/lib/systemd/system/edgevpn-swift.service", "root/usr/bin/kairos",
+                    #"PERSISTENT_STATE_PATHS="/etc/cni /opt /etc/edgevpn/config.d /etc/edgevpn/hooks""#,
                 ])
         }
     }
