@@ -100,7 +100,9 @@ def store_bootstrap(tls, files):
 
 
 def ca_hash(pem):
-    """Of the file's bytes for a single certificate. K3s v1.34 pkg/clientaccess/token.go, `hashCA`"""
+    """Of the file's bytes for a single certificate. K3s v1.34 pkg/clientaccess/token.go, `hashCA`
+
+    Since v1.34.12 and v1.37.1, a CA also needs the key usage keyCertSign, which `new_authority` sets."""
     return hashlib.sha256(pem).hexdigest()
 
 
