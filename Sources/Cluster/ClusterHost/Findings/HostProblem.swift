@@ -11,14 +11,6 @@ package enum HostProblem: Codable, Hashable, Sendable {
     /// `bootFile` holds the kernel command line of a Raspberry Pi.
     case missingCgroups([String], bootFile: String?)
 
-    /// The codes that belong to no ``HostConcern``.
-    package enum Code: String, FindingCode {
-        case paused = "datastore-paused"
-        case missingCgroups = "cgroups-missing"
-
-        package var section: String { "cluster" }
-    }
-
     /// Whether the datastore cannot start with this problem.
     var isPrerequisite: Bool { if case .missingCgroups = self { true } else { false } }
 
@@ -36,12 +28,13 @@ package enum HostProblem: Codable, Hashable, Sendable {
                     .then(.shell("rm \(file.shellQuoted)")))
         case .paused:
             Diagnostic(
-                code: Code.paused, .problem, "an operator paused the datastore on this machine",
+                code: PreconditionCode.paused, .problem,
+                "an operator paused the datastore on this machine",
                 remedy: Remedy(
                     .shell("edgevpn-swift cluster resume"), "if the maintenance is finished"))
         case .missingCgroups(let names, let bootFile):
             Diagnostic(
-                code: Code.missingCgroups, .problem,
+                code: PreconditionCode.missingCgroups, .problem,
                 "Kubernetes cannot start, because the kernel lacks these cgroup controllers: "
                     + names.joined(separator: ", "),
                 remedy: Cgroups.remedy(for: names, bootFile: bootFile))
