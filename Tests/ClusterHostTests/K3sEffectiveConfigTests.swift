@@ -103,8 +103,10 @@ import Testing
         #expect(k3s.configuredDataDirectory == scratch.path + "/data")
         try put("ssd/agent/kubelet.kubeconfig")
         #expect(k3s.configuredDataDirectory == scratch.path + "/ssd")
-        var moved = settings(try unit("--data-dir /other"))
-        #expect(moved.configuredDataDirectory == "/other")
+        var moved = settings(try unit("--data-dir \(scratch.path)/other"))
+        #expect(moved.configuredDataDirectory == scratch.path + "/ssd", "the data has not moved")
+        try put("other/agent/kubelet.kubeconfig")
+        #expect(moved.configuredDataDirectory == scratch.path + "/other")
         moved.processManager = .supervise
         #expect(moved.configuredDataDirectory == scratch.path + "/ssd", "the unit is not in use")
     }

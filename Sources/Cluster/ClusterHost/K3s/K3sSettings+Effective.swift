@@ -24,10 +24,14 @@ extension K3sSettings {
         }
         let last = K3sConfig(readableAmong: [dropIn]).dataDirectory ?? dataDirectory
         let services = services
-        // A unit that runs the other role has lost its flags, which leaves the node's drop-in.
-        let flagged = services.compactMap { $0.configuration(files: K3sConfig()).dataDirectory }
-        if flagged.isEmpty, fileExists(last + "/agent") { return last }
-        return dataDirectories(of: services).first ?? dataDirectory
+        let configured = dataDirectories(of: services).first ?? dataDirectory
+        guard fileExists(last + "/agent") else { return configured }
+        // The data counts: a unit that runs the other role has lost its flags, and a new flag must
+        // not make a member look empty.
+        let hasFlag = services.contains {
+            $0.configuration(files: K3sConfig()).dataDirectory != nil
+        }
+        return hasFlag && fileExists(configured + "/agent") ? configured : last
     }
 
     /// The services through which the node may start K3s.
@@ -89,8 +93,9 @@ extension K3sSettings {
             !isSamePath(used, dataDirectory)
         {
             throw HostFailure(
-                "the service \(name) has its data in \(used), but the node uses \(dataDirectory); "
-                    + "remove the node's k3s-data-dir option if it is set, and restart the node")
+                "the service \(name) has the data directory \(used), but the node uses "
+                    + "\(dataDirectory); move any data to \(used), remove the node's k3s-data-dir "
+                    + "option if it is set, and restart the node")
         }
     }
 
