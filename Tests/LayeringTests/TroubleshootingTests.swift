@@ -7,12 +7,13 @@ struct TroubleshootingTests {
 
     @Test("The page lists exactly the codes of doctor's findings")
     func doctorFindingCodes() throws {
-        let text: String = try [
-            doctorCodes, "Daemon/Runtime/StartCode.swift",
-            "Cluster/ClusterHost/Findings/HostConcern.swift",
-            "Cluster/ClusterHost/Findings/PreconditionCode.swift",
-        ]
-        .map { try SourceTree.text("Sources/\($0)") }.joined()
+        let files: [String] = try SourceTree.files(in: "Sources", suffixes: [".swift"])
+            .map(SourceTree.text)
+        let text: String = try files.flatMap {
+            try captures(
+                #"enum \w+: String[^{]*FindingCode[^{]*\{([^{]+)"#,
+                in: $0.contains("FindingCode") ? $0 : "")
+        }.joined()
         let codes: [String] = try captures(#"case \w+ = "([^"]+)""#, in: text)
         #expect(codes.count == (try captures(#"\n    case (\w+)"#, in: text)).count)
         try expectTable(under: "Doctor codes", toList: Set(codes))

@@ -19,6 +19,7 @@ package struct AssembledNode: Sendable {
     package let service: NodeService
     /// `nil` if the options do not come from flags and files.
     let settings: SettingsController?
+    let running: RunningNode
     private let renewal: IdentityRenewal.Watch
     private let services: [any Service]
 
@@ -87,6 +88,7 @@ package struct AssembledNode: Sendable {
             SettingsController($0, service, launched: config, logger: logger)
         }
         node.settings = self.settings
+        running = node
         let routes = APIRoutes(on: node)
         services += [CallService(node, logger: logger), BackupKeeper(node, logger: logger)]
         services.append(BackupMonitor(node, logger: logger))

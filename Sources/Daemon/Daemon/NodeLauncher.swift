@@ -78,7 +78,9 @@ package enum NodeLauncher {
         stop = listener
         var services: [any Service] = [listener]
         if let sandbox { services.append(sandbox) }
-        if let settings = node.settings { services.append(await ReloadOnHangup(settings)) }
+        if let settings = node.settings {
+            services.append(await ReloadOnHangup(settings, of: node.running))
+        }
         let environment = ProcessInput.current.environment
         if let notification {
             services.append(

@@ -50,18 +50,20 @@ extension NodeRuntime {
             Diagnostic(
                 .endpointUnresolved, .problem,
                 "cannot resolve the advertised endpoint \($0): DNS returned no address",
-                fix: "correct the hostname with `edgevpn-swift set --advertise-endpoint HOST:PORT`")
+                remedy: Remedy(
+                    .subcommand("set --advertise-endpoint HOST:PORT"), "if the hostname is wrong"))
         }
     }
 
     var peerWarnings: [Diagnostic] {
         unresolvedPeers.map { peer in
-            let port = peer.split(separator: ":").last.map(String.init) ?? "PORT"
-            let peers = options.peers.map(\.description).filter { $0 != peer } + ["ADDRESS:\(port)"]
-            return Diagnostic(
-                .peerUnresolved, .problem,
-                "cannot resolve peer \(peer): DNS returned no address; correct the hostname, or "
-                    + "use an IP address with \(setCommand("peer", peers))")
+            Diagnostic(
+                .peerUnresolved, .problem, "cannot resolve peer \(peer): DNS returned no address",
+                remedy: Remedy(
+                    .subcommand("set --remove --peer \(peer.shellWord)"), "if the hostname is wrong"
+                )
+                .then(.run(.set(.additionalPeer), on: .thisMachine))
+                .or(.manual("repair this machine's DNS, or the peer's DNS record")))
         }
     }
 }

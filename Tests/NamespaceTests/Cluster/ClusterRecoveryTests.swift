@@ -142,7 +142,7 @@ extension ClusterLab {
     {
         let begin = ContinuousClock.now
         try await eventually("the doctor sees it", within: .seconds(60)) {
-            let words = try await last.ask(["doctor"]).output
+            let words = try await last.ask(["doctor", "--verbose"]).output
             return words.contains("1 of 3 servers are responding")
                 && dead.allSatisfy { words.contains("server \($0.name) is down") }
         }

@@ -79,7 +79,8 @@ import Testing
             let address = try #require(statuses[larger].node.ipv4)
             let process = server.datastore()
             #expect(try await server.ask(["cluster", "status"]).output.contains("cluster env"))
-            #expect(try await !server.ask(["doctor"]).output.contains("127.0.0.1:2379"))
+            #expect(
+                try await !server.ask(["doctor", "--verbose"]).output.contains("127.0.0.1:2379"))
 
             server.daemon?.send(SIGTERM)
             try await server.daemon?.end(within: .seconds(30))
@@ -100,7 +101,7 @@ import Testing
                 "--listen-peer-urls", "http://127.0.0.1:2380",
             ])
             try await eventually("doctor reports the second etcd", within: .seconds(30)) {
-                let output = try await server.ask(["doctor"]).output
+                let output = try await server.ask(["doctor", "--verbose"]).output
                 return output.contains("127.0.0.1:2379") && output.contains("cluster env")
             }
         }

@@ -117,7 +117,7 @@ import Testing
                 "custom-columns=V:.status.nodeInfo.kubeletVersion",
             ])
             #expect(kubelets.output == "v1.37.0+standin\nv1.37.0+standin\n")
-            let doctor = try await server.ask(["doctor"]).output
+            let doctor = try await server.ask(["doctor", "--verbose"]).output
             #expect(!doctor.contains("v1.36.0+standin"), "\(doctor)")
             let executed = server.text(of: "\(cluster.lab.directory)/executed")
             #expect(!executed.isEmpty && !executed.contains(next), "only copies run: \(executed)")
@@ -136,7 +136,7 @@ import Testing
                 #expect(try await node.ask(["cluster", "pause"]).status == 0)
                 let binary = "\(node.directory)/bin/k3s"
                 try await node.host.run(["mv", binary + ".previous", binary])
-                let findings = try await node.ask(["doctor"]).output
+                let findings = try await node.ask(["doctor", "--verbose"]).output
                 #expect(findings.contains("cluster resume") && node.k3s() == nil, "\(findings)")
             }
             let snapshot = try #require(

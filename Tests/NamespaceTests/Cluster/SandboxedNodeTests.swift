@@ -36,7 +36,9 @@ import Testing
             let helper = try #require(node.helper())
             #expect(try privileges(at: "/proc/\(helper)") == root)
             #expect(try privileges(at: "/proc/\(try #require(node.datastore()))") == root)
-            #expect(try await node.ask(["doctor"]).output.contains("handled as user 65523"))
+            #expect(
+                try await node.ask(["doctor", "--verbose"]).output.contains("handled as user 65523")
+            )
 
             let forged = try await node.ask(["cluster", "restore", "\(node.state)/ledger"])
             #expect(forged.output.contains("could have been written"), "\(forged.output)")
@@ -60,7 +62,7 @@ import Testing
                 daemon = try #require(node.daemon)
                 #expect(try privileges(at: "/proc/\(daemon.identifier)").first == "0 0 0 0")
                 #expect(node.helper() == nil)
-                #expect(try await node.ask(["doctor"]).output.contains(reason))
+                #expect(try await node.ask(["doctor", "--verbose"]).output.contains(reason))
                 daemon.send(SIGTERM)
                 #expect(try await daemon.end(within: waitLimit) == 0)
             }

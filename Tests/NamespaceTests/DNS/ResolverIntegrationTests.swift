@@ -50,7 +50,7 @@ extension MeshTests {
                     #expect(try await world.onDisk("resolv.conf") == before)
                 }
                 let doctor = try await world.run(
-                    [try Lab.binary(), "doctor", "--api", world.machine.api])
+                    [try Lab.binary(), "doctor", "--verbose", "--api", world.machine.api])
                 #expect(doctor.status == 0, "\(doctor.output)")
                 #expect(
                     doctor.output.contains(
@@ -210,13 +210,15 @@ extension MeshTests {
                     return node.output.contains("the TLS handshake with 192.0.2.53:853 failed")
                 }
                 try await eventually("doctor reports it") {
-                    try await world.machine.ask(["doctor"]).output.contains("TLS failed")
+                    try await world.machine.ask(["doctor", "--verbose"]).output.contains(
+                        "TLS failed")
                 }
                 _ = try await world.run([
                     "install", "-D", "/etc/ca", "/etc/pki/tls/certs/ca-bundle.crt",
                 ])
                 try await eventually("the CA is trusted") {
-                    try await world.machine.ask(["doctor"]).output.contains("upstream DNS: 192")
+                    try await world.machine.ask(["doctor", "--verbose"]).output.contains(
+                        "upstream DNS: 192")
                 }
             }
         }

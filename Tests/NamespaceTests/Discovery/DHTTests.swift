@@ -47,7 +47,7 @@ extension MeshTests {
                 #expect(try await world.anna.status().peers.map(\.hostname) == ["bert"])
                 let dht = try #require(try await world.guide.status().dht)
                 #expect(dht.storedItems > 0)
-                let doctor = try await world.anna.ask(["doctor"]).output
+                let doctor = try await world.anna.ask(["doctor", "--verbose"]).output
                 #expect(doctor.contains("dht: private, "), "\(doctor)")
                 #expect(doctor.contains("dht: this node's external address is 10.91.0.2:"))
                 let shown = try await world.anna.ask(["status", "--verbose"]).output

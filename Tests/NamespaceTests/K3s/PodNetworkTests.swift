@@ -111,7 +111,7 @@ extension MeshTests {
                 let addresses = try await eventualAddresses(machines)
                 for (index, machine) in machines.enumerated() {
                     #expect(
-                        try await machine.ask(["doctor"]).output.contains(
+                        try await machine.ask(["doctor", "--verbose"]).output.contains(
                             "no route to the pod subnet"))
                     try await machine.host.ip(
                         "route add 10.42.\(2 - index).0/24 via \(addresses[1 - index]) dev edgevpn0"
@@ -176,7 +176,7 @@ extension MeshTests {
                 func check(_ commands: [String], shows text: String, isProblem: Bool) async throws {
                     for command in commands { try await anna.host.ip(command) }
                     try await eventually("doctor reports \(text) after \(commands)") {
-                        let output = try await anna.ask(["doctor"]).output
+                        let output = try await anna.ask(["doctor", "--verbose"]).output
                         return output.contains(text)
                             && output.contains("is unreachable") == isProblem
                     }

@@ -18,7 +18,7 @@ import Testing
 
             joiner.killAllProcesses()
             try await eventually("doctor counts both voters", within: .seconds(90)) {
-                try await founder.ask(["doctor"]).output.contains("1 of 2 servers")
+                try await founder.ask(["doctor", "--verbose"]).output.contains("1 of 2 servers")
             }
             let restored = try await founder.restoreCluster(["--without", joiner.name])
             #expect(restored.status == 0, "\(restored.output)")

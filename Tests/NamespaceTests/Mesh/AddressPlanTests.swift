@@ -63,7 +63,7 @@ extension MeshTests {
                 #expect(plans.count == 1)
                 #expect(!plans.contains("10.1") && !plans.contains(nil), "\(plans)")
                 // Doctor's firewall probe must also use an address in the new range.
-                let said = try await other.ask(["doctor"]).output
+                let said = try await other.ask(["doctor", "--verbose"]).output
                 #expect(!said.contains("the firewall of"), "\(said)")
             }
         }

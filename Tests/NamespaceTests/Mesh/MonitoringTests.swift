@@ -38,7 +38,8 @@ extension MeshTests {
                 let process = try await bert.up()
                 try await anna.waitForPeer(bert, "alive")
                 try await eventually("doctor summarizes the path") {
-                    try await anna.ask(["doctor"]).output.contains("1 peer is connected directly")
+                    try await anna.ask(["doctor", "--verbose"]).output.contains(
+                        "1 peer is connected directly")
                 }
                 try await eventually("status shows bert's round trip with its age") {
                     try await anna.ask(["status"]).output.contains(

@@ -36,7 +36,7 @@ extension MeshTests {
                 #expect(bert.pathReason == "only working path")
                 #expect(try await trio.anna.status().node.observed?.isEmpty == false)
 
-                let doctor = try await trio.anna.ask(["doctor"]).output
+                let doctor = try await trio.anna.ask(["doctor", "--verbose"]).output
                 for words in [
                     "the NAT maps each connection to a different port (symmetric)",
                     "`edgevpn-swift set --birthday-punching on`", "bert is relayed through ",

@@ -40,7 +40,7 @@ extension MeshTests {
             }
             let refused = try start("wrong-secret")
             try await eventually("doctor reports the refusal") {
-                let text = try await anna.ask(["doctor"]).output
+                let text = try await anna.ask(["doctor", "--verbose"]).output
                 #expect(!(text + refused.output).contains("wrong-secret"))
                 return text.contains("requires a valid user and password")
             }
@@ -54,7 +54,7 @@ extension MeshTests {
                 let status: ClusterStatus? = try await nodeStatus(at: anna.socket)
                 return status?.cluster.role == "agent" && status?.cluster.phase == "joined"
             }
-            let mentions = try await anna.ask(["doctor"]).output.split(separator: "\n")
+            let mentions = try await anna.ask(["doctor", "--verbose"]).output.split(separator: "\n")
                 .filter { $0.contains("HTTP proxy") }
             #expect(
                 mentions.map { $0.contains("connected over TLS through the HTTP proxy") } == [true],

@@ -38,7 +38,7 @@ extension MeshTests {
                 try await net.filter(site.router, "\(wireGuard) drop")
                 try await net.keepSending(from: site.machine, to: net.rosa)
                 try await net.expectBulkTCP(site.machine, net.rosa)
-                let report = try await site.machine.ask(["doctor"])
+                let report = try await site.machine.ask(["doctor", "--verbose"])
                 #expect(report.status == 0, "\(report.output)")
                 #expect(report.output.contains("drops WireGuard packets"), "\(report.output)")
 
@@ -192,7 +192,7 @@ extension MeshTests {
                 try await net.filter(site.router, "\(wireGuard) drop", "meta l4proto tcp drop")
                 try await net.keepSending(from: anna, to: net.rosa)
                 try await eventually("doctor reports the tunnel") {
-                    let report = try await anna.ask(["doctor"])
+                    let report = try await anna.ask(["doctor", "--verbose"])
                     return report.status != 0 && report.output.contains("allow outbound TCP")
                 }
                 #expect(try await anna.ask(["peers"]).output.contains("failed"))
@@ -249,7 +249,7 @@ extension MeshTests {
                     try await net.rosa.host.run(["ss", "-Hltn"]).contains(":443")
                 }
                 try await net.startHub(["--relay-tls", "on"])
-                let report = try await net.rosa.ask(["doctor"])
+                let report = try await net.rosa.ask(["doctor", "--verbose"])
                 #expect(report.status == 1 && report.output.contains("free port 443"))
                 other.send(SIGKILL)
                 try await net.start(anna, ["--transport", "tls"])

@@ -37,7 +37,7 @@ extension MeshTests {
                 try await trio.anna.waitForDirectPath(to: "bert")
                 try await trio.bert.waitForDirectPath(to: "anna")
                 try await trio.bert.reaches(trio.anna)
-                let doctor = try await trio.anna.ask(["doctor"]).output
+                let doctor = try await trio.anna.ask(["doctor", "--verbose"]).output
                 #expect(doctor.contains("the gateway forwards 45.18.2.2:"))
                 trio.annaProcess.send(SIGTERM)
                 try await trio.annaProcess.end(within: waitLimit)

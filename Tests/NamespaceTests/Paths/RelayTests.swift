@@ -108,12 +108,14 @@ extension MeshTests {
                 #expect(try await trio.anna.peer("bert").path == "relay")
                 for node in [trio.anna, trio.bert, trio.rosa] {
                     try await eventually("doctor reports the limit") {
-                        try await node.ask(["doctor"]).output.contains("set --relay unlimited")
+                        try await node.ask(["doctor", "--verbose"]).output.contains(
+                            "set --relay unlimited")
                     }
                 }
                 #expect(try await trio.rosa.ask(["set", "--relay", "unlimited"]).status == 0)
                 try await eventually("doctor no longer reports the limit") {
-                    try await !trio.anna.ask(["doctor"]).output.contains("bandwidth limit")
+                    try await !trio.anna.ask(["doctor", "--verbose"]).output.contains(
+                        "bandwidth limit")
                 }
             }
         }

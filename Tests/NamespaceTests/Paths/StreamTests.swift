@@ -27,7 +27,7 @@ extension MeshTests {
                 #expect(try await trio.anna.path(to: "bert") == "relay")
                 let rosa = try await trio.anna.peer("rosa")
                 #expect(rosa.via == "tcp" && rosa.endpoint == "45.18.1.2:7001")
-                let doctor = try await trio.anna.ask(["doctor"]).output
+                let doctor = try await trio.anna.ask(["doctor", "--verbose"]).output
                 #expect(
                     doctor.contains("no peer responds over UDP; traffic uses TCP through rosa"),
                     "\(doctor)")

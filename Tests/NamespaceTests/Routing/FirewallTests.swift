@@ -84,7 +84,7 @@ struct FirewallTests {
             let original = try await Self.rules(of: anna.host)
 
             var process = try await anna.up()
-            let report = try await anna.ask(["doctor"]).output
+            let report = try await anna.ask(["doctor", "--verbose"]).output
             #expect(report.contains(#/PROBLEM.*firewall.*mDNS/#), "\(report)")
             process.send(SIGTERM)
             try await process.end(within: waitLimit)

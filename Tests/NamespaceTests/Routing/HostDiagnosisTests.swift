@@ -13,7 +13,8 @@ extension MeshTests {
         private func fix(for cause: String, on machine: MeshMachine) async throws -> String {
             var lines: [Substring] = []
             try await eventually("doctor on \(machine.name) names \(cause)") {
-                let all = try await machine.ask(["doctor"]).output.split(separator: "\n")
+                let all = try await machine.ask(["doctor", "--verbose"]).output.split(
+                    separator: "\n")
                 lines = Array(all.drop { !($0.hasPrefix("PROBLEM") && $0.contains(cause)) })
                 return lines.count >= 2
             }
@@ -42,7 +43,9 @@ extension MeshTests {
                     try await rita.host.shell(fault)
                     let command = try await fix(for: cause, on: rita)
                     #expect(try await !anna.host.pings("192.168.7.9"), "\(fault)")
-                    #expect(try await !rita.ask(["doctor"]).output.contains("ok       routes"))
+                    #expect(
+                        try await !rita.ask(["doctor", "--verbose"]).output.contains(
+                            "ok       routes"))
                     try await rita.host.shell(command)
                 }
                 try await eventually("anna reaches the printer") {

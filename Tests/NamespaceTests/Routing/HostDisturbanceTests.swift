@@ -172,7 +172,9 @@ extension MeshTests {
                 }
             } catch {
                 var reports: [String] = []
-                for site in sites { reports.append(try await site.machine.ask(["doctor"]).output) }
+                for site in sites {
+                    reports.append(try await site.machine.ask(["doctor", "--verbose"]).output)
+                }
                 throw LabFailure("\(error)\n\(reports.joined(separator: "\n"))")
             }
             return ContinuousClock.now - began

@@ -155,7 +155,7 @@ import Testing
             try await sensor.expect(
                 ["access", "explain", "n2", "n1", "tcp/8883"], 0, "rule 2 (line 8)")
             try await sensor.expect(["access", "denials"], 0, "tcp/9000")
-            #expect(try await sensor.ask(["doctor"]).output.contains(missing))
+            #expect(try await sensor.ask(["doctor", "--verbose"]).output.contains(missing))
             #expect(sensor.log.contains("the access policy denied"))
 
             let shown = try lab.file("shown.yaml", try await hub.expect(["access", "show"], 0))

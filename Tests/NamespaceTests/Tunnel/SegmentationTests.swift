@@ -27,7 +27,7 @@ extension MeshTests {
                 // The other direction works with or without GSO.
                 #expect(try await path.left.peer("right").refusesJoined == true)
                 #expect(try await path.right.peer("left").refusesJoined == nil)
-                let advice = try await path.left.ask(["doctor"])
+                let advice = try await path.left.ask(["doctor", "--verbose"])
                 #expect(advice.output.contains("(UDP_SEGMENT) is off for right,"))
             }
         }

@@ -173,11 +173,3 @@ extension [Remedy.Machine] {
         return names.isEmpty ? last : "\(names.joined(separator: ", ")) \(conjunction) \(last)"
     }
 }
-
-/// Returns the backticked `set` command that gives a list option exactly these values. `set`
-/// replaces a list as a whole, so `values` must include the ones to keep.
-package func setCommand(_ option: String, _ values: [String]) -> String {
-    // A shell would expand the brackets of an IPv6 address.
-    let words = values.map { "--\(option) " + ($0.contains("[") ? "'\($0)'" : $0) }
-    return "`edgevpn-swift set \(words.joined(separator: " "))`"
-}

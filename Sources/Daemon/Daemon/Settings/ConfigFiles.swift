@@ -1,6 +1,7 @@
 import Configuration
 import Glibc
 import MeshBase
+import MeshNode
 import ProcessSupport
 import Storage
 
@@ -40,9 +41,18 @@ package enum ConfigFiles {
         return paths.filter { path in
             !path.hasSuffix(".yaml")
                 && [".yml", ".yaml", ".conf"].contains { path.lowercased().hasSuffix($0) }
-        }.map {
-            "\($0.printable) is not read; rename it to end in .yaml or remove it, then run `edgevpn-swift reload`"
         }
+    }
+
+    static func finding(aboutSkipped path: String) -> Diagnostic {
+        let stem = path.lastIndex(of: ".").map { String(path[..<$0]) } ?? path
+        let (old, new) = (path.printable.shellWord, "\(stem.printable).yaml".shellWord)
+        return Diagnostic(
+            .configIgnored, .problem,
+            "\(path.printable) is not read, because its name does not end in .yaml",
+            remedy: Remedy(.shell("mv -n \(old) \(new)")).then(.run(.reload, on: .thisMachine))
+                .or(.shell("rm \(old)"), "if you do not need it").then(
+                    .run(.reload, on: .thisMachine)))
     }
 
     /// Returns the configuration file that `path` is a drop-in file of, or else `path`.

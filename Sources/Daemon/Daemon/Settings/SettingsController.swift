@@ -48,7 +48,7 @@ package actor SettingsController: SettingsManager {
     private var mesh: MeshObservation
     private var trial: Trial?
     private var lastChange: Task<Void, Never>?
-    private var reloadFailure: String?
+    private var reloadFailure: Diagnostic?
 
     private var start: StartSettings { validator.start }
     private var directory: StateDirectory { validator.directory }
@@ -99,9 +99,7 @@ package actor SettingsController: SettingsManager {
     // MARK: - Queries
 
     package var findings: [Diagnostic] {
-        let files =
-            reloadFailure.map { Diagnostic(.reloadFailed, .problem, $0) }
-            ?? accepted.inputs.skippedFiles.first.map { Diagnostic(.configIgnored, .problem, $0) }
+        let files = reloadFailure ?? accepted.inputs.skippedFiles.first.map(ConfigFiles.finding)
         return [files].compactMap { $0 } + accepted.options.findings
     }
 
@@ -125,7 +123,7 @@ package actor SettingsController: SettingsManager {
         ConfigModel(
             accepted.options.resolved, active: active, history: accepted.history,
             files: accepted.inputs.paths,
-            notes: notes + [reloadFailure].compactMap { $0 })
+            notes: notes + [reloadFailure?.message].compactMap { $0 })
     }
 
     private var notes: [String] {
@@ -205,10 +203,13 @@ package actor SettingsController: SettingsManager {
 
     private func recordFailedReload(_ problems: [ConfigError]) {
         for problem in problems { logger.error("cannot reload: \(problem)") }
-        reloadFailure =
+        let first = problems.first
+        reloadFailure = Diagnostic(
+            .reloadFailed, .problem,
             "the last reload failed, so the node keeps its previous options: "
-            + "\(problems.prefix(1).map(\.description).joined().printable); then run "
-            + "`edgevpn-swift reload`"
+                + (first?.descriptionWithoutFix.printable ?? ""),
+            remedy: Remedy(.manual(first?.fix.printable ?? "correct the configuration"))
+                .then(.run(.reload, on: .thisMachine)))
     }
 
     private func keepTrial(_ change: OptionChange?, by author: NodeID) async -> APIError? {

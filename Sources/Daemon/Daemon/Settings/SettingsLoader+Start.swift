@@ -127,7 +127,8 @@ extension SettingsLoader {
 
     /// Describes values and files that have no effect.
     func notes(_ inputs: Inputs, _ resolved: ResolvedOptions) -> [String] {
-        resolved.notes(on: inputs.sources) + inputs.skippedFiles
+        resolved.notes(on: inputs.sources)
+            + inputs.skippedFiles.map { ConfigFiles.finding(aboutSkipped: $0).message }
     }
 
     private func waitUntilMounted(_ location: StateLocation, _ record: StartRecord?) async throws {

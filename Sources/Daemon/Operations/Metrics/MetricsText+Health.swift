@@ -1,4 +1,5 @@
 import MeshBase
+import MeshNode
 
 extension MetricsText {
     mutating func addCluster(_ cluster: ClusterModel) {
@@ -36,7 +37,9 @@ extension MetricsText {
         add(cluster.caExpiryUnixSeconds, ["kind": "ca"])
     }
 
-    mutating func addFindings(_ findings: [Diagnostic]) {
+    mutating func addFindings(_ all: [Diagnostic]) {
+        // A scrape sends no ping, so an idle tunnel would always be unproven.
+        let findings = all.filter { !$0.has(.tunnelUnproven) }
         begin("edgevpn_doctor_problems", .gauge, "Problems that doctor finds without probing.")
         add(findings.count { $0.publishedLevel == .problem })
         begin("edgevpn_doctor_findings", .gauge, "Current problems and notes of doctor, by code.")

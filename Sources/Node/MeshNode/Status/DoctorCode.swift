@@ -258,10 +258,5 @@ extension Diagnostic {
         self.init(code, level, text, remedy: Remedy(action))
     }
 
-    /// Creates a finding whose fix, if any, is a ``Remedy/Action/manual(_:)`` step.
-    package init(_ code: DoctorCode, _ level: Level, _ text: String, fix: String?) {
-        self.init(code, level, text, remedy: fix.map { Remedy(.manual($0)) } ?? Remedy())
-    }
-
     package func has(_ code: DoctorCode) -> Bool { self.code == code.rawValue }
 }

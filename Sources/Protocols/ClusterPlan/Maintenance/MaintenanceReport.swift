@@ -90,8 +90,8 @@ package struct UpkeepFinding: Codable, Hashable, Sendable {
 }
 
 extension Diagnostic {
-    package init(upkeep text: String, fix: String) {
-        self.init(code: "upkeep", level: .note, text: text, remedy: Remedy(.manual(fix)))
+    fileprivate init(upkeep text: String, remedy: Remedy) {
+        self.init(code: "upkeep", level: .note, text: text, remedy: remedy)
     }
 }
 
@@ -121,19 +121,22 @@ extension MaintenanceReport {
         }
         return Diagnostic(
             upkeep: "K3s versions differ: \(groups.joined(separator: " and "))",
-            fix: hasImages
-                ? "upgrade the system image on the machines with the older version, servers first "
-                    + "and one at a time"
-                : "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
-                    + "machines")
+            remedy: Remedy(
+                hasImages
+                    ? .manual(
+                        "upgrade the system image on the machines with the older version, servers "
+                            + "first and one at a time")
+                    : .subcommand("cluster upgrade --k3s FILE", on: .server)))
     }
 
     private func imagesFinding(_ host: String) -> Diagnostic? {
         guard lacksImages else { return nil }
         return Diagnostic(
             upkeep: "K3s on \(host) has no container images and cannot pull any",
-            fix: "without Internet access, run `edgevpn-swift install --k3s-images FILE` there "
-                + "with the images for its K3s version, and restart K3s")
+            remedy: Remedy(
+                .subcommand("install --k3s-images FILE", on: target(host)),
+                "if it has no Internet access, and FILE has the images for its K3s version"
+            ).then(restartK3s(host)))
     }
 
     private func snapshotFinding(_ now: UInt64, _ host: String) -> Diagnostic? {
@@ -141,7 +144,9 @@ extension MaintenanceReport {
         guard takesSnapshots else {
             return Diagnostic(
                 upkeep: "datastore snapshots are disabled on \(host)",
-                fix: "remove `etcd-disable-snapshots` from the K3s configuration there")
+                remedy: Remedy(
+                    .manual("remove `etcd-disable-snapshots` from the K3s configuration there")
+                ).then(restartK3s(host)))
         }
         // Report only after two consecutive missed snapshots.
         let limit = 2 * UInt64(interval) + 3_600
@@ -152,7 +157,8 @@ extension MaintenanceReport {
         }
         return Diagnostic(
             upkeep: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
-            fix: "search the datastore log there for `snapshot`, and check for a full disk")
+            remedy: Remedy(.manual("free disk space there"), "if its disk is full").or(
+                .manual("search the datastore log there for `snapshot`")))
     }
 
     private func renewalFinding(_ now: UInt64, _ host: String, _ restart: UInt64?) -> Diagnostic? {
@@ -164,9 +170,12 @@ extension MaintenanceReport {
         let state = end <= now ? "has expired" : "expires in \(Self.words(end - now))"
         return Diagnostic(
             upkeep: "a K3s certificate on \(host) \(state), and a restart did not renew it",
-            fix: "check the clocks there and on the servers; if they are right, run "
-                + "`rm -- \(certificateFile.shellQuoted)` there and restart K3s, which issues a "
-                + "new certificate if it needs one")
+            remedy: Remedy(.manual("correct the clocks there and on the servers"))
+                .or(
+                    .shell("rm -- \(certificateFile.shellQuoted)", on: target(host)),
+                    "if they are right"
+                )
+                .then(restartK3s(host)))
     }
 
     private func certificateFinding(_ now: UInt64, _ host: String) -> Diagnostic? {
@@ -175,7 +184,7 @@ extension MaintenanceReport {
             upkeep: end <= now
                 ? "K3s certificates on \(host) have expired"
                 : "K3s certificates on \(host) expire in \(MaintenanceReport.words(end - now))",
-            fix: "restart K3s there to renew them")
+            remedy: Remedy(restartK3s(host)))
     }
 
     private func caExpiryFinding(_ now: UInt64) -> Diagnostic? {
@@ -184,7 +193,15 @@ extension MaintenanceReport {
             upkeep: end <= now
                 ? "the cluster CA has expired"
                 : "the cluster CA expires in \(MaintenanceReport.words(end - now))",
-            fix: "K3s does not renew the CA automatically; see `k3s certificate rotate-ca`")
+            remedy: Remedy(.manual("follow the K3s manual for `k3s certificate rotate-ca`")))
+    }
+
+    private func target(_ host: String) -> Remedy.Target {
+        .machine(Remedy.Machine(nil, name: host))
+    }
+
+    private func restartK3s(_ host: String) -> Remedy.Action {
+        .restartDatastore([Remedy.Machine(nil, name: host)])
     }
 
     /// Formats a duration, such as `3 days`, `5 h` or `20 min`.
