@@ -124,6 +124,9 @@ let package = Package(
             name: "CYaml", path: "Sources/C/CYaml", pkgConfig: "yaml-0.1",
             providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(
+            name: "CZlib", path: "Sources/C/CZlib", pkgConfig: "zlib",
+            providers: [.apt(["zlib1g-dev"])]),
+        .systemLibrary(
             name: "CSeccomp", path: "Sources/C/CSeccomp", pkgConfig: "libseccomp",
             providers: [.apt(["libseccomp-dev"])]),
         cModule("CSandbox", ["CSeccomp"], links: ["seccomp"]),
@@ -205,8 +208,8 @@ let package = Package(
         module(
             "Cluster/ClusterHost",
             values + nio + [
-                "COpenSSL", "CProcess", "ClusterPlan", "Configuration", "LinuxIO", "Transport",
-                "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
+                "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
+                "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
 
         // Daemon: a running node and its API

@@ -5,7 +5,8 @@ import Testing
 private let layers: [String: Int] = [
     "MeshBase": 0, "CSodium": 0, "CLinux": 0, "CNetlink": 0, "CPacketCipher": 0,
     "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0, "CYaml": 0,
-    "CQRCode": 0, "CLwIP": 0, "CLwIPSystem": 0, "CWebAssets": 0, "CSeccomp": 0, "CSandbox": 0,
+    "CQRCode": 0, "CZlib": 0, "CLwIP": 0, "CLwIPSystem": 0, "CWebAssets": 0, "CSeccomp": 0,
+    "CSandbox": 0,
     "Cryptography": 1, "NetAddress": 1,
     "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,
     "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2, "AdminLog": 2,

@@ -3,6 +3,7 @@ import Daemon
 import HTTPAPI
 import LinuxIO
 import MeshNode
+import MeshBase
 import Operations
 import ProcessSupport
 

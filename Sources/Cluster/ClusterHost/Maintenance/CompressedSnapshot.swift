@@ -50,7 +50,7 @@ struct CompressedSnapshot {
         // The restore makes another copy, and a full disk would stop the datastore.
         var room = min((freeSpace(in: copy.parentPath) ?? .max) / 3, Self.sizeLimit)
         try writeFile(copy) { append throws(HostFailure) in
-            var inflater = Inflater { () throws(HostFailure) in
+            try inflateStream { () throws(HostFailure) in
                 let bytes = try read(file, at: offset, count: 1 << 16)
                 offset += bytes.count
                 return bytes
@@ -62,7 +62,6 @@ struct CompressedSnapshot {
                 room -= UInt64(bytes.count)
                 try append(bytes)
             }
-            try inflater.run()
         }
     }
 

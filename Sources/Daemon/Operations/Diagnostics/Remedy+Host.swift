@@ -11,6 +11,9 @@ extension Remedy {
             case .restartNode(let target): [.shell(restart, on: target)]
             case .run(let command, let target) where command.needsRestart:
                 [.shell("\(command.line) && \(restart)", on: target)]
+            // A value that `set` has stored would override a file.
+            case .configure(.hostname(let name), let target):
+                [.shell("\(Command.set(.hostname(name)).line) && \(restart)", on: target)]
             case .configure(let option, let target):
                 [.shell("\(option.dropInCommand) && \(restart)", on: target)]
             case .useToken(let token, let target):
