@@ -2,7 +2,7 @@
 
 Each keeps its changes to one unpacked root for itself, and is gone without a trace at the end.
 """
-import contextlib, json, os, pathlib, re, shutil, signal, struct, subprocess, sys, tempfile, threading, time
+import contextlib, json, os, pathlib, re, select, shutil, signal, struct, subprocess, sys, tempfile, threading, time
 
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -51,6 +51,8 @@ IS_UP = {
     "bin/busybox": "[ -e /run/booted ]",
 }
 
+# The prompts of edgevpn-swift, apt and ufw.
+CONFIRMATION = re.compile(rb"(type\s+yes\s[^:]*:|\[y/n\]|\(y\|n\)\?)\s*\Z", re.I)
 
 # The name server of the LAN's router, which knows no name.
 NAME_SERVER = r"""
@@ -94,8 +96,8 @@ class Site:
         run("ip", "netns", "del", self.lan)
         shutil.rmtree(self.directory)
 
-    def machine(self, name, root=None):
-        self.machines.append(Machine(self, name, len(self.machines) + 1, root or self.root))
+    def machine(self, name, root=None, hostname=None):
+        self.machines.append(Machine(self, name, len(self.machines) + 1, root or self.root, hostname or name))
         return self.machines[-1]
 
     def boot(self):
@@ -119,8 +121,9 @@ class Site:
 
 
 class Machine:
-    def __init__(self, site, name, number, root):
+    def __init__(self, site, name, number, root, hostname):
         self.site, self.name, self.number = site, name, number
+        self.hostname = hostname
         self.namespace = "%s-%s" % (site.lan, name)
         self.directory = site.directory / name
         self.files = self.directory / "root"
@@ -132,9 +135,9 @@ class Machine:
         # A node on an overlay never votes, since those of live systems are gone at a restart.
         run("cp", "-a", str(root / "var"), str(self.directory))
         run("mount", "--bind", str(self.directory / "var"), str(self.files / "var"))
-        self.write("/etc/hostname", name + "\n")
+        self.write("/etc/hostname", hostname + "\n")
         # As Debian's installer writes it. Without localhost, Debian's own etcd does not start.
-        self.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {name}\n::1 localhost ip6-localhost\n")
+        self.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {hostname}\n::1 localhost ip6-localhost\n")
         self.write("/etc/resolv.conf", "nameserver 192.168.77.254\n")
         self.write("/etc/machine-id", "%032x\n" % (0x1000 + number))
         self.first_process = None
@@ -200,7 +203,7 @@ class Machine:
              " ".join(map(str, self.groups())),
              *self.clock, "ip", "netns", "exec", self.namespace,
              "unshare", "--pid", "--fork", "--kill-child", "--mount", "--uts", "--ipc", "--cgroup",
-             "--propagation", "private", "sh", "-c", STARTER, "machine", str(self.files), self.name,
+             "--propagation", "private", "sh", "-c", STARTER, "machine", str(self.files), self.hostname,
              os.ttyname(self.terminal), " ".join(name for name in self.site.legacy_groups if "=" not in name)],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
             env={"PATH": PATH})
@@ -227,12 +230,14 @@ class Machine:
             self.first_process = int(children.split()[0])
         return self.clock + ["nsenter", "-t", str(self.first_process), "-m", "-u", "-i", "-n", "-p", "-C", "-r", "-w"]
 
+    def shell(self, command):
+        return self.inside() + ["env", "-i", "PATH=" + PATH, "HOME=/root", "TERM=dumb", "sh", "-c", "cd; " + command]
+
     def try_run(self, command, limit=300):
         """The exit code, and what the command printed, for a person who types it as root."""
         try:
             done = subprocess.run(
-                self.inside() + ["env", "-i", "PATH=" + PATH, "HOME=/root", "TERM=dumb", "sh", "-c", "cd; " + command],
-                input="y\n", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=limit)
+                self.shell(command), input="y\n", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=limit)
         except (IndexError, FileNotFoundError):
             return 255, "not booted"
         return done.returncode, done.stdout
@@ -242,6 +247,33 @@ class Machine:
         if code != 0:
             raise SystemExit("%s: `%s` ended with %d:\n%s" % (self.name, command, code, text))
         return text
+
+    def run_on_terminal(self, command, limit):
+        """Like `try_run`, but on a terminal, and confirms every prompt. The exit code is None after a timeout."""
+        screen, terminal = os.openpty()
+        process = subprocess.Popen(["setsid", "--ctty", *self.shell("export PAGER=cat; " + command)],
+                                   stdin=terminal, stdout=terminal, stderr=terminal)
+        output, answered = b"", 0
+        end = time.monotonic() + limit
+        while time.monotonic() < end:
+            has_exited = process.poll() is not None
+            if select.select([screen], [], [], 0 if has_exited else 0.1)[0]:
+                output += os.read(screen, 65536)
+                if CONFIRMATION.search(output[answered:]):
+                    answered = len(output)
+                    os.write(screen, b"yes\n")
+            elif has_exited:
+                break
+        code = process.poll()
+        if code is None:
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+        os.close(terminal)
+        os.close(screen)
+        return code, output.decode(errors="replace").replace("\r", "")
+
+    def set_cable(self, is_plugged):
+        run("ip", "-n", self.site.lan, "link", "set", "to-" + self.name, "up" if is_plugged else "down")
 
     def kill(self):
         """Ends everything that runs, at once."""
@@ -268,9 +300,12 @@ class Machine:
 
 
 def make_root(suite, init="systemd", *packages):
-    """The files of a release of Debian with an init system and further packages, unpacked once."""
+    """The files of a release of Debian with an init system and further packages, unpacked once.
+
+    They are kept in .build/roots, or in the directory that MACHINE_ROOTS specifies.
+    """
     words = [suite] + [init] * (init != "systemd") + list(packages)
-    directory = CHECKOUT / ".build/roots" / "-".join(words)
+    directory = pathlib.Path(os.environ.get("MACHINE_ROOTS", CHECKOUT / ".build/roots")) / "-".join(words)
     run(str(CHECKOUT / "Tests/FreshMachines/make-root"), suite, str(directory), init, *packages)
     return directory / "root"
 
