@@ -45,7 +45,7 @@ NEW_PAIR = Layout("--nodes 3", cluster=("alpha", "beta"), is_running=False)
 NEW_WITH_LAPTOP = Layout("", cluster=("alpha", "beta"), others=("laptop",), is_running=False, token_maker="laptop")
 
 TRY_RESTART = RESTART + " || true"
-OTHER_MESH = r"(belongs? (in|to)|should (join|be in)) (that|the new|the token's|the other|another) mesh|\bmov(e|es|ed|ing)\b"
+OTHER_MESH = r"(belongs in|(should|is to) (join|move to)) (that|the|the new|the other|another) mesh"
 FIRST_MESH = r"mistake|(previous|original|first|earlier|old) mesh|should stay|token is wrong|wrong token|did not mean"
 COPY_TOKEN = r"\b(copy|save|store|restore|put|paste)\b.*token"
 UNUSED = r"nothing (else )?(uses|needs)|(do not|no longer) (need|use)|unused|not needed"
@@ -213,7 +213,7 @@ NETWORKS = {
         VPN, "beta", "echo 'nameserver 192.168.77.254' > /etc/resolv.conf", heals=True),
     "typo-in-dns-upstream": Mishap(
         VPN, "beta", "edgevpn-swift set --dns-upstream 192.168.77.245", goal=RESOLVES_OTHER_NAMES,
-        facts="mistake|wrong", knows={"ADDRESS": "192.168.77.254"}),
+        facts="`set` selected", knows={"ADDRESS": "192.168.77.254"}),
     "other-network-without-a-peer": Mishap(
         VPN, "gamma", do.join_from_behind_nat(peer=None), facts=REMOTE, knows={"HOST:PORT": do.alphas_endpoint}),
     "typo-in-peer": Mishap(

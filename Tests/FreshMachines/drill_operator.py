@@ -21,7 +21,8 @@ PLACEHOLDER = re.compile(
 
 # Conditions that hold in every mishap, unless its `untrue` matches.
 COMMON_FACTS = (r"belongs in the cluster|mesh has other machines|if it works|member is running|members are online"
-                r"|not intended|you have the (owner|admin) key")
+                r"|not intended|you have the (owner|admin) key|needs mesh names|may override resolv"
+                r"|node should maintain")
 LOSS = r"permanently lost|is gone|are gone|was reinstalled|were reinstalled|no longer exists|is retired"
 NO_PROGRESS = r"persists|does not (help|continue|start)|that fails"
 

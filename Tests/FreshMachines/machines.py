@@ -51,8 +51,11 @@ IS_UP = {
     "bin/busybox": "[ -e /run/booted ]",
 }
 
-# The prompts of edgevpn-swift, apt and ufw.
-CONFIRMATION = re.compile(rb"(type\s+yes\s[^:]*:|\[y/n\]|\(y\|n\)\?)\s*\Z", re.I)
+# The prompts of edgevpn-swift, apt and ufw, and what a person types.
+ANSWERS = {
+    rb"type\s+yes\s[^:]*:|\[y/n\]|\(y\|n\)\?": b"yes\n",
+    rb"or\s+nothing\s+to\s+keep\s+all:": b"\n",
+}
 
 # The name server of the LAN's router, which knows no name.
 NAME_SERVER = r"""
@@ -259,9 +262,10 @@ class Machine:
             has_exited = process.poll() is not None
             if select.select([screen], [], [], 0 if has_exited else 0.1)[0]:
                 output += os.read(screen, 65536)
-                if CONFIRMATION.search(output[answered:]):
-                    answered = len(output)
-                    os.write(screen, b"yes\n")
+                for prompt, answer in ANSWERS.items():
+                    if re.search(rb"(%s)\s*\Z" % prompt, output[answered:], re.I):
+                        answered = len(output)
+                        os.write(screen, answer)
             elif has_exited:
                 break
         code = process.poll()
