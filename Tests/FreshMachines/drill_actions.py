@@ -203,6 +203,13 @@ def remove_tun_module(mesh):
     beta.run(f"chmod +x /usr/local/sbin/modprobe; rm /dev/net/tun; {RESTART} || true")
 
 
+def add_docker_network(mesh):
+    """The network lies inside the mesh's range, and contains alpha's address."""
+    subnet, _, number = mesh["alpha"].address.rpartition(".")
+    mesh["beta"].run("ip link add docker0 up type bridge && ip link add veth0 up master docker0 type veth peer veth1 && "
+                     f"ip link set veth1 up && ip address add {subnet}.{2 if number == '1' else 1}/24 dev docker0")
+
+
 def start_debians_etcd_first(mesh):
     gamma = mesh["gamma"]
     gamma.run("systemctl disable edgevpn-swift")
@@ -224,9 +231,11 @@ def copy_token(name):
     return repair
 
 
-def edit_policy(text):
+def edit_policy(name, text):
+    """The corrected `text` lists the machine `name`, or its ID if the advice specifies that."""
     def repair(mesh, advice):
-        mesh.admin.write("/root/policy.yaml", text)
+        node = re.match(r"add ([0-9a-f]{8,})\b", advice)
+        mesh.admin.write("/root/policy.yaml", text.replace(name, node[1]) if node else text)
         return mesh.admin
     return repair
 

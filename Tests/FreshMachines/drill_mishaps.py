@@ -37,6 +37,7 @@ class Mishap:
 
 VPN = Layout("--no-bootstrap --cidr 10.77.0.0/16", others=("alpha", "beta"))
 SERVER_AND_AGENT = Layout("--servers 1", cluster=("alpha", "beta"))
+SERVER_AGENT_AND_LAPTOP = Layout("--servers 1", cluster=("alpha", "beta"), others=("laptop",))
 TWO_OF_THREE = Layout("", cluster=("alpha", "beta"))
 CLUSTER = Layout("--nodes 3", cluster=("alpha", "beta", "gamma"))
 CLUSTER_AND_LAPTOP = Layout("--nodes 3", cluster=("alpha", "beta", "gamma"), others=("laptop",))
@@ -167,12 +168,13 @@ MACHINES = {
     "one-dead-server": Mishap(CLUSTER, "alpha", do.lose("gamma"), is_slow=True),
     "two-dead-servers": Mishap(CLUSTER_AND_LAPTOP, "alpha", do.lose("beta", "gamma"), is_slow=True),
     "only-server-dead": Mishap(
-        SERVER_AND_AGENT, "beta", do.lose("alpha"), setup=do.save_backup, knows={"BACKUP": "cluster.backup"}, is_slow=True),
+        SERVER_AGENT_AND_LAPTOP, "beta", do.lose("alpha"), setup=do.save_backup,
+        knows={"BACKUP": "cluster.backup"}, is_slow=True),
     "server-reinstalled": Mishap(CLUSTER, "gamma", do.reinstall("gamma"), is_slow=True),
     "server-renamed": Mishap(CLUSTER, "gamma", do.rename_gamma, heals=True),
     "newcomer-with-a-servers-hostname": Mishap(
         SERVER_AND_AGENT, "beta", do.newcomer("twin", hostname="alpha"), knows={"NAME": "twin", "HOSTNAME": "twin"}),
-    "virtual-machine-cloned": Mishap(VPN, "clone", do.clone_beta, knows={"NAME": "clone", "HOSTNAME": "clone"}),
+    "virtual-machine-cloned": Mishap(VPN, "clone", do.clone_beta, heals=True),
     "address-copied-from-another-machine": Mishap(
         VPN, "gamma", do.newcomer("gamma", config=lambda mesh: "address: " + mesh["beta"].address),
         person={"remove the address option": do.by_hand("gamma", f"rm {SITE_FILE}")}),
@@ -181,16 +183,16 @@ MACHINES = {
 POLICIES = {
     "policy-locks-out-a-machine": Mishap(
         VPN, "beta", do.apply_policy(policy("alpha")), knows=POLICY_FILE,
-        person={"policy|rule": do.edit_policy(policy("alpha, beta"))}),
+        person={"policy|rule": do.edit_policy("beta", policy("alpha, beta"))}),
     "policy-locks-out-a-server": Mishap(
         CLUSTER, "gamma", do.apply_policy(policy("alpha, beta", cluster="team")), knows=POLICY_FILE,
-        person={"policy|rule": do.edit_policy(policy("alpha, beta, gamma", cluster="team"))}),
+        person={"policy|rule": do.edit_policy("gamma", policy("alpha, beta, gamma", cluster="team"))}),
     "policy-lacks-a-port": Mishap(
         VPN, "alpha", do.apply_policy(policy("alpha, beta", allow="ping, tcp/22")), knows=POLICY_FILE,
-        facts="(should|want|need).*allow", person={"policy|rule": do.edit_policy(policy("alpha, beta"))}),
+        facts="(should|want|need).*allow", person={"policy|rule": do.edit_policy("beta", policy("alpha, beta"))}),
     "policy-lists-a-reinstalled-machine": Mishap(
         VPN, "beta", do.reinstall("beta"), setup=do.apply_policy(policy("alpha, beta")), knows=POLICY_FILE,
-        person={"policy|rule": do.edit_policy(policy("alpha, beta"))}),
+        person={"policy|rule": do.edit_policy("beta", policy("alpha, beta"))}),
 }
 
 NETWORKS = {
@@ -206,8 +208,7 @@ NETWORKS = {
         VPN, "beta", "ip route flush dev edgevpn0; ip address flush dev edgevpn0", heals=True, leaves_no_trace=True),
     "ipv6-disabled": Mishap(VPN, "beta", "sysctl -w net.ipv6.conf.all.disable_ipv6=1", heals=True),
     "docker-network-in-the-mesh-range": Mishap(
-        VPN, "beta", f"ip link add docker0 up type bridge && ip link add veth0 up master docker0 type veth peer veth1 "
-                     f"&& ip link set veth1 up && ip address add 10.77.0.1/16 dev docker0 && {RESTART}",
+        VPN, "beta", do.add_docker_network,
         facts="can remove", person={"renumber|network configuration": do.by_hand("beta", "ip address flush docker0")}),
     "dhcp-client-rewrites-resolv-conf": Mishap(
         VPN, "beta", "echo 'nameserver 192.168.77.254' > /etc/resolv.conf", heals=True),

@@ -74,6 +74,8 @@ class Operator:
             if step.actions[0].startswith("no action is needed"):
                 is_waiting = not persists
                 continue
+            if host.is_plugged and step.actions == ["check this machine's network connection"]:
+                continue
             try:
                 referral = self.referral(host, step)
                 if referral:
@@ -146,7 +148,7 @@ class Operator:
         if not place or place[1].startswith("this machine"):
             return [host]
         if re.match(r"an? (member|machine) (that has|with) the (admin|owner) key", place[1]):
-            hosts = [self.mesh.admin]
+            hosts = [self.mesh.admin if self.mesh.admin.is_on else host]
         elif place[1].startswith("a server"):
             hosts = [each for each in self.mesh.hosts if each.file("/var/lib/edgevpn/cluster/etcd").exists()]
         elif place[1].startswith(("a voter", "a member")):
@@ -162,7 +164,7 @@ class Operator:
         """Returns a function that performs the action, and returns False if it failed."""
         command = COMMAND.match(action)
         if command:
-            needs_key = bool(re.search(r"with the (owner|admin) key", command[2]))
+            needs_key = bool(re.search(r"the (owner|admin) key", command[2]))
             return functools.partial(self.run, self.targets(host, command[2])[0], self.fill(command[1]), needs_key)
         if action.startswith("no action is needed"):
             return lambda: None

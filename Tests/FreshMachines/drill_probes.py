@@ -1,10 +1,22 @@
-"""Finds out what works as applications do, without relying on the node's own status."""
+"""Finds out what works as applications do, without relying on the node's own status.
+
+Connections come from this process, because starting clients every few seconds at ten sites would saturate two cores.
+"""
+import base64
+import contextlib
+import http.client
+import json
 import re
+import ssl
 import subprocess
+import urllib.parse
 
 from drill_image import RESPONSE_SIZE, SERVICE_PORT
 
-CLIENT = 'eval "$(timeout 5 edgevpn-swift cluster env)" && export ETCDCTL_COMMAND_TIMEOUT=4s && '
+# Seconds
+TIMEOUT = 3
+GREETING = {"key": base64.b64encode(b"greeting").decode()}
+PROBE = {"key": base64.b64encode(b"probe").decode()}
 
 
 def output(host, command, limit=15):
@@ -26,10 +38,12 @@ def refresh_address(host):
 
 
 def traffic_fault(source, target):
-    fetch = f"timeout 3 bash -c 'wc -c </dev/tcp/{target.address}/{SERVICE_PORT}'"
     # With a duplicate address, the machine would reach its own service.
-    if target.address in (None, source.address) or output(source, fetch) != f"{RESPONSE_SIZE}\n":
-        return f"no traffic from {source.label} to {target.label}"
+    if source.is_on and target.address not in (None, source.address):
+        with contextlib.suppress(OSError), source.machine.connect(target.address, SERVICE_PORT, TIMEOUT) as connection:
+            if len(connection.makefile("rb").read()) == RESPONSE_SIZE:
+                return None
+    return f"no traffic from {source.label} to {target.label}"
 
 
 def name_fault(source, target):
@@ -39,24 +53,46 @@ def name_fault(source, target):
             return f"{source.label} does not resolve {target.name} to its address"
 
 
+def call_etcd(host, address, path, request):
+    """Returns the response of etcd's JSON API to a client on `host`, or None."""
+    credentials = host.file("/var/lib/edgevpn/cluster")
+    with contextlib.suppress(OSError, http.client.HTTPException):
+        context = ssl.create_default_context(cafile=credentials / "ca.crt")
+        context.load_cert_chain(credentials / "node.crt", credentials / "node.key")
+        with contextlib.closing(http.client.HTTPConnection(address)) as client:
+            client.sock = context.wrap_socket(host.machine.connect(address, 2379, TIMEOUT), server_hostname=address)
+            client.request("POST", "/v3/" + path, json.dumps(request))
+            response = client.getresponse()
+            return json.load(response) if response.status == 200 else None
+
+
+def writable_server(host):
+    servers = [each.address for each in host.mesh.hosts if each.has_datastore and each.is_on and each.address]
+    return next((address for address in servers if call_etcd(host, address, "kv/put", PROBE)), None)
+
+
 def datastore_fault(host):
     if not host.has_datastore:
         return None
-    text = output(host, CLIENT + "etcdctl put probe 1 && etcdctl get greeting && etcdctl member list")
-    if text is None:
+    server = writable_server(host)
+    listing = server and call_etcd(host, server, "cluster/member/list", {})
+    if not listing:
         return f"{host.label} cannot write to the datastore"
-    if host.mesh.has_data and "hello" not in text:
-        return "the datastore has lost its data"
-    if re.search(r"unstarted|, true$", text, re.M):
-        return "the datastore has a member that does not vote"
-    if output(host, CLIENT + "etcdctl endpoint health --cluster") is None:
-        return "a member of the datastore is down"
+    for member in listing["members"]:
+        if member.get("isLearner") or not member.get("clientURLs"):
+            return "the datastore has a member that does not vote"
+        response = call_etcd(host, urllib.parse.urlsplit(member["clientURLs"][0]).hostname, "kv/range", GREETING)
+        if not response:
+            return f"the datastore's member {member['name']} is down"
+        if host.mesh.has_data and not response.get("kvs"):
+            return "the datastore has lost its data"
 
 
 def write_data(mesh):
+    """Writes a key as the README does. It must survive the next mishap."""
     for host in mesh.hosts:
-        if host.has_datastore and not mesh.has_data:
-            host.run(CLIENT + "etcdctl put greeting hello")
+        if host.has_datastore:
+            host.run('eval "$(edgevpn-swift cluster env)" && etcdctl put greeting hello')
             mesh.has_data = True
 
 
@@ -84,5 +120,5 @@ def fault_elsewhere(host):
                 fault = (target is not host and traffic_fault(source, target)) or name_fault(source, target)
                 if fault:
                     return fault
-        if source.has_datastore and output(source, CLIENT + "etcdctl put probe 1") is None:
+        if source.has_datastore and not writable_server(source):
             return f"{source.label} cannot write to the datastore"

@@ -46,13 +46,16 @@ class Trial:
         self.outcome.summary = "not set up"
         if mesh.layout.is_running:
             self.await_working(goal=None)
-            write_data(mesh)
+            if not mesh.has_data:
+                write_data(mesh)
         if mishap.setup:
             self.perform(mishap.setup)
             self.await_working(mishap.goal if mesh[mishap.on] else None)
         mesh.transcript.add("the mishap begins")
         self.perform(mishap.mistake)
         self.outcome.summary = self.repair(mesh[mishap.on])
+        if not self.outcome.complaints:
+            write_data(mesh)
         if mishap.must_last and not self.outcome.complaints:
             mesh[mishap.on].power_cycle()
             with Observer(mesh[mishap.on], mishap.goal, self.complain) as observer:

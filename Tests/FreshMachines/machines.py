@@ -2,7 +2,7 @@
 
 Each keeps its changes to one unpacked root for itself, and is gone without a trace at the end.
 """
-import contextlib, json, os, pathlib, re, select, shutil, signal, struct, subprocess, sys, tempfile, threading, time
+import contextlib, ctypes, json, os, pathlib, re, select, shutil, signal, socket, struct, subprocess, sys, tempfile, threading, time
 
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -276,6 +276,15 @@ class Machine:
         os.close(screen)
         return code, output.decode(errors="replace").replace("\r", "")
 
+    def connect(self, address, port, limit):
+        """Opens a TCP connection from this machine, which is far cheaper than starting a client there."""
+        with open("/proc/thread-self/ns/net") as own, open("/run/netns/" + self.namespace) as machines:
+            enter_network(machines)
+            try:
+                return socket.create_connection((address, port), limit)
+            finally:
+                enter_network(own)
+
     def set_cable(self, is_plugged):
         run("ip", "-n", self.site.lan, "link", "set", "to-" + self.name, "up" if is_plugged else "down")
 
@@ -361,6 +370,12 @@ def remove_groups(group):
         if not group.exists():
             return
         time.sleep(0.1)
+
+
+def enter_network(namespace):
+    """Moves only the calling thread."""
+    if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) != 0:
+        raise OSError(ctypes.get_errno(), "cannot enter " + namespace.name)
 
 
 def run(*words):
