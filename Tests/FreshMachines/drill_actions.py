@@ -196,7 +196,7 @@ def rename_gamma(mesh):
     gamma.power_cycle()
 
 
-def remove_tun_module(mesh):
+def remove_tun_device(mesh):
     """The machines share the host's kernel, so a script stands in for `modprobe`."""
     beta = mesh["beta"]
     beta.write("/usr/local/sbin/modprobe", "#!/bin/sh\n[ -e /dev/net/tun ] || mknod -m 666 /dev/net/tun c 10 200")

@@ -107,7 +107,7 @@ SERVICE = {
         VPN, "beta", f"echo 'listen: 51820' > {SITE_FILE}; {TRY_RESTART}",
         setup="systemd-run --unit other-vpn systemd-socket-activate --datagram --listen 0.0.0.0:51820 sleep infinity",
         knows={"PORT": "7777"}, person={"stop the (process|program)": do.by_hand("beta", "systemctl stop other-vpn")}),
-    "tun-module-not-loaded": Mishap(VPN, "beta", do.remove_tun_module, untrue="container"),
+    "tun-device-missing": Mishap(VPN, "beta", do.remove_tun_device, untrue="container"),
 }
 
 DISKS = {
@@ -207,9 +207,7 @@ NETWORKS = {
     "routes-flushed": Mishap(
         VPN, "beta", "ip route flush dev edgevpn0; ip address flush dev edgevpn0", heals=True, leaves_no_trace=True),
     "ipv6-disabled": Mishap(VPN, "beta", "sysctl -w net.ipv6.conf.all.disable_ipv6=1", heals=True),
-    "docker-network-in-the-mesh-range": Mishap(
-        VPN, "beta", do.add_docker_network,
-        facts="can remove", person={"renumber|network configuration": do.by_hand("beta", "ip address flush docker0")}),
+    "docker-network-in-the-mesh-range": Mishap(VPN, "beta", do.add_docker_network, heals=True),
     "dhcp-client-rewrites-resolv-conf": Mishap(
         VPN, "beta", "echo 'nameserver 192.168.77.254' > /etc/resolv.conf", heals=True),
     "typo-in-dns-upstream": Mishap(
