@@ -91,7 +91,8 @@ struct HostFindingTests {
         guard case .shell(let line, _) = remedy?.steps.first?.action else {
             throw HostFailure("the fix is not a command")
         }
-        run(["/bin/sh", "-c", line])
+        machine.put("fix", line)
+        run(["/bin/sh", machine.scratch.path + "/fix"])
         #expect(
             machine.text("boot/firmware/cmdline.txt")
                 == "rootwait cgroup_memory=1 cgroup_enable=memory\n")

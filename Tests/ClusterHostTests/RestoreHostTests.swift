@@ -122,7 +122,8 @@ struct RestoreHostTests {
             open(sys.argv[1] + '-short.zip', 'wb').write(whole[:half])
             open(sys.argv[1] + '-damaged.zip', 'wb').write(whole[:half] + b'x' * 9 + whole[half + 9:])
             """
-        run(["/usr/bin/env", "python3", "-c", script, plain])
+        write(plain + ".py", script)
+        #expect(run(["/usr/bin/python3", "-IS", plain + ".py", plain]).status == 0)
         let executor = ClusterExecutor(settings: settings(machine.cluster, key: 1)) { _ in }
         defer { executor.shutDown() }
         let host = DatastoreAccess(
