@@ -87,11 +87,12 @@ extension RunningNode {
     }
 
     func requireStateSaved() async throws(APIError) {
-        if let problem = await runtime.savePending() {
-            throw APIError(
-                .unavailable,
-                "nothing was changed, because this node cannot save its state: \(problem)",
-                fix: "\(problem.fix), then try again")
-        }
+        guard let problem = await runtime.savePending() else { return }
+        // The request was meant for an identity that a restart replaces.
+        let next = if case .deleted = problem { "" } else { ", then try again" }
+        throw APIError(
+            .unavailable,
+            "nothing was changed, because this node cannot save its state: \(problem)",
+            fix: problem.fix + next)
     }
 }

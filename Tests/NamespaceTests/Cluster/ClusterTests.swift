@@ -64,8 +64,8 @@ import Testing
     /// Its claim would never expire, which would block the bootstrap permanently.
     @Test("A node without etcd leaves the bootstrap to others, and joins once etcd is installed")
     func nodeWaitsForItsDatastore() async throws {
-        try await withClusterLab(count: 2, policy: ["--nodes", "2"]) { cluster in
-            let (node, other) = (cluster.nodes[0], cluster.nodes[1])
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
+            let (node, others) = (cluster.nodes[0], cluster.nodes[1...])
             let deviceless = try await node.host.attempt(try node.command(["--interface", "none"]))
             #expect(deviceless.status == 2)
             #expect(deviceless.output.contains("--interface"), "\(deviceless.output)")
@@ -75,8 +75,10 @@ import Testing
             let start = try node.command(["--role", "server"]).joined(separator: " ")
             let hide = "mount --bind /dev/null \(etcd) && exec \(start)"
             let hidden = try node.host.start(["unshare", "--mount", "sh", "-c", hide])
-            try other.start()
-            try await eventually("the other node has a datastore") { other.datastore() != nil }
+            for other in others { try other.start() }
+            try await eventually("the others have a datastore") {
+                others.allSatisfy { $0.datastore() != nil }
+            }
             let doctor = try await node.ask(["doctor"])
             #expect(doctor.status == 1 && doctor.output.contains("etcd not found"), "\(doctor)")
             try await node.host.run([
