@@ -26,6 +26,7 @@ extension ClusterCoordinator {
         print.mix(promotion.isBeingPromoted)
         print.mix(UInt64(lifecycle.archivedInGeneration))
         print.mix(lifecycle.lastErrorMessage)
+        if lifecycle.hasInspectionFailed { print.mix(lifecycle.hasInspectionFailed) }
         for node in handover.nodes { print.mix(node) }
         print.mix(handover.nonce)
         print.mix(handover.sentAt)

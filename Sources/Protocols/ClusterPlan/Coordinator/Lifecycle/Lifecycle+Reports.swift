@@ -11,6 +11,8 @@ extension Lifecycle {
         switch report {
         case .inspected(let local):
             if case .leaving = stage { break }
+            if hasInspectionFailed { lastErrorMessage = "" }
+            hasInspectionFailed = false
             handleInspection(local, into: &actions)
         case .founded(let cluster, let facts):
             guard case .founding(var run) = stage else { break }
@@ -136,7 +138,8 @@ extension Lifecycle {
         switch stage {
         case .running: return
         case .founding, .starting: stage = .inspecting
-        case .inspecting, .empty, .halted, .requesting, .restarting, .archivingData, .leaving,
+        case .inspecting: hasInspectionFailed = true
+        case .empty, .halted, .requesting, .restarting, .archivingData, .leaving,
             .retired, .alarmed, .revoked:
             break
         }

@@ -13,6 +13,8 @@ struct Lifecycle: Sendable {
     /// The generation in which older data was last archived.
     var archivedInGeneration: UInt32 = 0
     var lastErrorMessage = ""
+    /// Whether the last inspection failed. The next one that succeeds clears its error.
+    var hasInspectionFailed = false
     /// The CA hash of the datastore on this machine that this mesh did not bootstrap.
     var foreignCA: Bytes32?
     /// Bounds the secrets that wait for the host.
