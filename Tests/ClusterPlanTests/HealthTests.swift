@@ -145,7 +145,7 @@ struct HealthTests {
         },
         Situation("There is an alarm before anything was founded", ["outage alarm n1"]) {
             $0.founding = .alarm
-            $0.alarmRemedy = Remedy(.startOver(machines: 3))
+            $0.alarmRemedy = Remedy(.startOver(tokenCommand: "token new"))
             ($0.members, $0.agents) = ([], [])
             $0.machines[node(1)]?.standing = ClusterJoinStatus(preference: .auto, obstacle: .alarm)
         },

@@ -90,7 +90,7 @@ struct DiagnosisTests {
         var diagnosis = try diagnosis()
         diagnosis.probes.occupiedEtcdPort = 2379
         diagnosis.probes.etcdStopCommand = "systemctl disable --now etcd"
-        #expect(diagnosis.report.verdict == .healthy)
+        #expect(!diagnosis.report.findings.contains { $0.has(.datastorePortInUse) })
         diagnosis.details?.needsEtcdPorts = true
         #expect(
             try finding(.datastorePortInUse, in: diagnosis).remedy.steps.first?.actions == [
@@ -230,7 +230,10 @@ struct DiagnosisTests {
     @Test("A captive portal replaces the finding about an unreachable exit node")
     func captivePortal() throws {
         var diagnosis = try diagnosis(
-            #", "exit": {"node": "b", "state": "unreached", "families": [], "fallback": "block"}"#)
+            """
+            , "exit": {"node": "b", "state": "unreached", "families": [], "fallback": "block",
+                       "reason": "b does not respond"}
+            """)
         diagnosis.details?.warnings = [Diagnostic(.exitUnavailable, .problem, "b does not respond")]
         #expect(try finding(.exitUnavailable, in: diagnosis).text.hasSuffix("traffic is blocked"))
         diagnosis.probes.hasCaptivePortal = true

@@ -140,7 +140,7 @@ struct StartupProgressTests {
         let world = Simulation(
             options: SimulationOptions(seed: 15, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
         world.changeSettings(of: 2) { $0.clusterKind = .none }
-        for (seconds, level) in [(10, Diagnostic.Level.note), (180, .problem)] {
+        for (seconds, level) in [(10, Diagnostic.Level.waiting), (180, .problem)] {
             world.run(until: world.now + .seconds(seconds))
             var status = try #require(world.status(of: 0))
             world.node(of: 0)?.addFindings(to: &status)

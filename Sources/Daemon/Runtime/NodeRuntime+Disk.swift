@@ -99,16 +99,20 @@ extension NodeRuntime {
         noteDiskStatus()
     }
 
+    /// Retries the writes that have failed, without waiting for the disk.
+    package func retryFailedWrites() {
+        guard diskProblem != nil else { return }
+        retryWrites()
+        publish()
+    }
+
     /// Retries the writes that have failed, and waits for all others.
     ///
     /// - Returns: the error if the ledger or the admin log is still unsaved. User writes are then
     ///   not durable.
     package func savePending() async -> StorageError? {
         writer.checkPresence()
-        if diskProblem != nil {
-            retryWrites()
-            publish()
-        }
+        retryFailedWrites()
         return await waitForWriter().userProblem
     }
 

@@ -57,13 +57,13 @@ extension NodeRuntime {
 
     var peerWarnings: [Diagnostic] {
         unresolvedPeers.map { peer in
-            Diagnostic(
+            // `set` replaces the list as a whole.
+            let kept = options.peers.map(\.description).filter { $0 != peer }.map(\.shellWord)
+            let flags = (kept + ["HOST:PORT"]).map { " --peer \($0)" }.joined()
+            return Diagnostic(
                 .peerUnresolved, .problem, "cannot resolve peer \(peer): DNS returned no address",
-                remedy: Remedy(
-                    .subcommand("set --remove --peer \(peer.shellWord)"), "if the hostname is wrong"
-                )
-                .then(.run(.set(.additionalPeer), on: .thisMachine))
-                .or(.manual("repair this machine's DNS, or the peer's DNS record")))
+                remedy: Remedy(.subcommand("set\(flags)"), "if the hostname is wrong")
+                    .or(.manual("repair this machine's DNS, or the peer's DNS record")))
         }
     }
 }

@@ -165,7 +165,7 @@ struct TroubleshootingAdviceTests {
             let words = try await bert.diagnosis("cannot resolve peer anna.example:7001")
             try await bert.types(
                 bert.command(
-                    "edgevpn-swift set --peer ADDRESS", in: words, ["ADDRESS": "192.168.60.1"]))
+                    "edgevpn-swift set --peer HOST", in: words, ["HOST:PORT": "192.168.60.1:7001"]))
             try await bert.waitUntilHealthy(beside: "anna")
         }
     }

@@ -58,7 +58,7 @@ struct RemedyTests {
             sites: [.init(nat: nil), .init(nat: .symmetric, blocksUDP: true)],
             machines: [Machine(0, [.hub, .noRelay]), Machine(1, site: 1)]),
         "forget n1": site([.auto, .auto], .meshOnly, [.init(.destroy, 1)]),
-        "set --peer HOST": sites(hub: [.hub], [.init(.destroy, 0)]),
+        "set --add --peer HOST": sites(hub: [.hub], [.init(.destroy, 0)]),
         "set --add --peer HOST:PORT": sites(hub: [.hub], [.init(.newAddress, 0)]),
         "start or reconnect 45.32.0.10": sites(hub: [.hub, .late]),
         "cluster init": Deployment(
@@ -102,7 +102,7 @@ struct RemedyTests {
             (Remedy(.run(.clusterRemove("n9"), on: .server)), "is refused"),
             (Remedy(.run(.set(.exitNode("off")), on: .server)), "changes nothing"),
             (Remedy(.run(.doctor, on: .thisMachine)), "no finding has a possible remedy"),
-            (Remedy(.startOver(machines: 2)), "start over"),
+            (Remedy(.startOver(tokenCommand: "token new")), "start over"),
         ])
     func wrongAdviceFails(remedy: Remedy, failure: String) {
         let run = DeploymentRun(

@@ -58,10 +58,9 @@ extension Remedy.Action {
         case .alignBootstrapPolicy(let machines):
             "use the same token, p2p.minimum_nodes and p2p.auto.ha on this machine and on "
                 + "\(machines.names(joinedBy: "and")), and restart the nodes that you changed"
-        case .startOver(let count, let options):
-            "create a token with `edgevpn-swift token new "
-                + (["--nodes \(count)"] + options).joined(separator: " ")
-                + "`, and start every machine with that token and an empty state directory"
+        case .startOver(let command):
+            "create a token with `\(command)`, and start every machine with that token and an "
+                + "empty state directory"
         case .admitPending:
             "run `edgevpn-swift peers --pending`, and admit only the IDs that you have verified"
         case .manual(let text): text
@@ -89,7 +88,7 @@ extension Remedy.Command {
 
     fileprivate var needsOwnerKey: Bool {
         switch self {
-        case .clusterRebuild, .clusterAppoint: true
+        case .clusterRebuild, .clusterAppoint, .clusterReset(_, founder: _?): true
         default: false
         }
     }

@@ -78,8 +78,8 @@ package struct Remedy: Hashable, Sendable {
         case addToAccessPolicy(Machine, list: String)
         /// Gives these machines and this one the same bootstrap policy.
         case alignBootstrapPolicy([Machine])
-        /// Replaces the mesh with one for this many machines, and with these `token new` options.
-        case startOver(machines: Int, options: [String] = [])
+        /// Replaces the mesh with the one that this `token new` command creates.
+        case startOver(tokenCommand: String)
         /// Work that needs a person, such as plugging in a cable or choosing a value.
         case manual(String)
 

@@ -74,8 +74,12 @@ package struct Diagnosis: Sendable {
             sandboxFindings,
         ]
         let all = sections.joined()
-        // A section with a problem is not also reported as good.
-        let broken = Set(all.filter { $0.level >= .problem }.map(\.section))
+        // What the node intends is not reported as good if the host or a service contradicts it.
+        var broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
+        let cluster = DoctorCode.clusterHealthy.section
+        if all.contains(where: { $0.section == cluster && $0.level >= .problem }) {
+            broken.insert(cluster)
+        }
         let findings = all.filter { $0.level != .good || !broken.contains($0.section) }.map {
             var finding = $0
             finding.remedy = finding.remedy.forService(probes.service)
@@ -115,7 +119,8 @@ package struct Diagnosis: Sendable {
             .nodeOutdated, .note,
             "the running node (\(status.node.version)) is an earlier release than this command, "
                 + "so some checks are missing", action: .restartNode())
-        return warnings.map { Diagnostic(.nodeWarning, .problem, $0) } + hostFindings + contact.findings
+        return warnings.map { Diagnostic(.nodeWarning, .problem, $0) } + hostFindings
+            + contact.findings
             + (status.cluster.findings ?? []).map(Diagnostic.init) + [outdated]
     }
 

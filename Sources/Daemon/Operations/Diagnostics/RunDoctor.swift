@@ -9,7 +9,7 @@ import Runtime
 
 // A diagnosis takes four steps:
 //
-// 1. Ping a few peers, if no packet has arrived through a tunnel recently (`probeTunnels`).
+// 1. Check the tunnels, the firewall and the disk again (`refreshEvidence`).
 // 2. Collect the node's findings and API models (`Diagnosis.init(collectingFrom:)`).
 // 3. Probe the host (`HostProbes.run`).
 // 4. Derive the findings, without I/O (`Diagnosis.report`).
@@ -37,7 +37,7 @@ extension RunningNode {
     /// - Parameter isProbing: whether to probe the host and the network. Without probes, the
     ///   diagnosis reads only the node's memory.
     func diagnosis(isProbing: Bool) async -> Diagnosis {
-        if isProbing { await probeTunnels() }
+        if isProbing { await refreshEvidence() }
         let status = await runtime.statusWithFindings()
         let options = runtime.options
         var details = Diagnosis.NodeDetails()
@@ -83,11 +83,14 @@ extension RunningNode {
     /// A first ping needs a handshake, and may need a relay.
     private static let pingTimeout: Duration = .seconds(3)
 
-    private func probeTunnels() async {
+    /// Repeats the checks whose last result may be a minute old, and pings idle peers.
+    private func refreshEvidence() async {
+        await runtime.retryFailedWrites()
         let peers = await runtime.read { $0.peersToProbe(at: SystemClock.boot()) }
-        await withTaskGroup { pings in
+        await withTaskGroup { probes in
+            probes.addTask { _ = await firewall?.refresh() }
             for peer in peers {
-                pings.addTask { _ = await runtime.ping(peer, timeout: Self.pingTimeout) }
+                probes.addTask { _ = await runtime.ping(peer, timeout: Self.pingTimeout) }
             }
         }
     }

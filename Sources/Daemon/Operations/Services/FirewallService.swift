@@ -52,7 +52,7 @@ package actor FirewallService: Service {
     }
 
     /// - Returns: the delay until the next check.
-    private func refresh() async -> Duration {
+    @discardableResult func refresh() async -> Duration {
         guard let (own, unused) = await runtime.probeAddresses() else {
             return FirewallService.addressInterval
         }

@@ -32,7 +32,7 @@ extension Cluster {
     /// Operators often check the status before a suspicion has expired.
     private static let silenceLimit = Duration.seconds(5)
     /// Running members are discovered within this time after startup.
-    private static let discoveryTimeout = Duration.seconds(10)
+    static let discoveryTimeout = Duration.seconds(10)
 
     private func presence(of member: Member, isIsolated: Bool, at now: BootInstant)
         -> MachinePresence

@@ -147,7 +147,14 @@ struct BootstrapAdvice {
         }
         guard node.cluster.founding.appointment == nil else { return wait(for: founder) }
         let changes = changesToVote([founder], policy)
-        guard changes.steps.isEmpty else { return changes }
+        guard changes.steps.isEmpty else {
+            // The machine that created the token may be the operator's laptop.
+            let condition = "if \(target([founder]).text) should not be a server"
+            let reset = candidateFounders.first.flatMap {
+                $0 == founder ? nil : reset(appointing: $0)
+            }
+            return reset.map { changes.or($0, condition) } ?? changes
+        }
         guard founding.owner == nil || electors.count >= founding.quorum,
             !needsOfflineVoters(policy)
         else {
@@ -167,15 +174,23 @@ struct BootstrapAdvice {
 
     /// Appoints another founder, with a backup or without.
     private func replacement(_ condition: String) -> Remedy {
-        let allowed = online.filter { mayServe($0) && node.mayBeServer($0) }
-        // The appointment makes the machine on which the command runs a server.
-        let candidates = allowed.isEmpty ? online.filter(mayServe) : allowed
+        let candidates = candidateFounders
         guard let first = candidates.first else { return Remedy(startOver, condition) }
-        let reset = Remedy.Command.clusterReset(
-            evenIfReady: founding.phase == .ready, founder: argument(first))
         let founders = candidates.contains(node.id) ? [node.id] : candidates
         return Remedy(.run(.clusterRebuild(backup: nil), on: target(founders)), condition)
-            .or(.run(reset, on: target([first])), "if you have no backup")
+            .or(reset(appointing: first), "if you have no backup")
+    }
+
+    /// The appointment makes the machine on which the command runs a server.
+    private var candidateFounders: [NodeID] {
+        let allowed = online.filter { mayServe($0) && node.mayBeServer($0) }
+        return allowed.isEmpty ? online.filter(mayServe) : allowed
+    }
+
+    private func reset(appointing founder: NodeID) -> Remedy.Action {
+        .run(
+            .clusterReset(evenIfReady: founding.phase == .ready, founder: argument(founder)),
+            on: target([founder]))
     }
 
     /// Whether the online machines could bootstrap a cluster after a reset without an appointment.
@@ -298,12 +313,8 @@ struct BootstrapAdvice {
     // MARK: - The machines
 
     private var startOver: Remedy.Action {
-        let token = node.configuration.token
-        var options = token.peerHints.map { "--peer \($0.shellWord)" }
-        if token.dht != .public { options.append("--dht \(token.dht)") }
-        if token.name != "mesh" { options.append("--name \(token.name.shellWord)") }
-        if token.mtu != NetworkToken.defaultMTU { options.append("--mtu \(token.mtu)") }
-        return .startOver(machines: max(1, min(online.count(where: mayServe), 3)), options: options)
+        let count = max(1, min(online.count(where: mayServe), 3))
+        return .startOver(tokenCommand: node.configuration.token.creationCommand(nodes: count))
     }
 
     /// The machines that are online and could run a datastore, by name.

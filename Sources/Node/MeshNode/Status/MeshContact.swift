@@ -16,6 +16,8 @@ package struct MeshContact: Sendable {
     private var disabledRelays: [Remedy.Machine] = []
     /// Whether the node neither knows nor searches for machines outside its LAN.
     private var isConfinedToLAN: Bool = false
+    /// Set if the token can be closed, which a new node is not notified of.
+    private var admissible: NodeID?
     /// A revoked node gets no notice.
     private var mayBeRevoked: Bool = false
     /// An offline member on which `forget` has an effect. A server must leave the datastore first.
@@ -54,7 +56,8 @@ package struct MeshContact: Sendable {
         isConfinedToLAN =
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
         guard online.isEmpty else { return }
-        mayBeRevoked = node.hasAdminKey
+        mayBeRevoked = node.hasAdminKey && knownPeers > 0
+        if node.hasAdminKey, knownPeers == 0 { admissible = node.id }
         let servers = status.cluster.members.map(\.node)
         forgettable = node.members.keys.filter { !servers.contains($0) }.min().map(status.machine)
     }
@@ -92,6 +95,10 @@ package struct MeshContact: Sendable {
                 .manual("update the peer option of the other machines"),
                 "if this machine's address has changed")
         }
+        if let admissible {
+            remedy = remedy.or(
+                .subcommand("admit \(admissible)", on: .admin), "if the token is closed")
+        }
         if mayBeRevoked {
             remedy = remedy.or(
                 .manual("start it with an empty state directory and a new invitation"),
@@ -114,8 +121,9 @@ package struct MeshContact: Sendable {
         }
         if onlinePeers == 0 {
             return Diagnostic(
-                .peersUnreachable, uptime < Members.discoveryTimeout ? .starting : .problem,
-                "no peer responds over UDP or TCP", remedy: remedy)
+                .peersUnreachable, uptime < Cluster.discoveryTimeout ? .starting : .problem,
+                "no peer responds over UDP or TCP",
+                remedy: Remedy(.manual("check this machine's network connection")).or(remedy))
         }
         if !addresses.isEmpty {
             return Diagnostic(

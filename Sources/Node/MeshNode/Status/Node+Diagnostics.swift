@@ -48,7 +48,7 @@ extension Node {
         if status.membershipProblem == nil {
             status.bootstrap = BootstrapAdvice(self).diagnostic(
                 status.cluster, isOverdue: !health.hasJustStarted,
-                isDiscovering: uptime(at: status.takenAt) < Members.discoveryTimeout)
+                isDiscovering: uptime(at: status.takenAt) < Cluster.discoveryTimeout)
         } else if status.cluster.phase != .none {
             status.cluster.reason = "this machine is not a member of the mesh"
         }
@@ -137,7 +137,9 @@ extension Node {
     private var accessProblems: [Diagnostic] {
         guard let evaluator = access.evaluator, evaluator.failure == nil else { return [] }
         let (policy, endpoint) = (evaluator.policy, machines.endpoint(of: id))
-        let own = Remedy.Machine(id, name: hostnames[id] ?? settings.hostname)
+        // A policy file cannot use a hostname that a previous installation also has.
+        let name = hostnames[id] ?? settings.hostname
+        let own = Remedy.Machine(id, name: isHostnameShared(name) ? id.short : name)
         let lists =
             policy.rules.flatMap { [$0.from, $0.to] } + [
                 policy.servers, policy.agents, policy.exits,

@@ -1,3 +1,4 @@
+import MeshBase
 import NetAddress
 
 extension NetworkToken {
@@ -12,11 +13,7 @@ extension NetworkToken {
         if keepsRange { words.append("--cidr \(ipv4Range)") }
         if mtu != usual.mtu { words.append("--mtu \(mtu)") }
         if dht != usual.dht { words.append("--dht \(dht)") }
-        // A shell would expand the brackets of an IPv6 address.
-        words += peerHints.map { hint in
-            hint.allSatisfy { $0.isLetter || $0.isNumber || ".:-".contains($0) }
-                ? "--peer \(hint)" : "--peer '\(hint.replacing("'", with: ""))'"
-        }
+        words += peerHints.map { "--peer \($0.shellWord)" }
         return words.joined(separator: " ")
     }
 }

@@ -122,7 +122,9 @@ extension DeploymentRun {
     var doctorProblem: DeploymentFailure? {
         for machine in model.present {
             for finding in diagnostics(on: machine.index)
-            where finding.level >= .problem && !isIntended(finding, on: machine.index) {
+            where Verdict([finding]).isFailure && !finding.has(.tunnelUnproven)
+                && !isIntended(finding, on: machine.index)
+            {
                 // The only machine that runs has reason to report that it finds no other.
                 if model.present.count == 1, finding.has(.noPeers) || finding.has(.dhtUnreachable) {
                     continue

@@ -17,11 +17,14 @@ extension DeploymentRun {
 
     private static let detectionLimit: Duration = .seconds(30)
 
-    func checkVerdicts() throws(DeploymentFailure) {
+    func noteBreakages() {
         let broken = brokenDatastores + brokenFlows
         brokenSince = Dictionary(
             uniqueKeysWithValues: broken.map { ($0, brokenSince[$0] ?? simulation.now) })
-        for breakage in broken {
+    }
+
+    func checkVerdicts() throws(DeploymentFailure) {
+        for breakage in brokenDatastores + brokenFlows {
             guard let since = brokenSince[breakage], simulation.now - since > Self.detectionLimit
             else { continue }
             // `doctor` would ping a peer first, and get a response if any tunnel works.
@@ -46,20 +49,23 @@ extension DeploymentRun {
     /// Traffic that the policy denies, or that has no destination, is not broken.
     private var brokenFlows: [Breakage] {
         flows.filter { flow in
-            simulation.machines[flow.source.index].isUp && address(of: flow.target) != nil
+            simulation.now - simulation.echoReplies[flow.id, default: .zero] > Self.tick * 3
+                && simulation.machines[flow.source.index].isUp && address(of: flow.target) != nil
                 && !model.absent.contains(flow.source.index)
-                && model.allows(flow.source, to: flow.target) && hasDestination(flow.target)
-                && simulation.now - simulation.echoReplies[flow.id, default: .zero] > Self.tick * 3
+                && model.allows(flow.source, to: flow.target) && hasDestination(flow)
         }.map { Breakage(machine: $0.source.index, dependency: .flow($0.id)) }
     }
 
-    private func hasDestination(_ target: DeploymentModel.Target) -> Bool {
-        switch target {
-        case .machine(let index): !model.absent.contains(index)
+    private func hasDestination(_ flow: MonitoredFlow) -> Bool {
+        switch flow.target {
+        // An application can learn the address only of a machine that its node knows.
+        case .machine(let index):
+            !model.absent.contains(index)
+                && simulation.node(of: flow.source.index)?.members[id(of: index)] != nil
         case .subnet: model.present.contains { $0.has(.subnetRouter) }
         case .branch: model.present.contains { $0.has(.branchRouter) }
         case .guest: model.guestHost.map { !model.absent.contains($0) } ?? false
-        case .internet: true
+        case .internet: model.exits[flow.source.index] != nil
         }
     }
 }

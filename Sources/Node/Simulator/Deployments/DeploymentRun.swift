@@ -172,6 +172,7 @@ package final class DeploymentRun {
             try checkOutages()
             try checkConnections()
             if ticks.isMultiple(of: 2) { try checkLogs() }
+            noteBreakages()
             if ticks.isMultiple(of: 10) { try checkVerdicts() }
         }
     }
