@@ -87,7 +87,13 @@ extension Node {
         report.founderProblem = founderProblem
         report.onlineServers = servers.sorted()
         report.hasQuorum = health.hasQuorum && servers.count * 2 > health.voters.count
-        report.possibleServers = health.configuredMachines.willing.filter(mayBeServer)
+        // A machine that waits for a founder has published no join status yet.
+        let waiting: [NodeID] = machines.presentMembers.filter { member in
+            let preference = cluster.coordinator.siteFact(of: member)?.preference
+            return founding.readyCAHash == nil && (preference == .auto || preference == .server)
+        }
+        report.possibleServers =
+            Set(health.configuredMachines.willing + waiting).sorted().filter(mayBeServer)
         return report
     }
 
