@@ -147,7 +147,8 @@ class Guest:
 
     def label_files(self):
         """Gives the files their SELinux labels. Call it after the last change."""
-        self.prepare("setfiles -F -c /etc/selinux/default/policy/policy.* /etc/selinux/default/contexts/files/file_contexts /")
+        self.prepare("mount -t proc proc /proc; cd /etc/selinux/default; "
+                     "setfiles -F -e /proc -c policy/policy.* contexts/files/file_contexts /")
 
     def start(self):
         tap = "tap%d" % self.number
@@ -231,7 +232,7 @@ class Guest:
 
 def prepare(machine, command):
     """Runs a command in the files of a machine or a guest that has not booted yet."""
-    done = subprocess.run(["chroot", str(machine.files), "sh", "-ec", command], env={"PATH": PATH}, text=True,
+    done = subprocess.run(["unshare", "--mount", "chroot", str(machine.files), "sh", "-ec", command], env={"PATH": PATH}, text=True,
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     if done.returncode != 0:
-        raise SystemExit("%s: `%s` exited with %d:\n%s" % (machine.name, command, done.returncode, done.stdout))
+        raise SystemExit("%s: `%s` exited with %d:\n%s" % (machine.name, command, done.returncode, done.stdout[-3000:]))
