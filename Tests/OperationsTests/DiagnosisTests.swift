@@ -216,13 +216,18 @@ struct DiagnosisTests {
         "Upstream DNS servers are a problem only if none responds",
         arguments: [
             ([], DoctorCode.upstreamsRespond, Diagnostic.Level.good),
-            (["x"], .upstreamsDegraded, .note), (["x", "y"], .upstreamsDown, .problem),
+            (["x"], .upstreamsDegraded, .detail), (["x", "y"], .upstreamsDown, .problem),
         ])
     func upstreams(unresponsive: [String], code: DoctorCode, level: Diagnostic.Level) throws {
         var diagnosis = try diagnosis()
         diagnosis.names = try decodeJSON(
             [NameModel].self, from: Array(#"[{"name": "a", "addresses": [], "id": "1"}]"#.utf8))
         diagnosis.dnsUpstreams = ["x", "y"]
+        let file = """
+            {"owner": "nobody", "path": "/etc/resolv.conf", "nameServers": ["x"], "search": [],
+             "hasResolvconf": false, "hasMessageBus": false}
+            """
+        diagnosis.probes.resolver = try decodeJSON(ResolverReport.self, from: Array(file.utf8))
         diagnosis.probes.unresponsiveUpstreams = unresponsive
         #expect(try finding(code, in: diagnosis).level == level)
     }
