@@ -98,11 +98,11 @@ SERVICE = {
         person={r"site\.yaml": do.by_hand("beta", f"sed -i s/levl/level/ {SITE_FILE}")}),
     "typo-then-reload": Mishap(
         VPN, "beta", f"echo 'log-level: dbug' > {SITE_FILE}; systemctl reload edgevpn-swift || true",
-        goal="edgevpn-swift config show | grep -q 'log-level:* *debug'",
+        goal="edgevpn-swift config show | grep -q '^log-level .* debug$'",
         person={r"site\.yaml": do.by_hand("beta", f"sed -i s/dbug/debug/ {SITE_FILE}")}),
     "config-file-ends-in-yml": Mishap(
         VPN, "beta", f"echo 'log-level: debug' > /etc/edgevpn/config.d/site.yml; {RESTART}",
-        goal="edgevpn-swift config show | grep -q 'log-level:* *debug'"),
+        goal="edgevpn-swift config show | grep -q '^log-level .* debug$'"),
     "udp-port-in-use": Mishap(
         VPN, "beta", f"echo 'listen: 51820' > {SITE_FILE}; {TRY_RESTART}",
         setup="systemd-run --unit other-vpn systemd-socket-activate --datagram --listen 0.0.0.0:51820 sleep infinity",

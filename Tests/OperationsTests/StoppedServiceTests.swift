@@ -50,6 +50,19 @@ struct StoppedServiceTests {
         #expect(first?.remedy.steps[0].followUps == [.shell("systemctl restart edgevpn-swift")])
     }
 
+    @Test(
+        "A service that is disabled or masked is also enabled",
+        arguments: [
+            ("enabled", "systemctl start"), ("disabled", "systemctl enable --now"),
+            ("masked", "systemctl unmask edgevpn-swift && systemctl enable --now"),
+        ])
+    func notEnabled(state: String, command: String) {
+        var service = StoppedService(.systemd)
+        service.unitState = "ActiveState=inactive\nUnitFileState=\(state)\n"
+        let step = service.findings(explaining: unreachable).last?.remedy.steps.first
+        #expect(step?.action == .shell("\(command) edgevpn-swift"))
+    }
+
     @Test("Without a known cause, the fix points to the log, or to sudo if nothing was checked")
     func noCause() {
         var service = StoppedService(.openRC)

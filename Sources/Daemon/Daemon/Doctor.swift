@@ -42,7 +42,11 @@ package enum Doctor {
             case .invalidResponse, .answered: .nodeRequestFailed
             }
         let finding = Diagnostic(code, .problem, error.message.text, remedy: remedy(for: error))
-        guard code == .nodeUnreachable, let service = StoppedService.observe() else {
+        // A service that keeps failing opens its socket for a moment at each start.
+        guard [.nodeUnreachable, .nodeUnresponsive].contains(code),
+            let service = StoppedService.observe(),
+            code == .nodeUnreachable || !service.failures.isEmpty
+        else {
             return [finding]
         }
         return service.findings(explaining: finding)

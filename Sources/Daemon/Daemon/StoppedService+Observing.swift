@@ -1,3 +1,4 @@
+import Configuration
 import Glibc
 import LinuxIO
 import Operations
@@ -11,7 +12,7 @@ extension StoppedService {
         service.isChecked = geteuid() == 0
         if service.isChecked {
             service.errors = SettingsLoader.checkInstalled()
-            service.failures = StartRecord.failures()
+            service.failures = isReconfigured ? [] : StartRecord.failures()
             service.hasTokenFile = access(InstalledService.tokenFile, F_OK) == 0
         }
         if ServiceManager.present == .systemd {
@@ -21,5 +22,18 @@ extension StoppedService {
             service.unitState = ChildCommand.output(of: query, limit: 4_096) ?? ""
         }
         return service
+    }
+
+    /// Whether the operator has changed the token or the configuration since the last failure.
+    private static var isReconfigured: Bool {
+        func modified(_ path: String) -> (seconds: Int, nanoseconds: Int) {
+            var file = stat()
+            return stat(path, &file) == 0 ? (file.st_mtim.tv_sec, file.st_mtim.tv_nsec) : (0, 0)
+        }
+        let dropIns = ConfigFile.dropInDirectory(of: InstalledService.configFile)
+        let files =
+            [InstalledService.tokenFile, InstalledService.configFile, dropIns]
+            + SystemFile.names(in: dropIns).map { "\(dropIns)/\($0)" }
+        return files.contains { modified($0) > modified(InstalledService.failureFile) }
     }
 }

@@ -29,9 +29,12 @@ package struct CommandFailure: Error, CustomStringConvertible {
     }
 
     /// An operational failure.
-    package static func operating(_ message: String, fix: String) -> CommandFailure {
-        CommandFailure(
-            .operatingFailure, "error", [ConfigError(path: "", message: message, fix: fix)])
+    package static func operating(_ message: String, fix: String, discardCommand: String? = nil)
+        -> CommandFailure
+    {
+        var problem = ConfigError(path: "", message: message, fix: fix)
+        problem.discardCommand = discardCommand
+        return CommandFailure(.operatingFailure, "error", [problem])
     }
 
     /// Invalid user input. All errors are reported together.

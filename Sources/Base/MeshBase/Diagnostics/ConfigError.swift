@@ -8,6 +8,10 @@ package struct ConfigError: Error, Codable, Hashable, Sendable, CustomStringConv
     package var message: String
     /// What to write instead.
     package var fix: String
+    /// A command line that starts afresh, if the error is a damaged file. `fix` includes it.
+    package var discardCommand: String?
+
+    private enum CodingKeys: String, CodingKey { case path, line, message, fix }
 
     package init(path: String, line: Int? = nil, message: String, fix: String) {
         self.path = path

@@ -31,9 +31,7 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) 
             message: "--cluster etcd: \(missing.joined(separator: " and ")) not found",
             fix: "install them (Debian: `apt-get install etcd-server etcd-client`), or pass --role "
                 + "none",
-            command: locateProgram("apt-get").map { _ in
-                "apt-get install -y --reinstall etcd-server etcd-client"
-            })
+            command: etcdInstallCommand)
     }
     // Check versions only before the first start, because the check would slow down restarts.
     guard let state = setup.stateDirectory,
@@ -46,6 +44,12 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) 
         else { continue }
         throw DatastorePreflightError(
             message: "--cluster etcd: \(program) is version \(version.text), but 3.4 or later is "
-                + "required", fix: "install a newer etcd and etcdctl, or pass --role none")
+                + "required", fix: "install a newer etcd and etcdctl, or pass --role none",
+            command: etcdInstallCommand)
     }
+}
+
+/// Installs the distribution's current etcd; `nil` if its package manager is unknown.
+var etcdInstallCommand: String? {
+    locateProgram("apt-get").map { _ in "apt-get install -y --reinstall etcd-server etcd-client" }
 }

@@ -176,11 +176,13 @@ extension StoredOptions {
         do throws(StorageError) {
             self.init(try OptionsFile.load(inDirectory: path, fileSystem: fileSystem))
         } catch {
-            let reset =
-                "discard the values of `set` with `edgevpn-swift unset --all --state-dir \(path)`"
+            let command = "edgevpn-swift unset --all --state-dir \(path.shellWord)"
+            let reset = "discard the values of `set` with `\(command)`"
             switch error {
             case .corrupt:
-                throw .operating("\(error)", fix: "restore the file from a backup, or \(reset)")
+                throw .operating(
+                    "\(error)", fix: "restore the file from a backup, or \(reset)",
+                    discardCommand: command)
             case .newerVersion: throw .operating("\(error)", fix: "\(error.fix), or \(reset)")
             default: throw .operating("\(error)", fix: error.fix)
             }

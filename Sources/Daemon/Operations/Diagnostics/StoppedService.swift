@@ -17,7 +17,8 @@ package struct StoppedService: Sendable {
     /// The output of `systemctl show` for ``unitProperties``; empty without systemd.
     package var unitState: String = ""
 
-    package static let unitProperties: String = "ActiveState,SubState,Result,ExecMainStatus"
+    package static let unitProperties: String =
+        "ActiveState,SubState,Result,ExecMainStatus,UnitFileState"
 
     package init(_ commands: ServiceCommands) {
         self.commands = commands
@@ -37,21 +38,41 @@ package struct StoppedService: Sendable {
                         .or(.manual("run `edgevpn-swift pair`"))))
         }
         // The files are newer than the last start, and the service manager only knows the consequence.
+        let hasCurrentCause = !causes.isEmpty
         if causes.isEmpty { causes = failures.map(finding) }
         if causes.isEmpty, let unitFailure { causes = [unitFailure] }
         var last = unreachable
-        if !causes.isEmpty {
+        if hasCurrentCause {
             last.remedy = Remedy(.manual("correct the error above")).then(restart)
+        } else if !causes.isEmpty {
+            // The operator may have corrected the error since the last start.
+            last.remedy = Remedy(restart)
         } else if property("ActiveState") == "active" {
             last.text += ", although the service is running"
             last.remedy = Remedy(.manual("pass the node's address with --api"))
                 .or(.manual(commands.logAdvice))
         } else {
-            last.remedy = Remedy(.shell(commands.start)).or(
+            last.remedy = Remedy(.shell(startCommand)).or(
                 isChecked ? .manual(commands.logAdvice) : .shell("sudo edgevpn-swift doctor"),
                 "if the service does not start")
         }
         return causes + [last]
+    }
+
+    /// Also undoes what would keep the service from starting now, or at the next boot.
+    private var startCommand: String {
+        let enable = "systemctl enable --now \(InstalledService.name)"
+        return switch property("UnitFileState") {
+        case "masked", "masked-runtime": "systemctl unmask \(InstalledService.name) && \(enable)"
+        case "disabled": enable
+        default: commands.start
+        }
+    }
+
+    private func repair(_ action: Remedy.Action, orDiscard command: String?) -> Remedy {
+        guard let command else { return Remedy(action) }
+        return Remedy(.manual("restore that file from a backup")).then(restart)
+            .or(.shell(command.printable), "if you have no backup").then(restart)
     }
 
     private var restart: Remedy.Action { commands.restart.map { .shell($0) } ?? .restartNode() }
@@ -61,15 +82,15 @@ package struct StoppedService: Sendable {
         let code: DoctorCode = tokenSources.contains(error.path) ? .tokenInvalid : .configInvalid
         return Diagnostic(
             code, .problem, "the service cannot start: \(error.descriptionWithoutFix)",
-            remedy: Remedy(.manual(error.fix)))
+            remedy: repair(.manual(error.fix), orDiscard: error.discardCommand))
     }
 
     private func finding(_ failure: StartFailure) -> Diagnostic {
-        let repair: Remedy.Action =
+        let action: Remedy.Action =
             failure.command.map { .shell($0.printable) } ?? .manual(failure.fix.printable)
-        var remedy = Remedy(repair)
+        var remedy = repair(action, orDiscard: failure.discardCommand)
         if failure.isOtherMesh {
-            remedy = Remedy(repair, "if this machine is to join the mesh of the new token")
+            remedy = Remedy(action, "if this machine is to join the mesh of the new token")
                 .then(restart).or(.manual("restore the previous token")).then(restart)
         }
         return Diagnostic(

@@ -149,11 +149,9 @@ struct BootstrapAdvice {
         let changes = changesToVote([founder], policy)
         guard changes.steps.isEmpty else {
             // The machine that created the token may be the operator's laptop.
-            let condition = "if \(target([founder]).text) should not be a server"
-            let reset = candidateFounders.first.flatMap {
-                $0 == founder ? nil : reset(appointing: $0)
-            }
-            return reset.map { changes.or($0, condition) } ?? changes
+            guard let other = candidateFounders.first, other != founder else { return changes }
+            return changes.or(
+                reset(appointing: other), "if \(target([founder]).text) should not be a server")
         }
         guard founding.owner == nil || electors.count >= founding.quorum,
             !needsOfflineVoters(policy)
@@ -232,8 +230,12 @@ struct BootstrapAdvice {
             ).or(
                 .subcommand("cluster adopt", on: target(occupied)),
                 "if it is the server of a K3s that you want to keep")
-            return Set(allowed).isSubset(of: occupied)
+            let remedy =
+                Set(allowed).isSubset(of: occupied)
                 ? move : move.or(initialize, "if you want a new cluster anyway")
+            guard founding.reset != nil else { return remedy }
+            let reason = "the nodes rename the previous cluster's data within a minute"
+            return Remedy(.wait(FoundingTiming().hold, because: reason)).or(remedy)
         }
         guard policy.foundsFromTokenAlone || founding.isInitRequested else {
             return Remedy(initialize)

@@ -23,7 +23,7 @@ extension NodeStatus {
                 "The token has no bootstrap policy: the mesh works, but no cluster is "
                     + "bootstrapped.")
             text.next.append(
-                "Create a token with `edgevpn-swift token new --nodes 3` and start over with it.")
+                "Create a token with `\(replacementTokenCommand)` and start over with it.")
             return text
         }
         text.next += clusterEntry.instructions.map(Self.sentence)

@@ -56,10 +56,12 @@ package struct MeshContact: Sendable {
         isConfinedToLAN =
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
         guard online.isEmpty else { return }
-        mayBeRevoked = node.hasAdminKey && knownPeers > 0
-        if node.hasAdminKey, knownPeers == 0 { admissible = node.id }
+        // Only a node that was once accepted has received the records of other members.
+        let introduced = node.members.filter { $1.record != nil }.keys
+        mayBeRevoked = node.hasAdminKey && !introduced.isEmpty
+        if node.hasAdminKey, introduced.isEmpty { admissible = node.id }
         let servers = status.cluster.members.map(\.node)
-        forgettable = node.members.keys.filter { !servers.contains($0) }.min().map(status.machine)
+        forgettable = introduced.filter { !servers.contains($0) }.min().map(status.machine)
     }
 
     /// Whether peers are configured, and none of them responds.
@@ -96,8 +98,10 @@ package struct MeshContact: Sendable {
                 "if this machine's address has changed")
         }
         if let admissible {
-            remedy = remedy.or(
+            let admit = Remedy(
                 .subcommand("admit \(admissible)", on: .admin), "if the token is closed")
+            // A node that has found a member and gets no session is most likely being rejected.
+            remedy = knownPeers > 0 ? admit.or(remedy) : remedy.or(admit)
         }
         if mayBeRevoked {
             remedy = remedy.or(
@@ -123,7 +127,9 @@ package struct MeshContact: Sendable {
             return Diagnostic(
                 .peersUnreachable, uptime < Cluster.discoveryTimeout ? .starting : .problem,
                 "no peer responds over UDP or TCP",
-                remedy: Remedy(.manual("check this machine's network connection")).or(remedy))
+                remedy: admissible != nil
+                    ? remedy : Remedy(.manual("check this machine's network connection")).or(remedy)
+            )
         }
         if !addresses.isEmpty {
             return Diagnostic(

@@ -55,8 +55,11 @@ extension Node {
         if status.cluster.phase == .none, ownStatus == .member {
             status.clusterEntry = BootstrapAdvice(self).entryRemedy
         }
+        if status.policy == nil {
+            status.replacementTokenCommand = configuration.token.creationCommand(nodes: 3)
+        }
         status.contact = MeshContact(self, status)
-        var all = status.problems + status.contact.findings + evidence(in: status)
+        var all = status.problems + status.contact.findings + evidence(in: status, health)
         all += pendingFindings + sponsorFindings + historyFindings + capacityFindings
         all += accessProblems + relayLimitFindings + trustAlarms
         status.diagnostics = all.map { finding in

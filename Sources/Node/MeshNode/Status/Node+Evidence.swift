@@ -14,9 +14,13 @@ extension Node {
     /// The number of peers that `doctor` pings. One response is enough.
     private static let probeLimit: Int = 3
 
-    func evidence(in status: NodeStatus) -> [Diagnostic] {
+    func evidence(in status: NodeStatus, _ health: ClusterHealthState) -> [Diagnostic] {
         let cluster = status.clusterEvidence
-        let reported = Set(cluster.compactMap(\.machine?.id))
+        var reported = Set(cluster.compactMap(\.machine?.id))
+        if status.cluster.role == .server {
+            // etcd keeps dialing a removed server until it restarts.
+            reported.formUnion(health.machines.filter { $1.role == .server }.keys)
+        }
         return [
             tunnelEvidence(status), offlineDestinations(status, except: reported),
             status.dhtProblem, status.exitProblem,
