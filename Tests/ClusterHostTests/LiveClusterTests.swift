@@ -108,12 +108,14 @@ import Testing
             ])
             #expect(chain.status == 0, "\(chain.output)")
         }
+        // Any of the joiners may have become the agent.
+        let joiner = agent == 1 ? 2 : 1
         let names = run([
-            "/usr/bin/openssl", "x509", "-in", mesh.path(1, "node.crt"), "-noout", "-text",
+            "/usr/bin/openssl", "x509", "-in", mesh.path(joiner, "node.crt"), "-noout", "-text",
         ]).output
-        #expect(names.contains("IP Address:\(mesh.members[1].address)"))
-        #expect(names.contains("IP Address:FD00:0:0:0:0:0:0:2"))
-        #expect(names.contains("DNS:node2.mesh.internal"))
+        #expect(names.contains("IP Address:\(mesh.members[joiner].address)"))
+        #expect(names.contains("IP Address:FD00:0:0:0:0:0:0:\(joiner + 1)"))
+        #expect(names.contains("DNS:node\(joiner + 1).mesh.internal"))
         #expect(names.contains("Not Before: Jan  1 00:00:00 1970 GMT"))
         #expect(names.contains("Not After : Dec 31 23:59:59 9999 GMT"))
         #expect(names.contains("TLS Web Server Authentication, TLS Web Client Authentication"))

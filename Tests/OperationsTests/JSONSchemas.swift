@@ -59,7 +59,9 @@ final class JSONSchemas {
         }
         let decoder = RecordingDecoder(schemas: self)
         let value = try Value(from: decoder)
-        let name = String(reflecting: type).split(separator: ".").dropFirst().joined()
+        // The name of a private type includes an address in parentheses.
+        let name = String(reflecting: type).split(separator: ".").dropFirst()
+            .filter { !$0.hasPrefix("(") }.joined()
             .replacing("Model", with: "")
         var object = JSONObject(["type": "object"])
         let required = Set(decoder.properties.keys).subtracting(decoder.optionalKeys).sorted()

@@ -73,7 +73,7 @@ import Testing
             try await cluster.start(cluster.nodes)
             let statuses = try await cluster.settle(
                 cluster.nodes, servers: 2, agents: 0, within: .seconds(120))
-            // Of two machines with one hostname, the larger ID gets a suffix.
+            // Of two machines that take a hostname in the same second, the larger ID gets a suffix.
             let larger = statuses[0].node.id > statuses[1].node.id ? 0 : 1
             let (server, other) = (cluster.nodes[larger], cluster.nodes[1 - larger])
             let address = try #require(statuses[larger].node.ipv4)
@@ -82,17 +82,24 @@ import Testing
             #expect(
                 try await !server.ask(["doctor", "--verbose"]).output.contains("127.0.0.1:2379"))
 
+            func renameOther(to name: String) async throws {
+                other.daemon?.send(SIGTERM)
+                try await other.daemon?.end(within: .seconds(30))
+                try other.start(["--hostname", name, "--dns-zone", "farm.internal"])
+            }
+            try await renameOther(to: "shed")
+            try await other.expectCertificate(
+                at: try #require(statuses[1 - larger].node.ipv4), for: "shed.farm.internal")
+
             server.daemon?.send(SIGTERM)
             try await server.daemon?.end(within: .seconds(30))
             #expect(try await server.shell("true").status != 0, "a failure must stop a script")
             try server.start(["--hostname", "shed", "--dns-zone", "farm.internal"])
-            try await server.expectCertificate(at: address, for: "shed.farm.internal")
-
-            other.daemon?.send(SIGTERM)
-            try await other.daemon?.end(within: .seconds(30))
-            try other.start(["--hostname", "shed", "--dns-zone", "farm.internal"])
             let label = "shed-\(statuses[larger].node.id.prefix(6))"
             try await server.expectCertificate(at: address, for: "\(label).farm.internal")
+
+            try await renameOther(to: "barn")
+            try await server.expectCertificate(at: address, for: "shed.farm.internal")
             #expect(server.datastore() == process, "etcd needs no restart")
 
             _ = try server.host.start([

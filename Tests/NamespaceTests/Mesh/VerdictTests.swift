@@ -9,13 +9,13 @@ extension MeshTests {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
                 let (anna, bert, carl) = (machines[0], machines[1], machines[2])
-                _ = try await anna.up()
+                _ = try await anna.up(["--dns", "off"])
                 let alone = try await anna.ask(["doctor"])
                 #expect(alone.output.hasPrefix("anna is waiting for other machines:"))
                 #expect(alone.status == 0)
 
-                _ = try await bert.up()
-                let process = try await carl.up()
+                _ = try await bert.up(["--dns", "off"])
+                let process = try await carl.up(["--dns", "off"])
                 for peer in [bert, carl] { try await anna.waitForPeer(peer, "alive") }
                 let address = try #require(try await carl.status().node.ipv4)
                 process.send(SIGTERM)

@@ -41,7 +41,7 @@ extension Diagnosis {
             return Diagnostic(
                 .upstreamsMissing, .problem, "no upstream DNS server is configured",
                 remedy: Remedy(.manual("add a nameserver line to /etc/resolv.conf"))
-                    .or(Self.publicUpstream))
+                    .or(Self.otherUpstream))
         }
         let unresponsive = probes.unresponsiveUpstreams
         guard !unresponsive.isEmpty else {
@@ -64,11 +64,10 @@ extension Diagnosis {
             .upstreamsDown, .problem,
             "names outside the mesh do not resolve: no response from upstream DNS server "
                 + "\(names)",
-            remedy: repair.or(Self.publicUpstream))
+            remedy: repair.or(Self.otherUpstream))
     }
 
-    private static let publicUpstream: Remedy = Remedy(
-        .shell("edgevpn-swift set --dns-upstream 9.9.9.9"), "if Quad9 may receive your queries")
+    private static let otherUpstream: Remedy = Remedy(.subcommand("set --dns-upstream ADDRESS"))
 
     static func finding(for report: ResolverReport?) -> Diagnostic {
         guard let report else {

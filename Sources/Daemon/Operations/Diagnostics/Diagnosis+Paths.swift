@@ -130,7 +130,7 @@ extension Diagnosis {
                 .udpBlocked, .note, "no peer responds over UDP; traffic uses TCP through \(names)",
                 remedy: Remedy(
                     .manual(
-                        "allow outbound UDP (any port), here and on that peer; TCP is slower on lossy links"
+                        "allow outbound UDP (any port) for direct connections, here and on that peer"
                     ),
                     "unless that peer's transport option selects TCP"))
         ]
