@@ -51,7 +51,10 @@ struct LiveSettingsTests {
             "\(node.routedSubnets)", "\(node.nameRoutes)", "\(node.configuration.relay)",
         ]
         for (id, name) in node.hostnames.sorted(by: { $0.key < $1.key }) {
-            lines.append("\(name) \(node.machines.facts(of: id).encoded)")
+            var facts = node.machines.facts(of: id)
+            // The claim records when the hostname was taken.
+            facts[.hostnameClaim] = nil
+            lines.append("\(name) \(facts.encoded)")
         }
         lines += node.forwarding.map { "\($0.prefixes) \($0.exitPrefixes) \($0.standbyPrefixes)" }
         for name in Self.names {
@@ -83,6 +86,11 @@ struct LiveSettingsTests {
             live.changeSettings(of: index) { change(&$0, of: index, &random) }
             live.run(until: live.now + random.duration(in: .zero...(.milliseconds(600))))
             try #require(live.isFullyConnected, "\(live.traceTail())")
+        }
+        live.run(until: live.now + .seconds(2))
+        // A contested hostname stays with its first holder, which a fresh start does not have.
+        if live.status(of: 2)?.names.values.contains(where: { $0.contains("-") }) == true {
+            for world in [live, fresh] { world.changeSettings(of: 3) { $0.hostname = "other" } }
         }
         live.run(until: live.now + .seconds(15))
         fresh.run(until: live.now)

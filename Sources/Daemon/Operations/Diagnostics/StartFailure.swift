@@ -1,7 +1,6 @@
 import HTTPAPI
 import MeshBase
 import ProcessSupport
-import Storage
 
 /// Why `up` exited, in a form that outlives it.
 package struct StartFailure: Codable, Hashable, Sendable {

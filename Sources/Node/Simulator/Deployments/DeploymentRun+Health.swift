@@ -138,6 +138,7 @@ extension DeploymentRun {
     /// Whether a finding only describes what the operator has planned.
     func isIntended(_ finding: Diagnostic, on index: Int) -> Bool {
         if finding.has(.policyIsolates) { return model.listedRoles[id(of: index)] != nil }
+        if finding.has(.clusterLeft) { return true }
         // `checkInvitations()` follows this advice, once the datastore has removed the sponsor.
         if finding.has(.sponsorsOffline) { return true }
         if finding.has(.exitUnavailable) {
