@@ -44,7 +44,9 @@ struct Forgetting: Sendable {
             records.recall(machine, &context)
         }
         var forgotten: [Machine] = []
-        for machine in membership.ephemeral.union(log.forgotten.keys).sorted() {
+        for machine in membership.ephemeral.union(log.forgotten.keys).union(forgottenByPeers)
+            .sorted()
+        {
             guard let member = membership.known[machine], !member.isPresent,
                 let cause = cause(for: machine, membership, records, log)
             else { continue }
@@ -82,8 +84,13 @@ struct Forgetting: Sendable {
     private func cause(
         for machine: NodeID, _ membership: Members, _ records: Records, _ log: AdminState
     ) -> ForgetCause? {
+        // A peer may have erased the facts of an ephemeral node just after it sent the certificate.
+        let isErasedByPeer =
+            forgottenByPeers.contains(machine)
+            && membership.known[machine].map { $0.record == nil && $0.facts[.release] == nil }
+                == true
         // New nodes need a voter's certificate to verify the bootstrap, so it is never erased.
-        if membership.ephemeral.contains(machine),
+        if membership.ephemeral.contains(machine) || isErasedByPeer,
             membership.known[machine]?.certificate.roles.contains(.voter) == false
         {
             return .ephemeral
