@@ -197,7 +197,7 @@ def rename_gamma(mesh):
 
 
 def remove_tun_device(mesh):
-    """The machines share the host's kernel, so a script stands in for `modprobe`."""
+    """The machines share the host's kernel, so a script replaces `modprobe`."""
     beta = mesh["beta"]
     beta.write("/usr/local/sbin/modprobe", "#!/bin/sh\n[ -e /dev/net/tun ] || mknod -m 666 /dev/net/tun c 10 200")
     beta.run(f"chmod +x /usr/local/sbin/modprobe; rm /dev/net/tun; {RESTART} || true")

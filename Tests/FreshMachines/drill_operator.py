@@ -10,7 +10,7 @@ import time
 from drill_advice import shape
 
 # Seconds that a step gets to take effect before the operator tries another.
-PATIENCE = 20
+STEP_TIMEOUT = 20
 # Seconds after which a finding "persists", and after which "no action is needed" no longer holds back "otherwise".
 PERSISTENCE = 45
 
@@ -48,7 +48,7 @@ class Operator:
         """Takes at most one step, because any step can outdate the rest of a report."""
         findings = [(host, finding) for host, report in reports.items() for finding in report.findings]
         is_unchanged = any(self.key(host, finding) == self.last_finding for host, finding in findings)
-        if is_unchanged and time.monotonic() - self.last_step_at < PATIENCE:
+        if is_unchanged and time.monotonic() - self.last_step_at < STEP_TIMEOUT:
             return
         for host, finding in findings:
             if self.follow(host, finding, visited={host}):

@@ -2,7 +2,7 @@ import MeshNode
 import Runtime
 
 extension RunningNode {
-    /// Ends every backoff, for an operator who has fixed the cause of a failure.
+    /// Retries failed operations now instead of waiting for their backoff.
     package func retryFailedWork() async {
         await runtime.perform { $0.cluster.retry(&$0.context) }
         await runtime.retryFailedWrites()
