@@ -151,7 +151,9 @@ extension Node {
             cluster.updateElectorate(among: members, &context)
             records.updateControlPlane(mesh, &context)
         case .site: cluster.publishSite(settings, reachability, membership, &context)
-        case .forgotten: forgetAbsentMembers()
+        case .forgotten:
+            reportForgottenToCluster()
+            forgetAbsentMembers()
         case .forwarding: context.act(.forwardingChanged)
         }
     }
@@ -164,6 +166,19 @@ extension Node {
         } else {
             records.connected(id, pullsOwners: member.pullsOwners, &context)
         }
+    }
+
+    /// Lets the servers remove forgotten machines from the datastore.
+    private mutating func reportForgottenToCluster() {
+        guard settings.runsDatastore else { return }
+        let log = trust.rules.state
+        let forgotten = Set(log.forgotten.keys).filter { machine in
+            // Without a machine's ledger entries, this node cannot know whether it has returned.
+            let version = records.ledger.version(of: machine)
+            return machine != id && version > 0 && log.isForgotten(machine, version: version)
+        }
+        guard forgotten != cluster.coordinator.forgotten else { return }
+        cluster.stepCoordinator(.forgotten(forgotten), &context)
     }
 
     private mutating func forgetAbsentMembers() {

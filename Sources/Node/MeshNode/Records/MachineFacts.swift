@@ -141,9 +141,14 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let servesCalls = closesLAN
     /// Discards the entries of the admin log that a checkpoint retires.
     package static let readsCheckpoints = followsAppointments
+    /// As a server, removes the machines that the admin log forgets from the datastore.
+    package static let removesForgotten = protectsRunningCluster
 
     /// The version of this build.
     package static let current = protectsRunningCluster
+
+    /// Whether a server replaces the Service lists of all other servers, as only 0.3.0 does.
+    var overwritesServiceLists: Bool { self == .closesLAN }
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {
         first.rawValue < second.rawValue

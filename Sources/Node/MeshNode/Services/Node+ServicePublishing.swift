@@ -14,7 +14,8 @@ extension Node {
         let (machines, ready) = (machines, cluster.coordinator.readyServers)
         guard ready.contains(id), cluster.hold == nil,
             !ready.contains(where: {
-                members[$0]?.isPresent == true && machines.facts(of: $0).release == .servesCalls
+                members[$0]?.isPresent == true
+                    && machines.facts(of: $0).release.overwritesServiceLists
             })
         else { return nil }
         let view = cluster.coordinator.view

@@ -283,6 +283,8 @@ extension NodeLogReplay {
         case .report(.observed), .report(.secretSealed), .founding, .fact, .message, .moveLeader,
             .timeout:
             break
+        case .forgotten(let nodes):
+            tell("the forgotten nodes are " + nodes.sorted().map(name).joined(separator: ", "))
         case .revoked(let nodes):
             tell("the revoked nodes are " + nodes.sorted().map(name).joined(separator: ", "))
         case .report(let report): tell("from the host: " + NodeLogText.words(report))

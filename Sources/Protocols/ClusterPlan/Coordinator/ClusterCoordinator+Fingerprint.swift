@@ -64,6 +64,7 @@ extension MeshView {
             // Not `routesPods`: bootstrap logs do not record it, so a replay would differ.
         }
         for node in revoked.sorted() { print.mix(node) }
+        for node in forgotten.sorted() { print.mix(node) }
         for (name, node) in owners.sorted(by: { $0.key < $1.key }) {
             print.mix(name)
             print.mix(node)

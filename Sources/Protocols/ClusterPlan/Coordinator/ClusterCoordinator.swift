@@ -64,7 +64,17 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         mesh.replaceRevoked(with: nodes, at: now.boot)
-        applyRevocations()
+        applyAdminLog(at: now.boot)
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Replaces the set of forgotten nodes. Ready servers remove those that are down.
+    mutating func forgottenChanged(
+        _ nodes: Set<NodeID>, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        mesh.forgotten = nodes
+        applyAdminLog(at: now.boot)
         step(at: now, random: &random, into: &actions)
     }
 
@@ -259,7 +269,7 @@ package struct ClusterCoordinator: Sendable {
             with: report, mesh: mesh, at: now, random: &random, into: &actions)
         mesh.owners = members.assignOwners()
         if isProbed {
-            applyRevocations()
+            applyAdminLog(at: now.boot)
             publisher.publishProbeResult(members, into: &actions)
         }
         guard case .inspected(let local) = report else { return }
@@ -287,11 +297,6 @@ package struct ClusterCoordinator: Sendable {
             members.votingServers.contains(server)
         else { return }
         mesh.maintenance = (server, now)
-    }
-
-    private mutating func applyRevocations() {
-        lifecycle.admissions.applyRevocations(
-            members: members, pending: lifecycle.pending?.command)
     }
 
     private mutating func handleExit(
@@ -365,7 +370,7 @@ package struct ClusterCoordinator: Sendable {
         (promotion.isBeingPromoted || lifecycle.sponsor != nil) && lifecycle.stage.joinedRole == nil
     }
 
-    private var members: MemberView { lifecycle.members(in: mesh) }
+    var members: MemberView { lifecycle.members(in: mesh) }
 
     // MARK: - Outputs
 
@@ -376,6 +381,7 @@ package struct ClusterCoordinator: Sendable {
 
     /// The nodes last passed to ``revocationsChanged(_:at:random:into:)``.
     package var revoked: Set<NodeID> { mesh.revoked }
+    package var forgotten: Set<NodeID> { mesh.forgotten }
 
     /// The machines of the mesh that are not ``revoked``, and this one.
     package var peers: [NodeID: ClusterPeer] { mesh.peers }

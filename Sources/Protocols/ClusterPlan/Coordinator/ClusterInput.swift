@@ -13,6 +13,7 @@ package enum ClusterInput: Hashable, Sendable {
     case retry
     case remove(machine: String)
     case revoked(Set<NodeID>)
+    case forgotten(Set<NodeID>)
     case moveLeader(from: [NodeID])
     case moveServers([ServerMove])
     case timeout
@@ -74,6 +75,8 @@ extension ClusterCoordinator {
             }
         case .revoked(let nodes):
             revocationsChanged(nodes, at: now, random: &random, into: &actions)
+        case .forgotten(let nodes):
+            forgottenChanged(nodes, at: now, random: &random, into: &actions)
         case .moveLeader(let nodes):
             moveLeader(from: nodes, at: now, random: &random, into: &actions)
         case .moveServers(let moves):

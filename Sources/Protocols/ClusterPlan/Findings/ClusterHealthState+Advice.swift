@@ -180,17 +180,19 @@ extension ClusterHealthState {
     private func lastResort(for finding: ClusterFinding) -> Remedy? {
         let removal = Remedy.Action.run(
             .clusterRemove(finding.memberName ?? finding.name), on: .server)
-        let removalIfLost = Remedy(removal, "if it is permanently lost")
+        let ifLost = "if it is permanently lost"
         switch finding.issue {
         case .quorumLost, .quorumUnknown: return rebuild ?? quorumRecovery
         case .joinFails(.noServer), .agentFails:
             return finding.isOwn && voters.isEmpty ? rebuild : nil
         case .agentAbsent where areAgentsSelfReported:
-            return Remedy(.run(.doctor, on: .server), "if it is permanently lost")
-                .or(.run(.forget(finding.subject), on: .admin), "if it has been removed")
+            return Remedy(forgetting(finding), "\(ifLost) or has been removed")
+                .or(.run(.doctor, on: .server), "\(ifLost) and you have no admin key")
         case .serverAbsent, .agentAbsent:
-            return canRemove && finding.machine.map(mayBeBooting) == false ? removalIfLost : nil
-        case .memberUnknown: return canRemove && !hasJustStarted ? removalIfLost : nil
+            guard canRemove, finding.machine.map(mayBeBooting) == false else { return nil }
+            return Remedy(forgetting(finding), ifLost)
+                .or(removal, "\(ifLost) and you have no admin key")
+        case .memberUnknown: return canRemove && !hasJustStarted ? Remedy(removal, ifLost) : nil
         case .memberRevoked: return canRemove ? Remedy(removal) : nil
         case .serverFails, .notListed: return finding.isOwn ? ownRepair : nil
         case .serverListedAsAgent:
@@ -200,6 +202,13 @@ extension ClusterHealthState {
             .serversMissing, .maintenance, .notConfigured, .tokenNotLoaded:
             return nil
         }
+    }
+
+    /// `forget` rejects a hostname that two machines request. The second is shown with a suffix.
+    private func forgetting(_ finding: ClusterFinding) -> Remedy.Action {
+        let isShared = machines.values.contains { $0.name.hasPrefix("\(finding.name)-") }
+        let name = isShared ? finding.machine?.short ?? finding.name : finding.name
+        return .run(.forget(Remedy.Machine(finding.machine, name: name)), on: .admin)
     }
 
     private var canRemove: Bool { isMemberListReliable && hasQuorum }

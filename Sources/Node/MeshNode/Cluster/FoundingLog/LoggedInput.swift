@@ -124,6 +124,7 @@ extension ClusterInput {
         case .retry: "retry"
         case .remove(let machine): "remove \(quoted(machine))"
         case .revoked(let nodes): "revoked \(words(nodes.sorted()) { "\($0)" })"
+        case .forgotten(let nodes): "forgotten \(words(nodes.sorted()) { "\($0)" })"
         case .moveLeader(let nodes): "move-leader \(words(nodes) { "\($0)" })"
         case .timeout: "timeout"
         }
@@ -153,6 +154,7 @@ extension ClusterInput {
         case "rejoin": self = .rejoin
         case "retry": self = .retry
         case "remove": self = .remove(machine: try words.text())
+        case "forgotten": self = .forgotten(Set(try words.nodes()))
         case "revoked": self = .revoked(Set(try words.nodes()))
         case "move-leader": self = .moveLeader(from: try words.nodes())
         case "timeout": self = .timeout

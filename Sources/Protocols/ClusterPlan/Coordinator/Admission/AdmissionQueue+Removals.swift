@@ -37,6 +37,7 @@ struct RemovalRequest: Hashable, Sendable {
         case leaving = "that node requested to leave or rejoin"
         case command = "an operator ran `cluster remove`"
         case revoked = "that node was revoked"
+        case forgotten = "an operator ran `forget`"
     }
 }
 

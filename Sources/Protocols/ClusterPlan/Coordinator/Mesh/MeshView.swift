@@ -8,6 +8,8 @@ struct MeshView: Sendable {
     private(set) var peers: [NodeID: ClusterPeer] = [:]
     /// Nodes that the admin log revokes, which bounds the count. They are never peers.
     private(set) var revoked: Set<NodeID> = []
+    /// Nodes that the admin log forgets, and that have not returned since.
+    var forgotten: Set<NodeID> = []
     /// On a server, the node behind each datastore name; see ``MemberView/assignOwners()``.
     var owners: [String: NodeID] = [:]
     /// At most one per peer.
