@@ -112,6 +112,13 @@ extension YAMLEvents {
             // Report where the unclosed construct starts, because the parser fails much later.
             location = self.location(parser.pointee.context_mark)
         }
+        let lines = text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        let line = lines.dropFirst(location.line - 1).first?.drop { $0 == UInt8(ascii: " ") }
+        if line?.starts(with: "```".utf8) == true {
+            return location.problem(
+                "this line is a Markdown code fence",
+                fix: "remove the lines that start with three backticks")
+        }
         return location.problem(words, fix: Self.remedies[words] ?? "put the value in quotes")
     }
 }

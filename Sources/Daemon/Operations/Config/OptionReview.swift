@@ -44,12 +44,18 @@ package struct OptionReview {
         guard let exit = node.machines.member(named: name) else {
             return reject("no machine is named \(quoted(name))", fix: fix)
         }
-        if !exits.contains(exit) {
-            reject("\(name) is not an exit node", fix: fix)
+        if exit == node.configuration.identity.node {
+            reject("\(name) cannot be its own exit node", fix: fix)
         } else if !node.machines.mayBeExit(exit) {
             reject(
                 "the access policy does not allow \(name) to be an exit node",
                 fix: "add it to exits")
+        } else if !exits.contains(exit) {
+            // A script may configure the clients before the exit node.
+            warn(
+                "\(name) is not an exit node yet"
+                    + (new.exitFallback == .direct ? "" : ", so Internet traffic is blocked"),
+                fix: "run `edgevpn-swift set --offer-exit` on \(name)")
         } else if node.members[exit]?.state != .alive {
             warn("the exit node \(name) is offline", fix: "start it")
         }
