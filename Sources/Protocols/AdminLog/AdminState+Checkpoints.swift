@@ -72,23 +72,25 @@ extension AdminState {
         let (closed, horizon) = (credentialsClosed(by: signer), expiryHorizon(at: now))
         // An issuer's tag ends all invitations that share it.
         var (ended, needed): (Set<Checkpoint.Tag>, Set<Checkpoint.Tag>) = ([], [])
-        for part in invitations.values {
-            var numbers = part.retiredUses
-            let mayRetire = signer == owner || signer == part.admin
-            if mayRetire, closed.contains(part.credential) {
+        for invitation in invitations.values {
+            var numbers = invitation.retiredUses
+            let mayRetire = signer == owner || signer == invitation.admin
+            if mayRetire, closed.contains(invitation.credential) {
                 // The closing lists the members, which need the invitation only for its groups.
-                numbers = RangeSet(0..<part.terms.uses)
-            } else if mayRetire, part.isOpen {
-                let isOver = part.terms.validity.upperBound < horizon || unspentUses(of: part) == 0
-                numbers.formUnion(retirableUses(of: part, isOver: isOver, staying, scope))
+                numbers = RangeSet(0..<invitation.terms.uses)
+            } else if mayRetire, invitation.isOpen {
+                let isOver =
+                    invitation.terms.validity.upperBound < horizon
+                    || unspentUses(of: invitation) == 0
+                numbers.formUnion(retirableUses(of: invitation, isOver: isOver, staying, scope))
             }
-            if numbers != part.retiredUses { checkpoint.uses[part.part] = numbers }
-            if mayRetire, part.isOpen, numbers.size == part.terms.uses,
-                !held.contains(part.credential)
+            if numbers != invitation.retiredUses { checkpoint.uses[invitation.part] = numbers }
+            if mayRetire, invitation.isOpen, numbers.size == invitation.terms.uses,
+                !held.contains(invitation.credential)
             {
-                ended.insert(part.part.issuer)
+                ended.insert(invitation.part.issuer)
             } else {
-                needed.insert(part.part.issuer)
+                needed.insert(invitation.part.issuer)
             }
         }
         ended.subtract(needed)
@@ -98,14 +100,15 @@ extension AdminState {
 
     /// - Parameter isOver: whether the free uses can no longer be granted.
     private func retirableUses(
-        of part: Invitation, isOver: Bool, _ staying: Set<NodeID>, _ scope: CheckpointScope
+        of invitation: Invitation, isOver: Bool, _ staying: Set<NodeID>, _ scope: CheckpointScope
     ) -> RangeSet<Int> {
         var numbers = RangeSet<Int>()
-        for sponsor in part.terms.sponsors.keys where !revoked.contains(sponsor) {
+        for sponsor in invitation.terms.sponsors.keys where !revoked.contains(sponsor) {
             let isGone = forgotten[sponsor] != nil && scope.members[sponsor] == nil
             guard isGone || scope.confirmed.contains(sponsor) else { continue }
-            for number in part.terms.useNumbers(of: sponsor)
-            where part.joins[UInt16(clamping: number)].map({ !staying.contains($0.node) }) ?? isOver
+            for number in invitation.terms.useNumbers(of: sponsor)
+            where invitation.joins[UInt16(clamping: number)].map({ !staying.contains($0.node) })
+                ?? isOver
             {
                 numbers.insert(contentsOf: number..<number + 1)
             }

@@ -26,7 +26,8 @@ package struct AdminTerminal {
             do {
                 try await confirmAndSign(&action)
             } catch {
-                (action.state, action.lines) = (.failed, describe(error).printableLines)
+                action.state = .failed
+                action.lines = describe(error).printableLines
             }
             printError(action.lines.joined(separator: "\n"))
             try await report(action)

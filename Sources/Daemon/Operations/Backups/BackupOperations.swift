@@ -19,7 +19,9 @@ package struct BackupModel: Codable, Hashable, Sendable {
     package var isNewestCopy: Bool?
 
     init(_ backup: BackupStore.Backup) {
-        (id, path, createdUnixSeconds) = ("\(backup.id)", backup.path, backup.id.createdUnixSeconds)
+        id = "\(backup.id)"
+        path = backup.path
+        createdUnixSeconds = backup.id.createdUnixSeconds
     }
 }
 
@@ -144,8 +146,9 @@ extension RunningNode {
                     .unavailable, "the cluster is not ready", fix: "run `edgevpn-swift doctor`")
             }
             try await store.perform { _ = try $0.append(start, to: draft) }
-            try await withEtcd(fix: "run the command on a working server with free disk space") {
-                etcd throws(HostFailure) in try etcd.appendBackupSection(fileKey: key)
+            try await withDatastore(fix: "run the command on a working server with free disk space")
+            {
+                datastore throws(HostFailure) in try datastore.appendBackupSection(fileKey: key)
             }
             let stored = try await store.perform {
                 let id = try $0.identify(draft, createdUnixSeconds: created, series: series)

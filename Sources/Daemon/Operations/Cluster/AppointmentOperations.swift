@@ -40,7 +40,7 @@ package struct PrepareRebuild: NodeOperation, Codable {
         let source: SeedSource =
             fileKeyBase64.map { .backup(path: file, fileKey: decodeBase64($0) ?? []) }
             ?? .snapshot(path: file, secrets: secrets)
-        try await node.withEtcd(.refused, fix: "nothing was stopped") {
+        try await node.withDatastore(.refused, fix: "nothing was stopped") {
             datastore throws(HostFailure) in
             try datastore.prepareSeed(from: source, keeps: !dryRun)
         }
@@ -55,7 +55,7 @@ package struct PlanAdoption: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> AdoptionPlan {
-        try await node.withEtcd(.refused, fix: "nothing was changed") {
+        try await node.withDatastore(.refused, fix: "nothing was changed") {
             datastore throws(HostFailure) in
             try datastore.planAdoption()
         }

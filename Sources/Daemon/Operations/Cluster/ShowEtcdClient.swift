@@ -9,8 +9,8 @@ package struct ShowEtcdClient: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> EtcdClientModel {
         let fix = "run `edgevpn-swift wait-for cluster` first, or run the command on a server"
-        return try await node.withEtcd(fix: fix) { etcd throws(HostFailure) in
-            EtcdClientModel(try etcd.etcdClientAccess())
+        return try await node.withDatastore(fix: fix) { datastore throws(HostFailure) in
+            EtcdClientModel(try datastore.etcdClientAccess())
         }
     }
 }

@@ -8,8 +8,10 @@ package struct SaveSnapshot: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> StoredSnapshot {
-        try await node.withEtcd(fix: "run the command on a working server with free disk space") {
-            etcd throws(HostFailure) in try etcd.saveSnapshot()
+        try await node.withDatastore(
+            fix: "run the command on a working server with free disk space"
+        ) {
+            datastore throws(HostFailure) in try datastore.saveSnapshot()
         }
     }
 }
@@ -21,8 +23,8 @@ package struct ListSnapshots: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> [StoredSnapshot] {
-        try await node.withEtcd(fix: "check the node's log") { etcd throws(HostFailure) in
-            try etcd.snapshots()
+        try await node.withDatastore(fix: "check the node's log") { datastore throws(HostFailure) in
+            try datastore.snapshots()
         }
     }
 }

@@ -36,8 +36,8 @@ extension RunningNode {
         return await maintenance?.host.findings(isServing: status.cluster.isServing) ?? []
     }
 
-    /// Runs a blocking request to this machine's etcd.
-    func withEtcd<Value: Sendable>(
+    /// Runs a blocking request to this machine's datastore, which must be based on etcd.
+    func withDatastore<Value: Sendable>(
         _ kind: APIError.Kind = .unavailable, fix: String,
         _ body: @escaping @Sendable (DatastoreAccess) throws(HostFailure) -> Value
     ) async throws(APIError) -> Value {

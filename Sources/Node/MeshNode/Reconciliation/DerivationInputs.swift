@@ -63,17 +63,20 @@ struct DerivationInputs: Sendable {
     init(_ node: inout Node) {
         revisions = node.context.revisions
         nextSearch = node.membership.nextSearch
-        (ipv4, range) = (node.records.address.ipv4, node.records.plans.index)
+        ipv4 = node.records.address.ipv4
+        range = node.records.plans.index
         listedClaims = node.records.contestedClaims.filter {
             node.cluster.coordinator.lists($0, at: $1)
         }
         contestedPriority =
             node.records.contestedClaims[node.records.node] == nil
             ? nil : node.records.address.priority
-        (homeRelay, ephemeral) = (node.membership.homeRelay, node.membership.ephemeral)
+        homeRelay = node.membership.homeRelay
+        ephemeral = node.membership.ephemeral
         isVoter = node.configuration.certificate.roles.contains(.voter)
         guests = node.guests.book
-        (publishedServices, usableServices) = (node.services.published, node.services.usable)
+        publishedServices = node.services.published
+        usableServices = node.services.usable
         apiServers = node.cluster.api.servers
         hasRetiredMachines = !node.trust.rules.state.forgotten.isEmpty
         hasMachinesForgottenByPeers = !node.forgetting.forgottenByPeers.isEmpty

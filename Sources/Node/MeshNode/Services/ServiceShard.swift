@@ -86,7 +86,8 @@ extension ServiceShard {
         content = Array(reader.readRest())
         guard content.starts(with: Self.originHeader) else { return }
         reader = ByteReader(Array(content.dropFirst(Self.originHeader.count)))
-        (version.epoch, version.revision) = (try reader.readUInt64(), try reader.readUInt64())
+        version.epoch = try reader.readUInt64()
+        version.revision = try reader.readUInt64()
         content = Array(reader.readRest())
     }
 }

@@ -20,7 +20,9 @@ extension Services {
             machines.members.filter { !machines.keepsFlows($1, at: now) }.keys.map(\.bytes.prefix64)
         )
         let former = nextHops
-        (nextHops, prefixes, anycastRoutes) = ([:], [:], [])
+        nextHops = [:]
+        prefixes = [:]
+        anycastRoutes = []
         for (address, all) in holders.sorted(by: { $0.key < $1.key }) {
             var served = all
             served.removeServices(onlyOn: gone)

@@ -168,7 +168,8 @@ extension DeploymentRun {
         guard model.retired.remove(index) != nil else { return }
         // A machine that insists on being a server may have lost its slot, which deserves a warning.
         if simulation.machines[index].settings.clusterRole == .server {
-            (model.mayNeedOperator, watchedLogs) = (true, [:])
+            model.mayNeedOperator = true
+            watchedLogs = [:]
         }
         if let failure = execute(on: index, { try $0.cluster.rejoin(&$0.context) }) {
             throw failure

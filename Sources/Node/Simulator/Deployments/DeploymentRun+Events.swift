@@ -50,9 +50,12 @@ extension DeploymentRun {
 
     func recover() throws(DeploymentFailure) {
         try repairDisks()
-        (model.victims, model.cuts, simulation.cuts) = ([], [], [])
+        model.victims = []
+        model.cuts = []
+        simulation.cuts = []
         for machine in simulation.machines {
-            (machine.serviceTime, machine.timerLateness) = (.zero, .zero)
+            machine.serviceTime = .zero
+            machine.timerLateness = .zero
         }
         simulation.heal()
         try run(seconds: Self.observationSeconds)

@@ -39,10 +39,12 @@ extension Deployment {
                 faults.partitionInterval = .seconds(60 / severity)
                 faults.beginsSplit = severity.isMultiple(of: 2)
             case .crashes:
-                (faults.crashInterval, faults.orderlyStop) = (.seconds(80 / severity), 0.2)
+                faults.crashInterval = .seconds(80 / severity)
+                faults.orderlyStop = 0.2
             case .diskLoss:
                 faults.crashInterval = faults.crashInterval ?? .seconds(60)
-                (faults.diskLoss, faults.diskLossLimit) = (0.3, 1)
+                faults.diskLoss = 0.3
+                faults.diskLossLimit = 1
             case .addressChanges: faults.moveInterval = .seconds(80 / severity)
             case .datastoreErrors: faults.hostFailure = 0.05 * Double(severity)
             case .noBackup: break

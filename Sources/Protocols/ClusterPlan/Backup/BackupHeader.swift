@@ -56,8 +56,11 @@ package struct BackupHeader: Hashable, Sendable {
         defer { zeroize(&key) }
         guard let sealed = StaticPublicKey(ofSigner: owner).flatMap({ SealedBox.seal(key, to: $0) })
         else { return nil }
-        (self.meshID, self.owner, origin) = (meshID, owner, signer.publicKey)
-        (self.createdUnixSeconds, sealedKey) = (createdUnixSeconds, sealed)
+        self.meshID = meshID
+        self.owner = owner
+        origin = signer.publicKey
+        self.createdUnixSeconds = createdUnixSeconds
+        sealedKey = sealed
         signature = signer.sign(signedBytes).bytes
     }
 
@@ -70,7 +73,8 @@ package struct BackupHeader: Hashable, Sendable {
         }
         do throws(DecodingFailure) {
             meshID = try reader.readBytes(16)
-            (owner, origin) = (try reader.readNodeID(), try reader.readNodeID())
+            owner = try reader.readNodeID()
+            origin = try reader.readNodeID()
             createdUnixSeconds = try reader.readUInt64()
             sealedKey = try reader.readBytes(80)
             signature = try reader.readBytes(64)

@@ -27,7 +27,9 @@ package struct BackupID: Hashable, Sendable, CustomStringConvertible {
             [UInt8](hex: parts[1])?.hex == parts[1], parts[1].utf8.count == 8,
             [UInt8](hex: parts[2])?.hex == parts[2], parts[2].utf8.count == 16
         else { return nil }
-        (createdUnixSeconds, series, checksum) = (created, parts[1], parts[2])
+        createdUnixSeconds = created
+        series = parts[1]
+        checksum = parts[2]
     }
 
     package var description: String { "\(createdUnixSeconds)-\(series)-\(checksum)" }

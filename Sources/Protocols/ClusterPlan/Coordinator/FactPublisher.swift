@@ -70,7 +70,8 @@ struct FactPublisher: Sendable {
             published[ClusterFactKey.role].flatMap { try? RoleFact(decoding: $0) }
             ?? mesh.roleFacts[mesh.configuration.node]
         guard var fact = known else { return }
-        (fact.isReady, fact.isLeaving) = (false, isLeaving)
+        fact.isReady = false
+        fact.isLeaving = isLeaving
         publish(ClusterFactKey.role, fact.encoded, into: &actions)
     }
 

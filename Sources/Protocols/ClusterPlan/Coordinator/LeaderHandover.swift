@@ -25,7 +25,8 @@ struct LeaderHandover: Sendable {
         if affected != nodes || isDone { nonce = random.bytes(JoinMessage.nonceCount) }
         let (mesh, others) = (members.mesh, servers.filter { !leaving.contains($0) })
         server = others.first { $0 == mesh.configuration.node } ?? others.first
-        (nodes, sentAt) = (affected, now)
+        nodes = affected
+        sentAt = now
         // A machine without a datastore does not know the cluster's kind.
         let isSupported = mesh.configuration.kind.movesLeader || mesh.configuration.kind == .none
         isDone = affected.isEmpty || server == nil || !isSupported
@@ -38,7 +39,8 @@ struct LeaderHandover: Sendable {
         -> ClusterDropReason?
     {
         guard nonce == self.nonce, sender == server else { return .unexpected }
-        (isDone, sentAt) = (true, now)
+        isDone = true
+        sentAt = now
         return nil
     }
 }

@@ -63,7 +63,9 @@ extension DatastoreKind {
     package func name(ofMachine hostname: String, node: NodeID) -> String {
         let name = EtcdPlan.memberName(hostname: hostname, node: node)
         let excess = name.utf8.count - nameLimit
-        return excess > 0 ? String(name.dropLast(7 + excess)) + name.suffix(7) : name
+        guard excess > 0, var shortened = MemberName(name) else { return name }
+        shortened.hostname = String(shortened.hostname.dropLast(excess))
+        return shortened.description
     }
 
     /// Returns the ports that other machines must be able to reach for `role`.

@@ -45,7 +45,7 @@ package enum EtcdPlan {
         }
         while label.first == UInt8(ascii: "-") { label.removeFirst() }
         if label.isEmpty { label = Array("node".utf8) }
-        return String(decoding: label, as: UTF8.self) + "-" + node.description.prefix(6)
+        return MemberName(hostname: String(decoding: label, as: UTF8.self), node: node).description
     }
 
     package static func peerURL(_ address: IPAddress) -> String {

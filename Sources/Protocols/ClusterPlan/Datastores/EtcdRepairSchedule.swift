@@ -36,7 +36,8 @@ package struct EtcdRepairSchedule: Sendable {
     package func hasRoom(atSize size: UInt64) -> Bool { size <= fullSize / 10 * 9 }
 
     package mutating func noteResponse(isFull: Bool) {
-        (unresponsiveSince, hasResponded) = (nil, true)
+        unresponsiveSince = nil
+        hasResponded = true
         if !isFull { fullSize = 0 }
     }
 

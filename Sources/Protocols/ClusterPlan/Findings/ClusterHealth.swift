@@ -250,12 +250,10 @@ extension ClusterHealthState {
     }
 
     private func stranger(_ memberName: String, node: NodeID?) -> ClusterFinding {
-        // A member's name is `host-` plus six digits of its node ID.
-        let digits = memberName.suffix(6)
         let isRevoked =
             node.map(revoked.contains)
-            ?? (memberName.utf8.count > 7 && revoked.contains { $0.description.hasPrefix(digits) })
-        let host = memberName.utf8.count > 7 ? String(memberName.dropLast(7)) : memberName
+            ?? revoked.contains { $0.matchesDigits(memberName: memberName) }
+        let host = MemberName(memberName)?.hostname ?? memberName
         return ClusterFinding(
             issue: isRevoked ? .memberRevoked : .memberUnknown, machine: node, name: host,
             memberName: memberName.isEmpty ? nil : memberName, isOwn: false)

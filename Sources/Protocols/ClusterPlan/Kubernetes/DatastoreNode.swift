@@ -49,7 +49,8 @@ package struct DatastoreNode: Hashable, Sendable {
         return nodes.map { node in
             guard let name = node.labeledName, uses[name]?.count == 1 else { return node }
             var renamed = node
-            (renamed.name, renamed.adoptedName) = (name, node.name)
+            renamed.name = name
+            renamed.adoptedName = node.name
             return renamed
         }
     }

@@ -8,7 +8,9 @@ extension MembershipPlan {
     {
         var combined = nodes.map { node in
             var node = node
-            (node.isServer, node.isVoter, node.hasLostMember) = (false, false, false)
+            node.isServer = false
+            node.isVoter = false
+            node.hasLostMember = false
             node.memberID = nil
             return node
         }
@@ -23,7 +25,9 @@ extension MembershipPlan {
                 free.first { nodes[$0].name == member.name }
                 ?? atAddress.first { !nodes[$0].isLeaving } ?? atAddress.first
             var node = index.map { combined[$0] } ?? DatastoreNode(unregistered: member)
-            (node.isServer, node.isVoter, node.memberID) = (true, !member.isLearner, member.id)
+            node.isServer = true
+            node.isVoter = !member.isLearner
+            node.memberID = member.id
             if let index { combined[index] = node } else { combined.append(node) }
         }
         return combined
@@ -39,13 +43,14 @@ extension MembershipPlan {
             // K3s appends a dash and eight digits to the Node's name, or to the hostname in 1.21
             // (`setName` in pkg/etcd/etcd.go).
             let name = String(member.name.dropLast(9))
-            if NodeID.digits(inMemberName: name) != nil { member.name = name }
+            if MemberName(name) != nil { member.name = name }
             if let node = nodes.first(where: { $0.adoptedName == name }) { member.name = node.name }
             return member
         }
         var combined = combine(nodes, with: renamed)
         for index in nodes.indices where nodes[index].isServer && !combined[index].isServer {
-            (combined[index].isServer, combined[index].hasLostMember) = (true, true)
+            combined[index].isServer = true
+            combined[index].hasLostMember = true
         }
         return combined.filter { $0.isRegistered || $0.isVoter }
     }

@@ -70,7 +70,8 @@ package struct CertificateRenewal: Sendable {
         switch stage {
         case .idle:
             guard mayRestart(conditions, at: now) else { break }
-            (stage, leaseSession) = (.acquiring(until: now + Self.leaseLimit), max(1, random))
+            stage = .acquiring(until: now + Self.leaseLimit)
+            leaseSession = max(1, random)
         case .acquiring where holdsLease:
             // The published report may be older than the last start of K3s.
             stage = .reading
@@ -131,7 +132,8 @@ package struct CertificateRenewal: Sendable {
     private mutating func restart(
         wallTime: UInt64, at now: BootInstant, into actions: inout [MaintenanceAction]
     ) {
-        (stage, restartedAt) = (.restarting, now)
+        stage = .restarting
+        restartedAt = now
         var writer = ByteWriter()
         writer.write(wallTime)
         actions += [

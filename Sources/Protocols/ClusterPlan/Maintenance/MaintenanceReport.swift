@@ -85,7 +85,8 @@ package struct UpkeepFinding: Codable, Hashable, Sendable {
     package var remedy: String
 
     package init(_ diagnostic: Diagnostic) {
-        (problem, remedy) = (diagnostic.text, diagnostic.remedy.text)
+        problem = diagnostic.text
+        remedy = diagnostic.remedy.text
     }
 }
 

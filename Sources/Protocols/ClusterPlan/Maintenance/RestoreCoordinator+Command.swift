@@ -19,7 +19,8 @@ extension RestoreCoordinator {
     }
 
     mutating func reject(_ reason: MaintenanceRejection, into actions: inout [MaintenanceAction]) {
-        (command, steps) = (nil, [])
+        command = nil
+        steps = []
         actions.append(.reply(reason))
     }
 

@@ -177,7 +177,8 @@ package struct RestoreCoordinator: Sendable {
         guard var checkpoint = local.checkpoint, checkpoint.restorer == view.node else {
             // This machine gave up its own restore for another one, and did not announce that.
             if last?.phase == .stop, local.checkpoint != nil {
-                (request, steps) = (last, [.announce(.cancelled)])
+                request = last
+                steps = [.announce(.cancelled)]
             }
             return
         }

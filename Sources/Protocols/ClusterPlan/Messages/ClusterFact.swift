@@ -48,7 +48,8 @@ package struct RoleFact: Hashable, Sendable {
         cluster = try reader.readCluster()
         role = try reader.readCase("role")
         let flags = try reader.readByte()
-        (isReady, rejectsServerToken) = (flags & 1 != 0, flags & 2 != 0)
+        isReady = flags & 1 != 0
+        rejectsServerToken = flags & 2 != 0
         isLeaving = flags & 4 != 0
         name = try reader.readShortText()
     }

@@ -40,7 +40,8 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
 
     /// Sets the defaults of a new cluster, or those of one whose clients may be on the LAN.
     package mutating func setPorts(closed: Bool) {
-        (closesPorts, closesNodePorts) = (closed, closed)
+        closesPorts = closed
+        closesNodePorts = closed
     }
 
     /// At most 46 bytes; the outcome has room for 64.

@@ -31,7 +31,8 @@ package struct ServerMoveRun: Hashable, Sendable {
 
     init(_ moves: [ServerMove], at now: BootInstant) {
         self.moves = moves
-        (phaseStart, due) = (now, now)
+        phaseStart = now
+        due = now
     }
 
     var deadline: BootInstant? { state == .running ? due : nil }
@@ -74,7 +75,8 @@ package struct ServerMoveRun: Hashable, Sendable {
 
     private mutating func enter(_ next: Phase, _ step: String, at now: BootInstant) {
         steps.append(step)
-        (phase, phaseStart) = (next, now)
+        phase = next
+        phaseStart = now
     }
 
     /// Fails the run if the phase has taken too long.

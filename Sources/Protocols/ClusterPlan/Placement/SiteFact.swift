@@ -110,7 +110,8 @@ extension SiteFact {
         guard try reader.readByte() >= 1 else { throw .field("version") }
         preference = RolePreference(rawValue: try reader.readByte()) ?? .agent
         let flags = try reader.readByte()
-        (isUnsuitable, rejectsRemoteChanges) = (flags & 1 != 0, flags & 2 != 0)
+        isUnsuitable = flags & 1 != 0
+        rejectsRemoteChanges = flags & 2 != 0
         nat = NAT(rawValue: try reader.readByte()) ?? .ordinary
         let text = try reader.readShortText()
         guard text.isEmpty || Self.isValidName(text) else { throw .field("name") }

@@ -20,7 +20,8 @@ package struct PolicyReview: Encodable {
 
     /// Reviews a file without a node.
     package init(_ file: PolicyFile) {
-        (rules, passedTests) = (file.policy.rules.count, file.passedTests)
+        rules = file.policy.rules.count
+        passedTests = file.passedTests
         warnings = file.warnings.map(\.description)
     }
 
@@ -204,7 +205,8 @@ extension AccessModel {
             guard let key = [UInt8](base64: guest.publicKey).flatMap({ Bytes32($0) }) else {
                 continue
             }
-            (names[key], requested[key]) = (guest.name, guest.requestedName)
+            names[key] = guest.name
+            requested[key] = guest.requestedName
             devices.append(
                 AccessDirectory.Guest(
                     key: key, addresses: guest.addresses.compactMap { IPAddress($0) },
@@ -213,7 +215,8 @@ extension AccessModel {
         var all: [AccessDirectory.Machine] = []
         for machine in machines {
             let id = try nodeID(machine.id, "member")
-            (names[id.bytes], requested[id.bytes]) = (machine.hostname, machine.requestedHostname)
+            names[id.bytes] = machine.hostname
+            requested[id.bytes] = machine.requestedHostname
             all.append(
                 AccessDirectory.Machine(
                     id: id, invitedGroups: Set(machine.invitedGroups),

@@ -72,7 +72,8 @@ extension AdminSession {
         request.question =
             "Dismiss admin \(shortID(id)) and void \(counted(void.count, "entry", "entries"))? "
             + Prompt.caution
-        (request.excluded, request.closesCredentials) = (Set(excluded.map(\.id)), true)
+        request.excluded = Set(excluded.map(\.id))
+        request.closesCredentials = true
         return try await perform(request)
     }
 
@@ -117,7 +118,8 @@ extension AdminSession {
         }
         guard !prompt.isDryRun else { return outcome }
         let undeleted = storedPath.flatMap { unlink($0) == 0 ? nil : $0 }
-        (outcome.key, outcome.keyFile) = ("\(owner.id)", file)
+        outcome.key = "\(owner.id)"
+        outcome.keyFile = file
         if let adminFile {
             outcome.notes.append("saved an admin key for daily use in \(adminFile)")
         }

@@ -33,7 +33,8 @@ extension AdminSession {
         var request = AdminRequest(
             "closed \(name)", try sign { try $0.close(closed, keeping: kept, secret: $1) })
         request.question = "Close \(name)? \(Prompt.caution)"
-        (request.excluded, request.closesCredentials) = (Set(excluded.map(\.id)), true)
+        request.excluded = Set(excluded.map(\.id))
+        request.closesCredentials = true
         var outcome = try await perform(request)
         if invitation == nil { outcome.notes.append(Self.invitationAdvice) }
         return outcome

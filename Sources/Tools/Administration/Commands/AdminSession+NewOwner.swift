@@ -30,7 +30,8 @@ extension AdminSession {
         let (key, path): (AdminKey, String)
         if let saved = try? store.find(meshID: trust.meshBytes, accepted: configured?.values ?? [])
         {
-            (key, path) = (saved.key, saved.path)
+            key = saved.key
+            path = saved.path
         } else {
             key = AdminKey(newIn: trust.meshBytes)
             var preview = prompt
@@ -64,7 +65,8 @@ extension AdminSession {
                 "2. Run `edgevpn-swift admin new` here again.",
             ]
         }
-        (outcome.key, outcome.keyFile) = ("\(key.id)", path)
+        outcome.key = "\(key.id)"
+        outcome.keyFile = path
         return outcome
     }
 

@@ -33,7 +33,8 @@ extension AdminSession {
         request.question =
             "Revoke \(counted(revoked.count, "machine")) and close the token? New machines will "
             + "need an invitation. \(Prompt.caution)"
-        (request.excluded, request.closesCredentials) = (Set(revoked.map(\.id)), true)
+        request.excluded = Set(revoked.map(\.id))
+        request.closesCredentials = true
 
         var outcome = try await perform(request, wait: .zero)
         outcome.secrets = Self.secrets(of: Array(exposures.values))

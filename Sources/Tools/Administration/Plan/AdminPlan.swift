@@ -88,7 +88,9 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
         handovers = Handover.all(from: before, to: after)
         let effects = Comparison(
             before: MemberEffects(before), after: MemberEffects(after), members: before.members)
-        (settings, grants, routes) = (effects.settings, effects.grants, effects.routes)
+        settings = effects.settings
+        grants = effects.grants
+        routes = effects.routes
         keys = SetChange(from: before.keys.map(\.description), to: after.keys.map(\.description))
         newOwner = before.log.owner == after.log.owner ? nil : "\(after.log.owner)"
         policy =

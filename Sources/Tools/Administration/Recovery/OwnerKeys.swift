@@ -12,7 +12,8 @@ package struct OwnerKeys {
 
     /// - Parameter tokens: the tokens that may be this mesh's.
     package init(file: String?, tokens: @escaping () throws -> [NetworkToken]) {
-        (files, self.tokens) = (file.map { [$0] } ?? [], tokens)
+        files = file.map { [$0] } ?? []
+        self.tokens = tokens
     }
 
     package mutating func add(file: String?) { files += file.map { [$0] } ?? [] }

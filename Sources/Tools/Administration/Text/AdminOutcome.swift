@@ -51,7 +51,10 @@ package struct AdminOutcome: Encodable {
 
     package init(dryRunOf plan: AdminPlan? = nil, risks: [AdminRisk] = [], notes: [String] = []) {
         self.init("dry run: nothing was changed; the command would have these effects")
-        (dryRun, self.plan, self.risks, self.notes) = (true, plan, risks, notes)
+        dryRun = true
+        self.plan = plan
+        self.risks = risks
+        self.notes = notes
     }
 
     /// The plan and its risks.

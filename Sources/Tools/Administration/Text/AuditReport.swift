@@ -13,8 +13,11 @@ package struct AuditReport: Encodable {
     package init(from client: APIClient) async throws {
         let trust = try await client.trust()
         let members = AdminOutcome("", trust: trust)
-        (owner, admins, tokenOpen) = (trust.owner, trust.admins, trust.tokenOpen)
-        (unconfirmed, outdated) = (members.unconfirmed, members.outdated)
+        owner = trust.owner
+        admins = trust.admins
+        tokenOpen = trust.tokenOpen
+        unconfirmed = members.unconfirmed
+        outdated = members.outdated
         entries = try await client.ask(ShowAdminLog()).entries
     }
 

@@ -44,7 +44,8 @@ struct ConsentOptions: ParsableArguments {
 
     var prompt: Prompt {
         var prompt = Prompt(isAssumed: yes)
-        (prompt.isForced, prompt.isDryRun) = (force, plan.dryRun)
+        prompt.isForced = force
+        prompt.isDryRun = plan.dryRun
         return prompt
     }
 }

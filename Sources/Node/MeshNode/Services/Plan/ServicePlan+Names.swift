@@ -92,7 +92,8 @@ extension ServicePlan {
                 $0.name == reference.sectionName ?? $0.name
             }
             if hostnames.isEmpty { hostnames = listeners.compactMap(\.hostname) }
-            (locations, ports) = (gateway.locations, listeners.map(\.port))
+            locations = gateway.locations
+            ports = listeners.map(\.port)
             break
         }
         var source = HostSource(

@@ -39,7 +39,9 @@ package struct ServiceWrites: Sendable {
     }
 
     package mutating func adopt(_ plan: ServicePlan) {
-        (claims, changes, planned) = (plan.claims, plan.changes, plan.outcomes)
+        claims = plan.claims
+        changes = plan.changes
+        planned = plan.outcomes
         let pending = Set(changes)
         attempts = attempts.filter { pending.contains($0.key) }
         let current = Set(outcomes)

@@ -7,9 +7,9 @@ extension Admission {
     /// A hostname identifies a machine only while no other machine uses it, so the result is `nil`
     /// if several members have the joiner's hostname or if ``isHostnameShared`` is set.
     package func predecessor(among names: [String]) -> String? {
-        // A name is the hostname, a dash and six digits of the node ID.
+        guard let hostname = MemberName(joiner.name)?.hostname else { return nil }
         let sameHostnameMachines = names.filter {
-            $0 != joiner.name && $0.utf8.count > 7 && $0.dropLast(7) == joiner.name.dropLast(7)
+            $0 != joiner.name && MemberName($0)?.hostname == hostname
                 && !renamedMachines.contains($0)
         }
         return sameHostnameMachines.count == 1 && !isHostnameShared

@@ -27,7 +27,8 @@ extension Lifecycle {
             notBefore = now.boot + ClusterTiming.foundingRetry
             actions.append(.foundingFailed(reason: reason))
         case .dataSetAside:
-            (archivedInGeneration, foreignCA) = (mesh.founding.generation, nil)
+            archivedInGeneration = mesh.founding.generation
+            foreignCA = nil
             // It would look like a failure of the new cluster.
             if mesh.founding.appointedSource != nil { lastErrorMessage = "" }
             enter(.empty, at: now)

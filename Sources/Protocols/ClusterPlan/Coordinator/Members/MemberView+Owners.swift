@@ -86,8 +86,3 @@ extension MemberView {
         }
     }
 }
-
-extension NodeID {
-    /// The part of this ID that is in a datastore name.
-    var nameDigits: UInt64 { bytes.prefix64 >> 40 }
-}

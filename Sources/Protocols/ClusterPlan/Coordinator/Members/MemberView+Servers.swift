@@ -143,19 +143,6 @@ struct TrustedList {
     }
 }
 
-extension NodeID {
-    /// Whether a datastore name ends in this node's ID digits. The hostname part may change.
-    func matchesDigits(memberName name: String) -> Bool {
-        NodeID.digits(inMemberName: name) == nameDigits
-    }
-
-    /// The six hex digits at the end of a name in the datastore; `nil` for a name of another form.
-    static func digits(inMemberName name: String) -> UInt64? {
-        guard name.utf8.count > 7, name.dropLast(6).last == "-" else { return nil }
-        return UInt64(name.suffix(6), radix: 16)
-    }
-}
-
 extension HostIdentity {
     /// Whether the named member is this machine. The address alone is not proof, because other
     /// nodes can claim it.

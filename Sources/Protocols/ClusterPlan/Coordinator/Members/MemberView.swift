@@ -184,7 +184,6 @@ extension ClusterPeer {
     /// address does not count if the member's name ends in another node's digits.
     func isAtAddress(_ address: IPAddress?, of memberName: String) -> Bool {
         guard address != nil, address == ipv4 else { return false }
-        return NodeID.digits(inMemberName: memberName) == nil
-            || id.matchesDigits(memberName: memberName)
+        return MemberName(memberName) == nil || id.matchesDigits(memberName: memberName)
     }
 }

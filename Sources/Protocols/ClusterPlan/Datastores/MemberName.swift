@@ -1,0 +1,35 @@
+import MeshBase
+
+/// A machine's name in the datastore, such as `host-1a2b3c`: its hostname and the start of its node ID.
+struct MemberName: CustomStringConvertible {
+    private static let digitCount: Int = 6
+
+    var hostname: String
+    private let suffix: Substring
+
+    init(hostname: String, node: NodeID) {
+        self.hostname = hostname
+        suffix = node.description.prefix(Self.digitCount)
+    }
+
+    /// Returns `nil` for a name of another form, such as that of a member from outside the mesh.
+    init?(_ text: String) {
+        let start = text.dropLast(Self.digitCount)
+        hostname = String(start.dropLast())
+        suffix = text.suffix(Self.digitCount)
+        guard start.last == "-", !hostname.isEmpty, digits != nil else { return nil }
+    }
+
+    /// Equals ``NodeID/nameDigits`` of the machine's node.
+    var digits: UInt64? { UInt64(suffix, radix: 16) }
+
+    var description: String { "\(hostname)-\(suffix)" }
+}
+
+extension NodeID {
+    /// The part of this ID that is in a datastore name.
+    var nameDigits: UInt64 { bytes.prefix64 >> 40 }
+
+    /// Whether a datastore name ends in this node's ID digits. The hostname part may change.
+    func matchesDigits(memberName name: String) -> Bool { MemberName(name)?.digits == nameDigits }
+}
