@@ -55,10 +55,8 @@ export function clusterView(mesh) {
       statistic("Agents", String(cluster.agents?.length ?? 0),
         `${mesh.machines.filter((m) => m.role === "agent" && isReachable(m)).length} up`),
       statistic("Newest snapshot", cluster.snapshotAgeSeconds === undefined ? "None" : ago(cluster.snapshotAgeSeconds),
-        "On any server"),
-      statistic("Off-site backup",
-        cluster.offSiteBackupAgeSeconds === undefined ? "None" : ago(cluster.offSiteBackupAgeSeconds),
-        "At a site without servers")),
+        cluster.offSiteBackupAgeSeconds === undefined ? "No off-site backup"
+          : `Off-site backup: ${ago(cluster.offSiteBackupAgeSeconds)}`)),
     cluster.findings && card("Findings", cluster.findings.map(({ level, text, fix, code }) =>
       finding(findingTones[level], text, fix, code))),
     total > 0 && simulation(mesh),

@@ -58,10 +58,10 @@ function pendingMachines(pending) {
   ]));
 }
 
-/** @param {Machine} machine */
-function versionAndSite(machine) {
+/** @param {Machine} machine @param {"version" | "site"} field */
+function reported(machine, field) {
   const node = isReachable(machine) ? readInTurn(remote(machine.id).status)?.node : undefined;
-  return guarded(() => node && [literal(node.version), html("small", { class: "note" }, literal(node.site))]);
+  return guarded(() => node && literal(node[field]));
 }
 
 /** @param {Machine} machine */
@@ -73,6 +73,13 @@ function problems(machine) {
   if (!found) return "Loading…";
   return found.length ? found.map((text) => html("p", { class: "dot bad" }, prose(text))) : badge("None", "good");
 }
+
+/** @type {import("../table.js").Column<Machine>[]} */
+const reportColumns = [
+  { title: "Site", cell: (m) => reported(m, "site") },
+  { title: "Version", cell: (m) => reported(m, "version") },
+  { title: "Problems", cell: problems },
+];
 
 /** @param {string} name @param {Machine[]} machines @param {boolean} withReports whether to query each machine */
 export function machineTable(name, machines, withReports = false) {
@@ -89,6 +96,6 @@ export function machineTable(name, machines, withReports = false) {
     },
     { title: "Latency", cell: latencyText, order: (m) => m.peer.rttMs ?? -1, isNumber: true },
     { title: "Traffic", cell: (m) => m.now.sent !== undefined && rate(traffic(m)), order: traffic, isNumber: true },
-    ...withReports ? [{ title: "Version", cell: versionAndSite }, { title: "Problems", cell: problems }] : [],
+    ...withReports ? reportColumns : [],
   ], "No machine matches.");
 }
