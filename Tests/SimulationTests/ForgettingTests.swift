@@ -91,11 +91,12 @@ struct ForgettingTests {
         let world = try mesh(3) { $0.policy = .init(voterLimit: 3, servers: 3) }
         world.run(until: world.now + .seconds(10))
         let (server, address) = (try world.id(of: 2), world.node(of: 2)?.ipv4)
-        world.shutDown(2)
+        // Without a quorum, the datastore cannot remove the machine.
+        for index in [1, 2] { world.shutDown(index) }
         world.run(until: world.now + .seconds(5))
         try forget(server, in: world)
         world.run(until: world.now + .seconds(25))
-        for index in [0, 1] { #expect(world.node(of: index)?.members[server]?.ipv4 == address) }
+        #expect(address != nil && world.node(of: 0)?.members[server]?.ipv4 == address)
     }
 
     // MARK: - Ephemeral nodes

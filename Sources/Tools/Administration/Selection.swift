@@ -59,7 +59,7 @@ extension TrustModel {
     /// Finds the machines with these hostnames, DNS names, addresses, node IDs or prefixes of node IDs, without duplicates.
     ///
     /// - Parameter orStrangers: whether a full ID may belong to a node that is not a member.
-    func members(_ names: [String], _ option: String, orStrangers: Bool = false)
+    package func members(_ names: [String], _ option: String, orStrangers: Bool = false)
         throws(CommandFailure) -> [TrustMemberModel]
     {
         var resolver = MachineResolver(minimumDigits: 4, zone: zone)

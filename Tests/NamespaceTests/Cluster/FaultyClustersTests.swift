@@ -56,7 +56,9 @@ extension TroubleshootingAdviceTests {
     func adviceRemovesDeadServer() async throws {
         try await withServers { cluster, operators in
             cluster.nodes[2].killAllProcesses()
-            try await removeLost("n3-", by: operators[0])
+            let words = try await operators[0].diagnosis("edgevpn-swift forget n3")
+            let command = try operators[0].command("edgevpn-swift forget", in: words)
+            try await operators[0].types("\(command) --admin-key \(cluster.adminKey)")
             for one in operators[..<2] { try await one.waitUntilHealthy() }
             try await cluster.settle(
                 Array(cluster.nodes[..<2]), servers: 2, agents: 0, within: waitLimit)
@@ -97,9 +99,14 @@ extension TroubleshootingAdviceTests {
         try await withServers(kind: .k3s) { cluster, operators in
             for node in cluster.nodes[1...] { node.killAllProcesses() }
             let words = try await operators[0].diagnosis("--without n2 --without n3")
+            let forget: [String] = ["forget", "n2", "--admin-key", cluster.adminKey]
+            let early = try await cluster.nodes[0].ask(forget)
+            #expect(early.status == 3 && early.output.contains("1 of 3 servers"), "\(early.output)")
             try await operators[0].types(
                 operators[0].command("edgevpn-swift cluster restore", in: words))
-            for name in ["n2-", "n3-"] { try await removeLost(name, by: operators[0]) }
+            _ = try await operators[0].diagnosis("edgevpn-swift forget n2")
+            try await operators[0].types("edgevpn-swift " + forget.joined(separator: " "))
+            try await removeLost("n3-", by: operators[0])
             try await cluster.nodes[0].waitForK3sAPI()
             let note = try await operators[0].reads("edgevpn-swift doctor")
             #expect(note.words.contains("add 2 machines"), "\(note.words)")

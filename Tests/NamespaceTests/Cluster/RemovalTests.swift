@@ -9,7 +9,7 @@ import Testing
 ///       +-----+-switch
 @Suite("Server removal", .serialized, .needsLab) struct RemovalTests {
     @Test(
-        "cluster remove removes only a dead server, and a new machine takes its slot",
+        "cluster remove and forget remove only a dead server, and a new machine takes its slot",
         arguments: [ClusterLab.Kind.etcd, .k3s])
     func clusterRemoveRemovesDeadServer(_ kind: ClusterLab.Kind) async throws {
         try await withClusterLab(
@@ -58,6 +58,23 @@ import Testing
             #expect(Set(after.map(\.cluster.founder)) == Set(before.map(\.cluster.founder)))
             if kind == .k3s {
                 try await cluster.expectAgentRemoval(nodes[agent], by: asked)
+                return
+            }
+
+            // With the admin key, an agent needs no grant to remove a server.
+            let forget: [String] = ["forget", "fresh", "--admin-key", cluster.adminKey]
+            #expect(try await nodes[agent].ask(forget).status == 3)
+            dead.killAllProcesses()
+            try await eventually("the plan removes the server", within: .seconds(60)) {
+                try await nodes[agent].ask(forget + ["--dry-run"]).output.contains(
+                    "datastore: removes fresh-")
+            }
+            let result = try await nodes[agent].ask(forget)
+            #expect(
+                result.status == 0 && result.output.contains("removed fresh-"), "\(result.output)")
+            #expect(try await asked.remove("fresh").status == 2)
+            try await eventually("the machine is no longer listed") {
+                try await asked.ask(["ip", "fresh"]).status == 2
             }
         }
     }

@@ -69,7 +69,7 @@ struct RemedyTests {
             ]),
         "set --relay 10M": sites(hub: [.hub], [.init(.setRelay, 0)]),
         "set --no-metered": sites(hub: [.hub, .metered]),
-        "cluster remove n2": site(three, .counted, [.init(.destroy, 2)]),
+        "forget n2": site(three, .counted, [.init(.destroy, 2)]),
         "cluster restore --without n1 --without n2": site(
             three, .counted, [.init(.destroy, 1, overlaps: true), .init(.destroy, 2)]),
         "cluster restore --without n2-": site(

@@ -1,25 +1,21 @@
 import AdminLog
+import HTTPAPI
 import MeshBase
 import MeshNode
 import Operations
 import ProcessSupport
 
 extension AdminSession {
-    /// Hides a machine that is gone from lists and DNS until it returns, and hands over its invitations.
+    /// A server that has just started first waits to discover the machine.
+    private static let removalLimit: Duration = .seconds(90)
+
+    /// Hides a machine that is gone from lists and DNS until it returns, and hands over its
+    /// invitations. The cluster's servers then remove the machine from the datastore.
     package func forget(_ machine: String) async throws -> AdminOutcome {
         // After a rebuild, only the admin log knows the sponsors that were lost.
         let isSponsor = trust.invitations.contains { $0.sponsors.contains(machine.lowercased()) }
         let member = try trust.members([machine], "forget", orStrangers: isSponsor)[0]
-        guard !member.online else {
-            throw CommandFailure.refused(
-                "\(member.label) is online",
-                fix: "stop its node first, or lock it out with `edgevpn-swift revoke \(member.id)`")
-        }
-        if let name = member.datastoreName {
-            throw CommandFailure.refused(
-                "\(member.label) is still in the datastore",
-                fix: "run `edgevpn-swift cluster remove \(name.printable)` on a server first")
-        }
+        try trust.checkRetirement(of: member)
         let node = try nodeID(member.id, "forget")
         var command = try sign { signer, _ in try signer.forget(node, through: member.ledgerVersion)
         }
@@ -29,7 +25,31 @@ extension AdminSession {
         var request = AdminRequest("forgot \(list([member]))", command)
         request.forgotten = [member.id]
         request.otherRisks = handover.risks + Self.routeRisks(of: member, staying)
-        return try await perform(request)
+        guard let name = member.datastoreName else { return try await perform(request) }
+
+        // After a restore, K3s lists lost servers that no longer count toward the quorum.
+        if let risk = trust.lostQuorumRisk, try await !client.ask(ShowStatus()).cluster.works {
+            request.otherRisks.append(risk)
+        }
+        var outcome = try await perform(request)
+        guard !prompt.isDryRun else { return outcome }
+        let latest = try await settle(within: Self.removalLimit) { !$0.datastoreMayList(name) }
+        guard !latest.datastoreMayList(name) else {
+            throw CommandFailure.operating(
+                "\(member.label) is marked as forgotten, but the datastore still lists \(name.printable)",
+                fix:
+                    "the servers keep trying; run `edgevpn-swift doctor` on a server to see the cause"
+            )
+        }
+        outcome.readConfirmations(in: latest)
+        // Other machines know an agent only from its own report, which is now hidden.
+        let isVerified =
+            member.role == .server || trust.onlineServers.contains { $0.id == trust.node }
+        outcome.notes.append(
+            isVerified
+                ? "removed \(name.printable) from the datastore"
+                : "to verify the removal, run `edgevpn-swift cluster status` on a server")
+        return outcome
     }
 
     /// Keeps the invitations usable after a rebuild.

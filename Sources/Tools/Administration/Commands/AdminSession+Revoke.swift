@@ -86,11 +86,7 @@ extension AdminSession {
         of revoked: [TrustMemberModel], within wait: Duration, _ outcome: inout AdminOutcome
     ) async throws {
         let names = revoked.compactMap(\.datastoreName)
-        func remaining(in trust: TrustModel) -> [String] {
-            // An empty list only shows that no server has reported the members.
-            guard !trust.datastoreServers.isEmpty else { return names }
-            return names.filter((trust.datastoreServers + trust.datastoreAgents).contains)
-        }
+        func remaining(in trust: TrustModel) -> [String] { names.filter(trust.datastoreMayList) }
         let latest = try await settle(within: wait) { remaining(in: $0).isEmpty }
         outcome.readConfirmations(in: latest)
         outcome.revoked = revoked.map(AdminOutcome.Machine.init)

@@ -65,7 +65,7 @@ extension AdminPlan {
     }
 
     private var clusterLines: [String] {
-        var lines: [String] = []
+        var lines: [String] = removals.map { "datastore: removes \($0)" }
         if let quorum {
             lines.append(
                 "datastore: \(quorum.isKept ? "keeps" : "loses") its quorum, with \(quorum.online) of "

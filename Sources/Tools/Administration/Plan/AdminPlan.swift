@@ -71,8 +71,16 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
     package let exposures: SetChange
     /// Absent unless a server loses its membership.
     package let quorum: Quorum?
+    /// The names of the forgotten machines that the servers remove from the datastore.
+    package let removals: [String]
 
-    package init(from before: MeshState, to after: MeshState, at now: WallTime) {
+    /// - Parameter forgotten: the IDs of the machines that the command forgets.
+    package init(
+        from before: MeshState, to after: MeshState, forgetting forgotten: Set<String> = [],
+        at now: WallTime
+    ) {
+        removals = before.trust.members.filter { forgotten.contains($0.id) }.compactMap(
+            \.datastoreName)
         let ids = before.machines.union(after.machines).sorted()
         machines = zip(ids, zip(before.rights(of: ids), after.rights(of: ids)))
             .map {

@@ -25,10 +25,17 @@ struct AdmitCommand: AsyncParsableCommand {
 struct ForgetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "forget",
-        abstract: "Remove a retired machine from lists and DNS. Requires the admin key.",
+        abstract: "Remove a retired or dead machine. Requires the admin key.",
         discussion: """
-            Another machine takes over the invitations that it sponsors. The machine reappears if \
-            its node starts again. To lock it out, use `revoke`.
+            Stop the machine's node, then run this command on any member. The servers remove the \
+            machine from the datastore, members stop listing it and free its name and address, \
+            and another machine takes over the invitations that it sponsors. The machine joins \
+            again if its node starts. To lock it out, use `revoke`.
+
+            Examples:
+
+              edgevpn-swift forget gamma --dry-run
+              edgevpn-swift forget gamma
             """)
 
     @Argument(help: "The machine's hostname, DNS name, address or node ID.")

@@ -40,8 +40,8 @@ extension ClusterCommand {
             discussion: """
                 Run this command on a server. It rejects a machine that is still online: run \
                 `cluster leave` on that machine instead. If a removed machine comes back, it \
-                moves its data to a backup directory and joins again. To keep it out of the mesh \
-                as well, use `revoke`.
+                moves its data to a backup directory and joins again. With the admin key, prefer \
+                `forget` or `revoke`, which include this step and work on any member.
                 """,
             aliases: ["rm", "delete"])
 

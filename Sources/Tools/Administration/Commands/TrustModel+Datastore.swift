@@ -1,0 +1,49 @@
+import MeshBase
+import MeshNode
+import Operations
+import ProcessSupport
+
+/// Whether the servers can remove a machine from the datastore.
+extension TrustModel {
+    var onlineServers: [TrustMemberModel] { members.filter { $0.role == .server && $0.online } }
+
+    func datastoreMayList(_ name: String) -> Bool {
+        // An empty list only shows that no server has reported the members.
+        datastoreServers.isEmpty || (datastoreServers + datastoreAgents).contains(name)
+    }
+
+    /// - Throws: if the machine is online, or the servers would ignore that it is forgotten.
+    package func checkRetirement(of member: TrustMemberModel) throws(CommandFailure) {
+        guard !member.online else {
+            let isNeeded = member.role == .server && !isQuorum(onlineServers.count - 1)
+            let step =
+                isNeeded
+                ? "to keep the quorum, run `edgevpn-swift cluster leave` on it before you stop its node"
+                : "stop its node first"
+            throw .refused(
+                "\(member.label) is online",
+                fix: "\(step), or lock it out with `edgevpn-swift revoke \(member.id)`")
+        }
+        guard let name = member.datastoreName,
+            let newest = onlineServers.map({ $0.release ?? 0 }).max(),
+            newest < ProtocolRelease.removesForgotten.rawValue
+        else { return }
+        throw .refused(
+            "\(member.label) is still in the datastore, and the servers run an earlier release",
+            fix:
+                "run `edgevpn-swift cluster remove \(name.printable)` on a server first, or upgrade a server"
+        )
+    }
+
+    /// `nil` if most servers are online.
+    var lostQuorumRisk: AdminRisk? {
+        guard !isQuorum(onlineServers.count) else { return nil }
+        return AdminRisk(
+            .force,
+            "the datastore cannot remove a machine with \(onlineServers.count) of \(counted(datastoreServers.count, "server")) online",
+            fix: "start the other servers, or recover as `edgevpn-swift doctor` advises on a server"
+        )
+    }
+
+    private func isQuorum(_ servers: Int) -> Bool { servers > datastoreServers.count / 2 }
+}
