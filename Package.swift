@@ -265,7 +265,8 @@ let package = Package(
             "Tools/Installer",
             [
                 "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HostNetwork", "Kairos",
-                "LinuxIO", "MeshBase", "MeshNode", "ProcessSupport", "Storage", "YAML",
+                "LinuxIO", "MeshBase", "MeshNode", "NetAddress", "ProcessSupport", "Storage",
+                "YAML",
             ]),
         module(
             "Tools/Administration",

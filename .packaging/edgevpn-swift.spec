@@ -33,8 +33,7 @@ fi
 if [ "$1" -eq 1 ]; then
     # The distribution's presets decide whether a new service is enabled.
     ! command -v systemctl >/dev/null || systemctl --no-reload preset edgevpn-swift.service
-    echo "To start edgevpn-swift, save the mesh's token to /etc/edgevpn/token and run:"
-    echo "systemctl enable --now edgevpn-swift"
+    echo "To join a mesh, run: edgevpn-swift install --token-file FILE"
 fi
 exit 0
 

@@ -28,7 +28,7 @@ private struct CLIReference {
         <!-- Generated from the help texts. To update it, run CLIReferenceTests with UPDATE_DOCS=1. -->
 
         This page lists every command of `edgevpn-swift`. For the same text in a terminal, run
-        `edgevpn-swift COMMAND --help` or `man edgevpn-swift`. Every command also accepts `--help` and
+        `edgevpn-swift help COMMAND` or `man edgevpn-swift`. Every command also accepts `--help` and
         `--version`. See also [Configuration](configuration.md) and [Exit codes](exit-codes.md).
         """
 

@@ -43,11 +43,11 @@ struct CommandHelp: Decodable {
         return try JSONDecoder().decode(Dump.self, from: Data(dump.output.utf8)).command
     }
 
-    /// Reads the groups from `--help`, because the dump omits them.
+    /// Reads the groups from `help`, because the dump omits them.
     static func groups() throws -> [Group] {
         let suffix = " SUBCOMMANDS:"
         var groups: [Group] = []
-        for line in try Program.run(["--help"]).lines {
+        for line in try Program.run(["help"]).lines {
             if line.hasSuffix(suffix) {
                 let title = line.prefix(1) + line.dropFirst().dropLast(suffix.count).lowercased()
                 groups.append(Group(title: String(title), commands: []))

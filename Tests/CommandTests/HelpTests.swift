@@ -4,7 +4,38 @@ import Testing
 
 @Suite("Help, aliases and version")
 struct HelpTests {
-    @Test("--help lists every subcommand in exactly one group")
+    @Test(
+        "The brief help fits one screen, lists only what exists, and points to the full help",
+        arguments: [[], ["--help"], ["up", "--help"], ["install", "--cluster", "k3s", "-h"]]
+            as [[String]])
+    func briefHelp(_ arguments: [String]) throws {
+        let brief = try Program.run(arguments)
+        let lines = brief.output.components(separatedBy: "\n")
+        #expect(brief.code == 0 && lines.count <= 24 && lines.allSatisfy { $0.count <= 80 })
+        let words: [String] = ["help"] + arguments.prefix { !$0.hasPrefix("-") }
+        #expect(brief.output.contains("`edgevpn-swift \(words.joined(separator: " "))`"))
+
+        func items(_ text: String) -> Set<String> {
+            Set(text.matches(of: /(?m)^  ([a-z-]+)/).map { String($0.1) }).subtracting(["sudo"])
+        }
+        let full = try Program.run(words).output
+        #expect(items(brief.output).count >= 10)
+        #expect(items(brief.output).isStrictSubset(of: items(full)))
+    }
+
+    @Test("A usage error of install shows the usage of install")
+    func installUsage() throws {
+        let outcome = try Program.run(["install", "--frobnicate"])
+        #expect(outcome.code == 2 && outcome.errors.contains("Usage: edgevpn-swift install "))
+    }
+
+    @Test("down fails, and prints how to stop the node")
+    func down() throws {
+        let outcome = try Program.run(["down"])
+        #expect(outcome.code == 2 && outcome.errors.contains("Ctrl-C"))
+    }
+
+    @Test("help lists every subcommand in exactly one group")
     func groups() throws {
         let groups = try CommandHelp.groups()
         #expect(
@@ -93,9 +124,11 @@ struct HelpTests {
         #expect(tunnel.errors.hasPrefix("error: --config: "))
     }
 
-    @Test("--version prints the version and the protocol release")
-    func version() throws {
-        #expect(try Program.run(["--version"]).output == "0.5.0 (protocol release 9)\n")
+    @Test(
+        "--version prints the version and the protocol release",
+        arguments: ["--version", "version"])
+    func version(_ word: String) throws {
+        #expect(try Program.run([word]).output == "0.5.0 (protocol release 9)\n")
     }
 
     @Test(

@@ -133,6 +133,48 @@ struct InstallTests {
         }
     }
 
+    @Test(
+        "With a package, install only saves the token and the options, and enables the service",
+        arguments: ["systemd", "OpenRC"])
+    func configuresPackage(_ manager: String) throws {
+        try Program.withDirectory { directory in
+            let (root, token) = try makeRoot(directory)
+            let install: [String] = ["install", "--root", root]
+            try #require(try Program.run(install + ["--as-package"]).code == 0)
+            var link = "etc/systemd/system/multi-user.target.wants/edgevpn-swift.service"
+            if manager == "OpenRC" {
+                try FileManager.default.removeItem(atPath: "\(root)/usr/lib")
+                try FileManager.default.moveItem(
+                    atPath: "\(root)/usr/share/edgevpn-swift/init.d", toPath: "\(root)/etc/init.d")
+                link = "etc/runlevels/default/edgevpn-swift"
+            }
+            let packaged = try inodes(below: root)
+            let join: [String] = install + ["--token-file", token, "--listen", "7001"]
+            #expect(try Program.run(join).code == 0)
+            let dropIn = "etc/edgevpn/config.d/10-install.yaml"
+            let changed = try inodes(below: root).filter { packaged[$0.key] != $0.value }.keys
+            #expect(
+                Set(changed.filter { !link.hasPrefix("\($0)/") }) == [
+                    link, dropIn, "etc/edgevpn/token",
+                ])
+            #expect(try Program.mode(of: "\(root)/etc/edgevpn/token") == 0o600)
+
+            #expect(try Program.run(install + ["--cluster", "etcd"]).code == 0)
+            #expect(
+                try text("\(root)/\(dropIn)").hasSuffix("listen: \"7001\"\ncluster: \"etcd\"\n"))
+
+            let joined = try inodes(below: root)
+            #expect(try Program.run(join).output == "already installed; nothing changed\n")
+            let conflict = try Program.run(install + ["--cluster", "k3s", "--site", "shop"])
+            #expect(conflict.code == 3 && conflict.errors.contains("already sets cluster"))
+            #expect(try Program.run(["uninstall", "--root", root]).code == 3)
+            try Data().write(to: URL(fileURLWithPath: "\(root)/usr/bin/edgevpn-swift"))
+            let foreign = try Program.run(install + ["--site", "shop"])
+            #expect(foreign.code == 3 && foreign.errors.contains("another build"))
+            #expect(try inodes(below: root) == joined)
+        }
+    }
+
     /// Maps each file and link to its inode, which a rewrite changes.
     private func inodes(below root: String) throws -> [String: Int?] {
         try Dictionary(
@@ -216,7 +258,7 @@ struct InstallTests {
         }
     }
 
-    /// The file lists the same options as `up --help`, except for the token.
+    /// The file lists the same options as `help up`, except for the token.
     @Test("The package's configuration file documents every option")
     func packagedConfigDocumentsEveryOption() throws {
         try Program.withDirectory { root in
@@ -229,7 +271,7 @@ struct InstallTests {
                 lines.filter { !$0.hasPrefix("# ") }.compactMap { line in
                     line.dropFirst().split(separator: ":").first.map(String.init)
                 })
-            let help = try Program.run(["up", "--help"]).output
+            let help = try Program.run(["help", "up"]).output
             let options = help.matches(of: /(?m)^  --([a-z0-9-]+)/).map { String($0.1) }
             let others: Set = ["token", "token-file", "config", "version"]
             #expect(options.count > 30)

@@ -133,7 +133,7 @@ extension ConfigSources {
 /// Suggests the closest known word, or returns `advice` if none is close.
 package func suggestion(
     for word: String, among known: [String],
-    else advice: String = "remove it; `edgevpn-swift up --help` lists the valid options"
+    else advice: String = "remove it; `edgevpn-swift help up` lists the valid options"
 ) -> String {
     let ranked = known.map { (distance(word, $0), $0) }.min { $0 < $1 }
     if let (distance, name) = ranked, distance <= max(2, word.count / 4) {

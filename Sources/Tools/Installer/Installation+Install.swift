@@ -26,41 +26,53 @@ extension Installation {
         return path
     }
 
-    /// Installs the binary and the service, and prints what it did. On the running system, it starts a
-    /// new service, and restarts a running one if a file has changed.
+    /// Saves the token and the options, installs the binary and the service unless a package has
+    /// them, and prints what it did. On the running system, it starts a new service, and restarts a
+    /// running one if a file has changed.
     ///
     /// - Parameter flags: the options of `up` from the command line.
     /// - Parameter configFile: the value of `--config`.
-    package func install(flags: [NodeOption: [String]], configFile: String?, k3s: K3sFiles) throws {
+    /// - Returns: whether it started a node that is joining its mesh, as opposed to being upgraded.
+    @discardableResult
+    package func install(flags: [NodeOption: [String]], configFile: String?, k3s: K3sFiles) throws
+        -> Bool
+    {
         try k3s.check()
         guard layout == .local else {
-            _ = try write(options: ServiceConfigFile.text([:]), token: nil)
-            return
+            _ = try write(
+                options: (InstalledService.configFile, ServiceConfigFile.text([:])), token: nil)
+            return false
         }
-        try checkPackage()
         let config = try SettingsLoader(flags: flags, configFile: configFile).resolve()
         let token = try newToken(config)
         let options = try newOptions(flags, configFile: configFile)
         let copies = k3s.copies(dataDirectory: config.k3sDataDirectory)
-        let (isUpgrade, hadService) = (isPresent, hasService)
+        let isUpgrade = isPresent
+        let isJoining = hasPackage || !hasService || installedToken == nil
         let written = try write(options: options, token: token, copies: copies)
-        let mainFiles = [program] + copies.map(\.path)
-        if written.isEmpty { print("already installed; nothing changed") }
+        var mainFiles = [program] + copies.map(\.path)
+        if hasPackage { mainFiles += [InstalledService.tokenFile, Self.optionsDropIn] }
         for path in written where isUpgrade || mainFiles.contains(path) {
             print("\(isUpgrade ? "updated" : "installed") \(root)\(path)")
         }
-        if root.isEmpty { try updateService(isNew: !hadService, hasChanged: !written.isEmpty) }
+        let manager = root.isEmpty ? ServiceManager.present : nil
+        let name = InstalledService.name
+        if isJoining, let manager, !written.isEmpty || !manager.isStarted(name) {
+            try manager.start(name)
+            print("the service is running and starts at boot; check it with `edgevpn-swift status`")
+            return true
+        }
+        if written.isEmpty { print("already installed; nothing changed") }
+        if root.isEmpty { try updateService(hasChanged: !written.isEmpty) }
+        return false
     }
 
-    private func updateService(isNew: Bool, hasChanged: Bool) throws(CommandFailure) {
+    private func updateService(hasChanged: Bool) throws(CommandFailure) {
         let name = InstalledService.name
         guard let manager = ServiceManager.present else {
             return print("no service manager is running; start the node with: \(startCommand)")
         }
-        if isNew {
-            try manager.start(name)
-            print("the service is running and starts at boot; check it with `edgevpn-swift status`")
-        } else if !manager.isStarted(name) {
+        if !manager.isStarted(name) {
             if hasChanged { manager.reload() }
             print("the service is stopped; to start it, run `\(manager.startCommand(name))`")
         } else if hasChanged {
@@ -69,11 +81,16 @@ extension Installation {
         }
     }
 
+    /// `nil` also for the empty file that a power cut can leave of a manual copy.
+    private var installedToken: String? {
+        let text = (try? readFile(root + InstalledService.tokenFile, limit: 65_536)).map(
+            trimmedText)
+        return text == "" ? nil : text
+    }
+
     /// Returns the given token, or `nil` to keep the installed one.
     private func newToken(_ config: DaemonOptions) throws -> String? {
-        let installed =
-            (try? readFile(root + InstalledService.tokenFile, limit: 65_536))
-            .map(trimmedText)
+        let installed = installedToken
         let text =
             try config.token?.text
             ?? config.tokenFile.map { try tokenText(inFile: $0, path: "token-file") }
@@ -89,13 +106,15 @@ extension Installation {
         guard installed == nil || installed == given else {
             throw CommandFailure.refused(
                 "\(root)\(InstalledService.tokenFile) contains a different token",
-                fix: "run `uninstall` first, or replace that file and restart the service")
+                fix: "delete that file and try again; if the token is for another mesh, first stop "
+                    + "the node and run `edgevpn-swift leave-mesh`")
         }
         return given
     }
 
-    /// Returns the configuration file for the given options, or `nil` to keep the installed one.
-    private func newOptions(_ given: [NodeOption: [String]], configFile: String?) throws -> String?
+    /// Returns the file that stores the given options, or `nil` if they are installed.
+    private func newOptions(_ given: [NodeOption: [String]], configFile: String?) throws
+        -> Document?
     {
         let path = root + InstalledService.configFile
         var flags = given
@@ -116,17 +135,51 @@ extension Installation {
             try configFile.map { try readFile($0, limit: 65_536) }.map {
                 String(decoding: normalizedText($0), as: UTF8.self)
             } ?? ServiceConfigFile.text(flags)
-        guard let old = fileText(path, limit: 65_536) else { return text }
+        guard let old = fileText(path, limit: 65_536) else {
+            return (InstalledService.configFile, text)
+        }
         if !hasOptions, configFile == nil { return nil }
         let present = ServiceConfigFile.parsedConfig(old, path: path)
-        guard present == ServiceConfigFile.parsedConfig(text, path: path) else {
+        if present == ServiceConfigFile.parsedConfig(text, path: path) { return nil }
+        return try dropIn(
+            adding: ConfigFile(parsing: text, path: path), isComplete: configFile != nil)
+    }
+
+    /// An existing configuration file belongs to the operator or to the package, so it stays as it is.
+    private static let optionsDropIn: String = "\(ConfigFiles.installedDropIns)/10-install.yaml"
+
+    /// Returns the drop-in file with the options of `given` that no installed file sets.
+    ///
+    /// - Parameter isComplete: whether `given` must have every option that `install` has saved.
+    private func dropIn(adding given: ConfigFile, isComplete: Bool) throws -> Document? {
+        let path = root + Self.optionsDropIn
+        let files = ConfigFiles.read(root + InstalledService.configFile)
+        let known = ConfigSources(files: files).settings
+        let saved = ConfigSources(files: files.filter { [given.path, path].contains($0.path) })
+            .settings
+        let wanted = ConfigSources(files: [given]).settings
+        var missing: [NodeOption: [String]] = [:]
+        for option in NodeOption.allCases where ![.token, .tokenFile].contains(option) {
+            let values = wanted[option]?.values
+            guard let setting = saved[option] ?? known[option] else {
+                missing[option] = values
+                continue
+            }
+            if values == setting.values || values == nil && (!isComplete || saved[option] == nil) {
+                continue
+            }
             throw CommandFailure.refused(
-                "\(path) already sets different options",
-                fix:
-                    "change them with `edgevpn-swift set`, edit that file, or run `uninstall` first"
+                "\(setting.path) already sets \(option.rawValue) to a different value",
+                fix: "change it with `edgevpn-swift set`, or edit that file and restart the service"
             )
         }
-        return nil
+        guard !missing.isEmpty else { return nil }
+        let text = ServiceConfigFile.appending(
+            missing,
+            to: fileText(path, limit: 65_536) ?? "# Options that were passed to `install`.\n")
+        let result = [ConfigFile(parsing: text, path: path)] + files.filter { $0.path != path }
+        _ = try SettingsLoader(flags: [:], configFile: nil).resolve(ConfigSources(files: result))
+        return (Self.optionsDropIn, text)
     }
 }
 

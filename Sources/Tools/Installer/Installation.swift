@@ -3,6 +3,7 @@ import Daemon
 import Glibc
 import Kairos
 import LinuxIO
+import NetAddress
 import ProcessSupport
 import Storage
 
@@ -23,6 +24,9 @@ package struct Installation {
     private static let packageUnit = "\(packageUnits)/edgevpn-swift.service"
     private static let localUnit = "/etc/systemd/system/edgevpn-swift.service"
     private static let script = "/etc/init.d/edgevpn-swift"
+    private static let unitLink =
+        "/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service"
+    private static let scriptLink = "/etc/runlevels/default/edgevpn-swift"
     /// The directory in which the Kairos agent looks for providers.
     private static let providers = "/system/providers"
     private static let provider = "\(providers)/\(KairosProvider.prefix)edgevpn-swift"
@@ -41,7 +45,7 @@ package struct Installation {
         self.documents = documents
     }
 
-    private var prefix: String { layout == .package ? "/usr" : "/usr/local" }
+    private var prefix: String { layout == .package || hasPackage ? "/usr" : "/usr/local" }
     var program: String { "\(prefix)/bin/edgevpn-swift" }
     var startCommand: String {
         "\(program) up --config \(InstalledService.configFile) --token-file \(InstalledService.tokenFile)"
@@ -74,9 +78,16 @@ package struct Installation {
 
     var isPresent: Bool { exists(Installation.list) }
 
+    /// Whether a distribution package owns the binary and the service.
+    var hasPackage: Bool {
+        // The apk package has no systemd unit.
+        exists(Installation.packageUnit)
+            || !isPresent && exists(Installation.script) && exists("/usr/bin/edgevpn-swift")
+    }
+
     /// - Throws: if a distribution package owns the files.
     package func checkPackage() throws(CommandFailure) {
-        guard !exists(Installation.packageUnit) else {
+        guard !hasPackage else {
             throw .refused(
                 "edgevpn-swift was installed from a package",
                 fix: "use the package manager; set options with `edgevpn-swift set` or in "
@@ -88,6 +99,9 @@ package struct Installation {
     var config: DaemonOptions? {
         ServiceConfigFile.resolve(ConfigFiles.read(root + InstalledService.configFile))
     }
+
+    /// Where the installed node serves its API.
+    package var apiAddress: APIAddress { config?.api ?? DaemonOptions.defaultAPI }
 
     /// Where the installed node keeps its state.
     var stateDirectory: String {
@@ -102,12 +116,22 @@ package struct Installation {
     ///
     /// - Returns: the paths that were written.
     func write(
-        options: String?, token: String?, copies: [K3sFiles.Copy] = []
+        options: Document?, token: String?, copies: [K3sFiles.Copy] = []
     ) throws(CommandFailure) -> [String] {
+        let usesPackage = layout == .local && hasPackage
+        let binary = try binaryPart()
+        // Another binary could save options that the package's binary rejects.
+        guard !usesPackage || isCurrent(binary) else {
+            throw .refused(
+                "another build of edgevpn-swift was installed from a package",
+                fix: "run `\(program) install`, or upgrade with the package manager")
+        }
         let k3sParts = copies.map { Part($0.path, .copy(of: $0.file, mode: $0.mode)) }
-        let parts = try parts(options: options, token: token) + k3sParts
+        let additions =
+            usesPackage
+            ? packageLinks + k3sParts.filter { !isCurrent($0) } : serviceParts + k3sParts
         let known = recorded()
-        for part in serviceParts + k3sParts
+        for part in additions
         where layout == .local && !part.path.hasPrefix(InstalledService.logFile) {
             guard !exists(part.path) || known.contains(part.path) else {
                 throw .refused(
@@ -115,7 +139,16 @@ package struct Installation {
                     fix: "remove it first")
             }
         }
-        if layout == .local { try record(parts) }
+
+        var parts = [Part(ConfigFiles.installedDropIns + "/", .later)]
+        if let options { parts.append(Part(options.path, options.text, mode: 0o600)) }
+        if !usesPackage {
+            parts += [binary] + documents.map { Part("\(prefix)/share/\($0.path)", $0.text) }
+        }
+        parts += additions
+        // The service starts only with a token, so an interrupted installation starts nothing.
+        if let token { parts.append(Part(InstalledService.tokenFile, token + "\n", mode: 0o600)) }
+        if layout == .local, !usesPackage { try record(parts) }
         var written: [String] = []
         for part in parts where try write(part) { written.append(part.path) }
         // Each file is flushed before its rename, which is durable only with its directory.
@@ -126,18 +159,29 @@ package struct Installation {
     /// Whether the unit or the OpenRC script of a manual installation exists.
     var hasService: Bool { exists(Installation.localUnit) || exists(Installation.script) }
 
-    private func parts(options: String?, token: String?) throws(CommandFailure) -> [Part] {
-        var parts = [Part(ConfigFiles.installedDropIns + "/", .later)]
-        if let options { parts.append(Part(InstalledService.configFile, options, mode: 0o600)) }
-        if let token { parts.append(Part(InstalledService.tokenFile, token + "\n", mode: 0o600)) }
+    private func binaryPart() throws(CommandFailure) -> Part {
         do throws(ReadFailure) {
-            let own = try readFile("/proc/self/exe", limit: 1 << 30)
-            parts.append(Part(program, .bytes(own, mode: 0o755)))
+            return Part(
+                program, .bytes(try readFile("/proc/self/exe", limit: 1 << 30), mode: 0o755))
         } catch {
             throw .operating("cannot read the running binary: \(error.reason)", fix: "mount /proc")
         }
-        parts += documents.map { Part("\(prefix)/share/\($0.path)", $0.text) }
-        return parts + serviceParts
+    }
+
+    private var hasSystemd: Bool {
+        exists("/usr/lib/systemd/systemd") || exists("/lib/systemd/systemd")
+    }
+
+    /// The links that enable the package's service, which rpm and apk may leave disabled.
+    private var packageLinks: [Part] {
+        var links: [Part] = []
+        if hasSystemd {
+            links.append(Part(Installation.unitLink, .link(to: Installation.packageUnit)))
+        }
+        if exists(Installation.script) {
+            links.append(Part(Installation.scriptLink, .link(to: Installation.script)))
+        }
+        return links.filter { !exists($0.path) }
     }
 
     private var serviceParts: [Part] {
@@ -161,13 +205,12 @@ package struct Installation {
             ] + (exists(Installation.providers) ? kairos : [])
         }
         var parts: [Part] = []
-        if exists("/usr/lib/systemd/systemd") || exists("/lib/systemd/systemd") {
+        if hasSystemd {
             parts += enabling(
-                Part(Installation.localUnit, systemdUnit),
-                by: "/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service")
+                Part(Installation.localUnit, systemdUnit), by: Installation.unitLink)
         }
         if hasOpenRC {
-            parts += enabling(script, by: "/etc/runlevels/default/edgevpn-swift")
+            parts += enabling(script, by: Installation.scriptLink)
             parts += ["", ".1"].map { Part(InstalledService.logFile + $0, .later) }
         }
         return parts

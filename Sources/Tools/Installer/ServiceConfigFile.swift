@@ -21,6 +21,14 @@ package enum ServiceConfigFile {
             }.joined()
     }
 
+    /// Returns the text of a drop-in file with the given options added.
+    package static func appending(_ given: [NodeOption: [String]], to text: String) -> String {
+        let lines = listed.compactMap { option in
+            given[option].flatMap { $0.isEmpty ? nil : line(option, $0) }
+        }
+        return text + (text.hasSuffix("\n") ? "" : "\n") + lines.joined()
+    }
+
     /// Parses a configuration file. Returns `nil` if it is invalid.
     package static func parsedConfig(_ text: String, path: String) -> DaemonOptions? {
         resolve([ConfigFile(parsing: text, path: path)])
@@ -42,7 +50,7 @@ package enum ServiceConfigFile {
         return "\(option.rawValue):\n" + values.map { "  - \($0.doubleQuoted)\n" }.joined()
     }
 
-    /// The options that the file lists, in the order of `up --help`.
+    /// The options that the file lists, in the order of `help up`.
     private static var listed: [NodeOption] {
         NodeOption.allCases.filter { !$0.help.isEmpty && ![.token, .tokenFile].contains($0) }
     }

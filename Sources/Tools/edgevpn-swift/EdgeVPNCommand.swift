@@ -17,10 +17,10 @@ struct EdgeVPNCommand: AsyncParsableCommand {
         commandName: "edgevpn-swift",
         abstract: "A peer-to-peer mesh VPN that bootstraps a cluster from one token.",
         discussion: """
-            Create a token once, copy it to every machine, and start a node on each:
+            Create a token once, copy it to every machine, and start the service on each:
 
               edgevpn-swift token new --nodes 3 > token
-              sudo edgevpn-swift up --token-file token --cluster etcd
+              sudo edgevpn-swift install --token-file token --cluster k3s
 
             Then check the result:
 
@@ -33,8 +33,8 @@ struct EdgeVPNCommand: AsyncParsableCommand {
             CommandGroup(
                 name: "Get started",
                 subcommands: [
-                    DemoCommand.self, TokenCommand.self, PairCommand.self, UpCommand.self,
-                    InstallCommand.self, UninstallCommand.self,
+                    DemoCommand.self, TokenCommand.self, InstallCommand.self, PairCommand.self,
+                    UpCommand.self, DownCommand.self, UninstallCommand.self,
                 ]),
             CommandGroup(
                 name: "Configure",
@@ -46,6 +46,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 subcommands: [
                     StatusCommand.self, PeersCommand.self, PingCommand.self, DoctorCommand.self,
                     LogsCommand.self, UICommand.self, IdentityCommand.self, ReportCommand.self,
+                    IPCommand.self, VersionCommand.self,
                 ]),
             CommandGroup(
                 name: "Network",
@@ -58,7 +59,6 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 subcommands: [
                     InviteCommand.self, AdmitCommand.self, RevokeCommand.self, ForgetCommand.self,
                     AuditCommand.self, AdminKeyCommand.self, RotateCommand.self,
-                    WithdrawCommand.self, LeaveMeshCommand.self,
                 ]),
             CommandGroup(
                 name: "Cluster",
@@ -67,7 +67,10 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 ]),
             CommandGroup(
                 name: "Advanced",
-                subcommands: [LedgerCommand.self, TunnelCommand.self, SimulateCommand.self]),
+                subcommands: [
+                    WithdrawCommand.self, LeaveMeshCommand.self, LedgerCommand.self,
+                    TunnelCommand.self, SimulateCommand.self,
+                ]),
         ])
 }
 
@@ -117,6 +120,11 @@ enum Program {
     /// errors and default subcommands need that.
     private static func parse(_ arguments: [String]) throws -> any ParsableCommand {
         let (type, depth) = try findSubcommand(in: arguments)
+        if arguments.first != "help", let brief = type as? any BriefHelp.Type,
+            brief.isHelpRequest(arguments.dropFirst(depth))
+        {
+            throw CleanExit.message(brief.briefHelp)
+        }
         if arguments.first != "help", type.configuration.subcommands.isEmpty,
             let command = try? type.parse(Array(arguments.dropFirst(depth)))
         {

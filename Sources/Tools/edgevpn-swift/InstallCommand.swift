@@ -1,17 +1,27 @@
 import ArgumentParser
+import Daemon
+import Glibc
+import HTTPAPI
 import Installer
+import NodeClient
 import ProcessSupport
 
-struct InstallCommand: ParsableCommand {
+struct InstallCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "install",
-        abstract: "Install edgevpn-swift as a system service and start it.",
+        abstract: "Join a mesh, and start the node now and at every boot.",
         discussion: """
-            Accepts the same options as `up` and saves them to /etc/edgevpn/config.yaml. Also \
-            saves the token to /etc/edgevpn/token, copies the binary to /usr/local/bin, and \
-            creates a systemd or OpenRC service. Running `install` again keeps the token and the \
-            options, writes only the files that differ, and restarts the service only if it is \
-            running and a file has changed. Run `uninstall` to remove these files.
+            Saves the token and the options of `up` in /etc/edgevpn, starts the service, and \
+            waits for the first contact with another machine. Without the edgevpn-swift package, \
+            it also copies the binary to /usr/local/bin and creates a systemd or OpenRC service, \
+            which `uninstall` removes.
+
+            Running `install` again keeps the token and the options, adds new options, and \
+            restarts a running service only if a file has changed. To change an option, use `set`.
+
+            Example:
+
+              edgevpn-swift install --token-file token --cluster k3s
             """)
 
     @OptionGroup var root: RootOptions
@@ -25,15 +35,28 @@ struct InstallCommand: ParsableCommand {
             "Install this archive of container images from a K3s release (k3s-airgap-images-*). "
                 + "Can be repeated.", valueName: "file"))
     var k3sImages: [String] = []
-    @OptionGroup var node: UpCommand
+    @Option(
+        help: ArgumentHelp(
+            "Wait up to this long for the first contact. The node keeps searching afterward.",
+            valueName: "seconds"))
+    var wait: UInt16 = 10
+    @OptionGroup var node: StartOptions
 
-    func run() throws {
+    func run() async throws {
         let installation = Installation(
             root: try root.directory(), layout: asPackage ? .package : .local,
             documents: EdgeVPNCommand.documents)
-        try installation.install(
+        let isJoining = try installation.install(
             flags: node.flags, configFile: node.config,
             k3s: K3sFiles(k3s: k3s, k3sImages: k3sImages))
+        guard isJoining, wait > 0 else { return }
+        fflush(nil)
+        let address = installation.apiAddress
+        let client = APIClient(
+            address, timeout: .seconds(2), bearer: try? APIToken.forClient(of: address))
+        for line in try await FirstContact.wait(for: client, within: .seconds(wait)) {
+            writeLine(line)
+        }
     }
 }
 

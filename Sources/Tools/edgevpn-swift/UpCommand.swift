@@ -20,6 +20,18 @@ struct UpCommand: AsyncParsableCommand {
               edgevpn-swift up --config /etc/edgevpn/config.yaml
             """)
 
+    @OptionGroup var node: StartOptions
+
+    func run() async throws {
+        // OpenRC restarts a node that cannot start every two seconds.
+        LogRotation.rotateOwnLog(repeats: false)
+        let loader = SettingsLoader.forStart(flags: node.flags, configFile: node.config)
+        try await NodeLauncher.run(loader, enteringSandbox: Sandbox.enter)
+    }
+}
+
+/// The options that `up` and `install` share.
+struct StartOptions: ParsableArguments {
     @OptionGroup var token: TokenOptions
 
     @Option(
@@ -32,14 +44,6 @@ struct UpCommand: AsyncParsableCommand {
     @OptionGroup var settable: SettableOptions
     @OptionGroup var startOnly: StartOnlyOptions
     @Option(.api) var api: Setting?
-
-    func run() async throws {
-        // OpenRC restarts a node that cannot start every two seconds.
-        LogRotation.rotateOwnLog(repeats: false)
-        try await NodeLauncher.run(loader, enteringSandbox: Sandbox.enter)
-    }
-
-    var loader: SettingsLoader { SettingsLoader.forStart(flags: flags, configFile: config) }
 
     /// The options that were passed on the command line.
     var flags: [NodeOption: [String]] {

@@ -23,7 +23,7 @@ struct GettingStartedTests {
     /// build, and `.scripts/test` runs this test.
     private static let notRun: Set<String> = [
         "git clone URL edgevpn-swift && cd edgevpn-swift", "sudo .scripts/demo",
-        "sudo .scripts/test",
+        "sudo .scripts/test", ".scripts/test quick Ledger",
     ]
 
     @Test(

@@ -137,12 +137,10 @@ package struct PairedFiles {
             missing[option] = entry.values
         }
         if !isNew, missing.isEmpty { return nil }
-        var text = ServiceConfigFile.text(missing)
-        if !isNew {
-            let lines = text.split(separator: "\n").filter { !$0.hasPrefix("#") }
-            let start = old ?? "# Options that this machine received when it was paired.\n"
-            text = start + (start.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
-        }
+        let start = old ?? "# Options that this machine received when it was paired.\n"
+        let text =
+            isNew
+            ? ServiceConfigFile.text(missing) : ServiceConfigFile.appending(missing, to: start)
         let result = [ConfigFile(parsing: text, path: target)] + files.filter { $0.path != target }
         guard ServiceConfigFile.resolve(result) != nil else {
             throw ReadFailure(reason: "the received options conflict with \(options)")
