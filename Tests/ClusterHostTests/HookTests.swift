@@ -66,7 +66,8 @@ import Testing
         arguments: [false, true]) func hooksRunAroundFirstJoin(isProgram: Bool) throws
     {
         let program = URL(filePath: #filePath).deletingLastPathComponent()
-            .deletingLastPathComponent().appending(path: "DatastoreStandIns/plain-etcd").path
+            .deletingLastPathComponent().appending(path: "Support/DatastoreStandIns/plain-etcd")
+            .path
         let runner = isProgram ? DatastoreRunner.program(path: program, interface: "lo") : .etcd
         let server = HookedMachine(isProgram ? 72 : 74, runner)
         let joiner = HookedMachine(isProgram ? 73 : 75, runner)

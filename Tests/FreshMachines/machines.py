@@ -119,7 +119,7 @@ class Site:
     def clock_program(self):
         program = self.directory / "own_clock"
         if not program.exists():
-            run("cc", "-O2", "-static", "-o", str(program), str(CHECKOUT / "Tests/WrongClock/own_clock.c"))
+            run("cc", "-O2", "-static", "-o", str(program), str(CHECKOUT / "Tests/Support/WrongClock/own_clock.c"))
         return str(program)
 
 

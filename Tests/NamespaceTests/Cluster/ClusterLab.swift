@@ -143,7 +143,7 @@ final class ClusterLab {
 /// A wall clock with an offset in seconds, and a boot clock that simulates suspend.
 struct WrongClock: Sendable {
     var seconds: Int
-    /// The path of the library compiled from Tests/WrongClock.
+    /// The path of the library compiled from Tests/Support/WrongClock.
     var library: String
     /// A file with the number of seconds that the machine was suspended.
     var slept: String?
@@ -165,7 +165,7 @@ extension ClusterLab {
     /// Compiles the preload library that fakes a daemon's clock.
     func wrongClockLibrary() async throws -> String {
         let source = URL(filePath: standInK3s).deletingLastPathComponent()
-            .deletingLastPathComponent().appending(path: "WrongClock/wrong_clock.c").path
+            .deletingLastPathComponent().appending(path: "Support/WrongClock/wrong_clock.c").path
         let library = "\(lab.directory)/wrong_clock.so"
         try await hub.run(["cc", "-shared", "-fPIC", "-O2", "-o", library, source])
         return library

@@ -2,9 +2,9 @@ import Foundation
 import Prerequisites
 import Testing
 
-/// Returns the path of a fake in Tests/DatastoreStandIns.
+/// Returns the path of a fake in Tests/Support/DatastoreStandIns.
 func datastoreStandIn(_ name: String) -> String {
-    checkout.appending(path: "Tests/DatastoreStandIns/\(name)").path
+    checkout.appending(path: "Tests/Support/DatastoreStandIns/\(name)").path
 }
 
 /// Datastores run through a driver: a fake k0s and the example `exec:` driver, both on real etcd.

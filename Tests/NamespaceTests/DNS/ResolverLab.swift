@@ -263,7 +263,7 @@ struct ResolverLab: Sendable {
     func lookUpWithMusl(_ name: String) async throws -> String {
         try Lab.requireTool("musl-gcc", package: "musl-tools")
         let program = "\(machine.directory)/lookup"
-        let source = checkout.appending(path: "Tests/Musl/lookup.c").path
+        let source = checkout.appending(path: "Tests/Support/Musl/lookup.c").path
         try await machine.host.run(["musl-gcc", "-static", "-o", program, source])
         return try await run([program, name]).output
     }

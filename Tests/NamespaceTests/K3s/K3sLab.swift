@@ -4,7 +4,7 @@ import Testing
 /// The path of the fake K3s. Set EDGEVPN_TEST_K3S to use a real one instead.
 let standInK3s =
     ProcessInfo.processInfo.environment["EDGEVPN_TEST_K3S"]
-    ?? checkout.appending(path: "Tests/K3sStandIn/k3s").path
+    ?? checkout.appending(path: "Tests/Support/K3sStandIn/k3s").path
 
 /// Returns whether the command line is a K3s server or agent, optionally run by an interpreter.
 func isK3s(_ words: [Substring]) -> Bool {

@@ -8,7 +8,7 @@ import Testing
 ///     switch               192.168.60.254, their gateway and DNS server
 ///
 /// Commands run as they are written. These programs are replaced by scripts in
-/// Tests/DocumentationStandIns:
+/// Tests/Support/DocumentationStandIns:
 ///
 ///     .scripts/dist   `dist` packs the binary under test instead of building one
 ///     apt             `bin/apt` runs dpkg, and leaves out Debian's etcd packages
@@ -85,7 +85,8 @@ struct GettingStartedTests {
 
 /// The three machines that the pages are written for.
 private struct TutorialSite {
-    private static let standIns = checkout.appending(path: "Tests/DocumentationStandIns").path
+    private static let standIns = checkout.appending(path: "Tests/Support/DocumentationStandIns")
+        .path
 
     private var all: [TutorialMachine] = []
 
