@@ -14,11 +14,16 @@ import Testing
             let machine = try OpenRCMachine(node: cluster.nodes[0])
             try await machine.boot()
             let node = machine.node
-            try await eventually("it knows that the founding waits", within: .seconds(60)) {
-                try await node.status() != nil
+            // The API responds before the datastore's thread has written the gate.
+            try await eventually("the node has installed the gate", within: .seconds(60)) {
+                guard try await node.status() != nil else { return false }
+                return try await machine.rc("cat /etc/conf.d/k3s").contains("gate-k3s")
             }
             // Starting the service early blocks at the gate, so K3s does not run.
             try await machine.rc("rc-service k3s start || true")
+            try await eventually("the gate rejects the start") {
+                try await machine.log().contains("has not been assigned a role")
+            }
             #expect(node.k3s() == nil)
 
             let order = try await node.ask(["cluster", "init"])
