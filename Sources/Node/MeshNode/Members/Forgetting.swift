@@ -29,6 +29,9 @@ struct Forgetting: Sendable {
     private(set) var sparesListedMachines = false
     /// The stored ledger may have many ephemeral nodes that are long gone.
     private var isStarting = true
+    /// The member list for which each retired machine was last recalled. Without a live server, the
+    /// list depends on which machines are hidden, so the recall may itself end the listing.
+    private var recalledFor: [NodeID: [ClusterMember]] = [:]
 
     /// - Returns: the machines to forget now.
     mutating func update(
@@ -37,10 +40,13 @@ struct Forgetting: Sendable {
     ) -> [Machine] {
         defer { (isStarting, forgottenByPeers) = (false, []) }
         (deadline, sparesListedMachines) = (nil, false)
-        for machine in records.retired.sorted()
-        where isListed(machine, records, cluster)
-            || cause(for: machine, membership, records, log) == nil
-        {
+        recalledFor = recalledFor.filter { log.forgotten[$0.key] != nil }
+        for machine in records.retired.sorted() {
+            if cause(for: machine, membership, records, log) != nil {
+                guard isListed(machine, records, cluster) else { continue }
+                let list = cluster.view.members
+                guard recalledFor.updateValue(list, forKey: machine) != list else { continue }
+            }
             records.recall(machine, &context)
         }
         var forgotten: [Machine] = []
