@@ -298,10 +298,16 @@ let package = Package(
                 "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
                 "ClusterPlan", "Cryptography", "Operations", "ProcessSupport",
             ]),
+        module(
+            "Tools/SavedMeshes",
+            values + [
+                "Administration", "ClusterHost", "Configuration", "Daemon", "HTTPAPI", "LinuxIO",
+                "MeshNode", "NodeClient", "Operations", "ProcessSupport",
+            ]),
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "Administration", "PolicyFile", "RecoveryPlanning",
+                "Administration", "PolicyFile", "RecoveryPlanning", "SavedMeshes",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
@@ -481,6 +487,9 @@ let package = Package(
                 "AccessPolicy", "AdminLog", "Administration", "ClusterPlan", "Consensus",
                 "MeshNode", "Operations", "PolicyFile", "ProcessSupport", "Simulator",
             ]),
+        tests(
+            "SavedMeshesTests",
+            ["HTTPAPI", "MeshBase", "Operations", "ProcessSupport", "SavedMeshes"]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",

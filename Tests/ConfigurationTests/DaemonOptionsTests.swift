@@ -26,6 +26,12 @@ struct DaemonOptionsTests {
         #expect(config.dnsIntegration == .auto && config.logsDNSQueries)
     }
 
+    @Test("A visitor takes no cluster role")
+    func visitor() {
+        let errors = problems(flags: [.visitor: ["true"], .cluster: ["k3s"]])
+        #expect(errors.count { $0.contains("a visitor cannot") } == 1)
+    }
+
     @Test("ephemeral is read from every source, and excludes every cluster role")
     func ephemeral() throws {
         #expect(try !resolve().isEphemeral && resolve(file: "ephemeral: true").isEphemeral)

@@ -24,7 +24,7 @@ private let layers: [String: Int] = [
     "SupportReport": 11,
     "EdgeVPN": 11, "Sandbox": 11,
     "Administration": 11, "Demo": 11, "Installer": 11, "NodeClient": 11, "SimulationRunner": 11,
-    "Enrollment": 12,
+    "Enrollment": 12, "SavedMeshes": 12,
     "edgevpn-swift": 13,
 ]
 

@@ -19,7 +19,8 @@ import Foundation
 /// lossy links, ``AccessRun`` the cost of an access policy, ``OverloadRun`` the highest rates,
 /// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node,
 /// ``PathsRun`` that of overlays and TLS, ``IdleRun`` that of an idle cluster,
-/// ``HistoryRun`` that of an old mesh, and ``SiteRun`` a site that starts at once.
+/// ``HistoryRun`` that of an old mesh, ``ShopsRun`` that of visiting many meshes,
+/// and ``SiteRun`` a site that starts at once.
 @main
 enum Run {
     static func main() {
@@ -37,6 +38,7 @@ enum Run {
             case "paths": try PathsRun.run(Array(arguments.dropFirst()))
             case "idle": try IdleRun.run(Array(arguments.dropFirst()))
             case "history": try HistoryRun.run(Array(arguments.dropFirst()))
+            case "shops": try ShopsRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }
         } catch {

@@ -97,9 +97,13 @@ package struct PeerModel: Codable, Hashable, Sendable {
     /// The families that the peer forwards as an exit node: `IPv4` and `IPv6`. Absent if it is not
     /// an exit node.
     package var exit: [String]?
+    /// True if the peer is normally offline.
+    package var visitor: Bool?
 
     /// Whether the peer is alive or suspect.
     package var isOnline: Bool { state == .alive || state == .suspect }
+
+    package var isAway: Bool { visitor == true && !isOnline }
 
     /// Whether the peer is alive, and nothing shows that packets would not reach it.
     package var isReachable: Bool { state == .alive && pathState != .probing }
@@ -128,6 +132,7 @@ package struct PeerModel: Codable, Hashable, Sendable {
         txBytes = peer.sentBytes
         suite = peer.suite.map(name)
         exit = peer.offeredExit?.names
+        if peer.isVisitor { visitor = true }
         // The node remembers a departed peer's path only to try it first if the peer returns.
         guard state != .dead, state != .left else { return }
         path = peer.endpoint.map(Path.init)

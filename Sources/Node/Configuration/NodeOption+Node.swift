@@ -78,6 +78,12 @@ extension NodeOption {
             + "containers. (default: off)"
     ) { $0.isEphemeral = $1 }
 
+    package static let visitor = NodeOption.flag(
+        "visitor",
+        "Stay a member while offline, without being searched for or reported as missing. Use "
+            + "this for laptops. (default: off)"
+    ) { $0.isVisitor = $1 }
+
     package static let listen = NodeOption(
         "listen", "port",
         "Listen for peers on this UDP port. (default: a random port, reused after restarts)",

@@ -5,8 +5,9 @@ extension NodeOption {
     package static let proxy = NodeOption(
         "proxy", "address:port",
         "Run a SOCKS5 and HTTP proxy into the mesh on this address, for example "
-            + "127.0.0.1:1080. Requires --interface none. (default: off)",
-        takes: "ADDRESS:PORT, a port on 127.0.0.1, or off", proxyAddress
+            + "127.0.0.1:1080. private selects a free port that only your user can use. "
+            + "Requires --interface none. (default: off)",
+        takes: "ADDRESS:PORT, a port on 127.0.0.1, private or off", proxyAddress
     ) { $0.proxy.address = $1 }.withBooleanValues(off: "off")
         .settable(by: .localCommand)
 
@@ -37,5 +38,9 @@ extension NodeOption {
 
 /// Returns `.some(nil)` for `off`.
 private func proxyAddress(_ text: String) -> SocketAddress?? {
-    text == "off" ? .some(nil) : loopbackOrAddress(text).map { Optional($0) }
+    switch text {
+    case "off": .some(nil)
+    case "private": ProxyOptions.privateAddress
+    default: loopbackOrAddress(text).map { Optional($0) }
+    }
 }

@@ -148,8 +148,8 @@ extension NodeOption: RawRepresentable, Hashable, Codable {}
 
 extension NodeOption: CaseIterable {
     package static let allCases: [NodeOption] = [
-        token, tokenFile, owner, stateDirectory, interface, address, hostname, ephemeral, listen,
-        peer, advertiseEndpoint, transport,
+        token, tokenFile, owner, stateDirectory, interface, address, hostname, ephemeral, visitor,
+        listen, peer, advertiseEndpoint, transport,
         dht, dhtBootstrap, dhtAnnounce, dhtPlain, mdns, dns, dnsZone, dnsUpstream, dnsRoute,
         dnsClient,
         dnsQueryLog, dnsIntegration, api, apiSocketGroup, apiSocketMode, remoteAccess, relay,

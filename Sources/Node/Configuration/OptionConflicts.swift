@@ -157,6 +157,11 @@ struct OptionConflicts {
                 .ephemeral, "an ephemeral node cannot be a cluster voter, server or agent",
                 fix: "set --role none, or remove --ephemeral")
         }
+        if config.isVisitor, config.settings.runsDatastore {
+            addError(
+                .visitor, "a visitor cannot be a cluster voter, server or agent",
+                fix: "set --role none, or remove --visitor")
+        }
         for option in [NodeOption.k3sBinary, .k3sDataDirectory, .k3sConfigDirectory]
         where settings[option] != nil && !kind.options.contains(option.rawValue) {
             addError(

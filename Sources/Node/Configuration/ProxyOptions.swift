@@ -12,6 +12,11 @@ package struct ProxyOptions: Hashable, Sendable {
     /// Loopback TCP ports that peers can reach at this machine's mesh addresses.
     package var servedPorts: [UInt16] = []
 
+    static let privateAddress: SocketAddress = SocketAddress(ip: .v4(0x7F00_0001), port: 0)
+
+    /// Whether the kernel selects the port, and only the node's user and root may connect.
+    package var isPrivate: Bool { address == Self.privateAddress }
+
     /// Whether any setting requires the userspace TCP/IP stack.
     package var isWanted: Bool {
         address != nil || !forwards.isEmpty || !servedPorts.isEmpty

@@ -19,6 +19,7 @@ extension Node {
             reachability.sendSegmented(datagrams, to: address, &context)
         case .message(let body, let member): reachability.sendMessage(body, to: member, &context)
         case .memberMissing(let member, let isForced, let hint):
+            guard members[member]?.isAway != true || isForced || hint != nil else { return }
             reachability.search(
                 for: member, among: members, isForced: isForced, hint: hint, &context)
         case .pathNeeded(let member, let candidates):

@@ -29,6 +29,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var fixedIPv4: IPAddress?
     /// Whether the other nodes forget this one shortly after it stops.
     package var isEphemeral = false
+    /// Whether this member is normally offline, like an operator's laptop.
+    package var isVisitor: Bool = false
     /// Whether members on the LAN are found by multicast DNS.
     package var usesLocalDiscovery = true
     /// `nil` uses the token's mode.
@@ -88,8 +90,8 @@ package struct NodeSettings: Hashable, Sendable {
 
     func zone(ofMesh name: String) -> String { dnsZone ?? "\(name).internal" }
 
-    /// ``relay``, unless the link is metered.
-    package var relayBudget: RelayBudget { isMetered ? .off : relay }
+    /// ``relay``, unless the link is metered or the node may leave at any time.
+    package var relayBudget: RelayBudget { isMetered || isVisitor ? .off : relay }
 }
 
 /// A node's configuration. Only ``choices`` and ``certificate`` change while the node runs.

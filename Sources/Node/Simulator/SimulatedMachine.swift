@@ -241,6 +241,8 @@ package struct SimulatedTraffic: Sendable {
     package var bytes = 0
     /// By the first byte of the datagram; multicast DNS counts as 0.
     package var bytesByKind: [UInt8: Int] = [:]
+    /// Only unicast UDP.
+    package var bytesByDestination: [IPAddress: Int] = [:]
 
     mutating func count(_ bytes: [UInt8], kind: UInt8) {
         datagrams += 1

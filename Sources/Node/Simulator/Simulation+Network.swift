@@ -57,6 +57,7 @@ extension Simulation {
             return
         }
         sender.traffic.count(bytes, kind: bytes.first ?? 0)
+        sender.traffic.bytesByDestination[target.ip, default: 0] += bytes.count
         guard let near = sender.link(for: target) else { return }
         var source = SocketAddress(ip: near.end.ip, port: extraPort ?? sender.address.port)
         var destination = target.routed

@@ -7,6 +7,7 @@ package enum CommandExit: Int32 {
     case operatingFailure = 1
     case invalidUsage = 2
     case refusedForSafety = 3
+    case unreachable = 4
 }
 
 /// A command's error message and exit status.

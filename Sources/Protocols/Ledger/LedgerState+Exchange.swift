@@ -14,6 +14,7 @@ struct LedgerPeer: Sendable {
     /// When a complete listing was last sent, and the root hash at that time.
     var listedAt: BootInstant?
     var listedRoot: UInt64 = 0
+    var hasAgreed: Bool = false
     var answers = RateLimit()
 }
 
@@ -36,6 +37,9 @@ extension LedgerState {
         guard digestsResumeAt <= now else { return scheduleSync(with: node, to: now) }
         sendDigest(to: node, at: now, into: &actions)
     }
+
+    /// Whether both ledgers have been equal at some time since `node` connected.
+    package func hasCaughtUp(with node: NodeID) -> Bool { peers[node]?.hasAgreed == true }
 
     package mutating func peerDisconnected(_ node: NodeID) {
         peers[node] = nil
@@ -217,6 +221,7 @@ extension LedgerState {
 
     private mutating func agreed(on root: UInt64, with node: NodeID) {
         guard root == currentRoot() else { return }
+        peers[node]?.hasAgreed = true
         peers[node]?.unanswered = 0
         peers[node]?.syncAt = nil
         peers[node]?.pause = LedgerTiming.firstRetry

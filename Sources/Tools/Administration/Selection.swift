@@ -46,7 +46,17 @@ func resolve(_ text: String, among ids: some Sequence<String>, _ option: String,
 }
 
 extension TrustModel {
+    /// The value of `--keep` that keeps every member.
+    package static let keepAll: [String] = ["all"]
+
     var meshBytes: [UInt8] { [UInt8](hex: meshID) ?? [] }
+
+    /// The responding node or, in place of a visitor, a member that stays online.
+    var defaultSponsor: String {
+        guard members.contains(where: { $0.id == node && $0.visitor == true }) else { return node }
+        let residents = members.filter { $0.online && $0.visitor != true && !$0.outdated }
+        return (residents.first { $0.role == .server } ?? residents.first)?.id ?? node
+    }
 
     /// The members that the status of a release without the admin log shows.
     init(_ status: StatusModel) {
@@ -109,6 +119,7 @@ extension TrustModel {
     ) throws(CommandFailure) -> [TrustMemberModel] {
         let others = candidates.filter { $0.id != node }
         var named: Set<String> = []
+        if keep == Self.keepAll { return [] }
         if let keep {
             named = Set(try members(listed(in: keep), "--keep").map(\.id))
             let omitted = others.filter { !named.contains($0.id) }

@@ -40,6 +40,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Configure",
                 subcommands: [
                     SetCommand.self, UnsetCommand.self, ReloadCommand.self, ConfigCommand.self,
+                    MeshCommand.self,
                 ]),
             CommandGroup(
                 name: "Inspect",
@@ -107,8 +108,11 @@ enum Program {
         do {
             let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
             var command = try parse(arguments)
-            if let asynchronous = command as? any AsyncParsableCommand {
-                run(PendingCommand(command: asynchronous))
+            if let dispatch = MeshDispatch(command, arguments: arguments) {
+                run(PendingCommand(run: dispatch.run))
+            }
+            if var asynchronous = command as? any AsyncParsableCommand {
+                run(PendingCommand { try await asynchronous.run() })
             }
             try command.run()
         } catch {
@@ -135,12 +139,7 @@ enum Program {
 
     /// The main thread hands the command to a task, and never uses it again.
     private struct PendingCommand: @unchecked Sendable {
-        let command: any AsyncParsableCommand
-
-        func run() async throws {
-            var command = command
-            try await command.run()
-        }
+        let run: () async throws -> Void
     }
 
     private static func run(_ pending: PendingCommand) -> Never {

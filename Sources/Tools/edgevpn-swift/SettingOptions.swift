@@ -72,6 +72,7 @@ final class StartOnlyOptions: ParsableArguments {
     @Option(.owner) var owner: Setting?
     @Option(.interface) var interface: Setting?
     @Flag(.ephemeral) var ephemeral: Bool?
+    @Flag(.visitor) var visitor: Bool?
     @Option(.proxyLogin) var proxyLogin: Setting?
     @Option(.cluster, choices: Datastore.choices) var cluster: Setting?
     @Option(.role) var role: Setting?
@@ -89,6 +90,7 @@ final class StartOnlyOptions: ParsableArguments {
     var flags: [NodeOption: [String]] {
         var result = passedSettings
         result[.ephemeral] = ephemeral.map { ["\($0)"] }
+        result[.visitor] = visitor.map { ["\($0)"] }
         return result
     }
 }

@@ -10,6 +10,7 @@ struct TargetOptions: ParsableArguments {
             "Run the command on a machine, a list separated by commas, a policy group, or all.",
             valueName: "target"))
     var on: [String] = []
+    @OptionGroup var meshes: MeshOptions
 
     /// Returns `nil` without `--on`.
     func fleet(_ node: APIOptions) async throws -> Fleet? {
@@ -21,6 +22,7 @@ struct TargetOptions: ParsableArguments {
 struct MachineOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Run the command on this machine.", valueName: "machine"))
     var on: String?
+    @OptionGroup var meshes: MeshOptions
     @OptionGroup var local: APIOptions
 
     func client(timeout: Duration = .seconds(10)) async throws -> APIClient {

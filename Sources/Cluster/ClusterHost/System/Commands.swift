@@ -55,7 +55,7 @@ func copyRecursively(_ path: String, to target: String) throws(HostFailure) {
 }
 
 /// Deletes a directory of temporary files, if it exists.
-func removeTree(_ path: String) {
+package func removeTree(_ path: String) {
     guard fileExists(path) else { return }
     _ = runCommand([locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000)
 }

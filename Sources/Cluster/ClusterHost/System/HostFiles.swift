@@ -168,7 +168,7 @@ func move(_ path: String, to target: String) throws(HostFailure) {
     try syncDirectory(target.parentPath)
 }
 
-private func syncDirectory(_ path: String) throws(HostFailure) {
+package func syncDirectory(_ path: String) throws(HostFailure) {
     let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard descriptor >= 0 else { throw HostFailure("open \(path): \(errnoText(errno))") }
     defer { close(descriptor) }

@@ -84,14 +84,17 @@ struct MachineSelector: Sendable {
     private(set) var groups: [String: Set<NodeID>]
     private(set) var manageable: Set<NodeID> = []
     private let own: NodeID
+    private let known: Set<NodeID>
     private let hostnames: [NodeID: String]
     private var resolver: MachineResolver
 
     @Sendable init(_ node: Node) {
         own = node.configuration.identity.node
         hostnames = node.hostnames
+        known = Set(node.members.keys).union([own])
         resolver = MachineResolver(minimumDigits: 4, zone: node.configuration.zone)
         groups = node.accessEvaluator?.policy.groups.mapValues { _ in [] } ?? [:]
+        groups["all"] = []
         for id in [own] + node.members.keys {
             let member = node.members[id]
             let requested = member == nil ? node.configuration.hostname : member?.record?.hostname
@@ -99,6 +102,8 @@ struct MachineSelector: Sendable {
                 id,
                 names: [hostnames[id], requested] + node.machines.addresses(of: id).map { "\($0)" },
                 isOnline: member == nil || member?.state == .alive)
+            // A visitor can leave at any time, so only its own name selects it.
+            guard !node.machines.facts(of: id).isVisitor else { continue }
             for group in node.machines.endpoint(of: id).groups + ["all", "everyone"] {
                 groups[group, default: []].insert(id)
             }
@@ -108,7 +113,7 @@ struct MachineSelector: Sendable {
 
     func machine(_ name: String) throws(APIError) -> NodeID {
         do throws(ConfigError) {
-            if let id = try resolver.machine(name), groups["all"]?.contains(id) == true {
+            if let id = try resolver.machine(name), known.contains(id) {
                 return id
             }
         } catch {

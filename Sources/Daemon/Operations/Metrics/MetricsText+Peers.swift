@@ -5,7 +5,9 @@ extension MetricsText {
     mutating func addPeers(_ status: StatusModel) {
         begin("edgevpn_peers", .gauge, "Known peers, by state.")
         for state in PeerModel.State.allCases {
-            add(status.peers.count { $0.state == state }, ["state": state.rawValue])
+            add(
+                status.peers.count { $0.state == state && $0.visitor == nil },
+                ["state": state.rawValue])
         }
         let peers = Self.reportedPeers(status)
         begin("edgevpn_peers_omitted", .gauge, "Peers that have no series of their own.")
@@ -53,8 +55,9 @@ extension MetricsText {
         }
         // Short IDs can collide, and a series must not appear twice.
         var names: Set<String> = []
-        let candidates = status.peers.filter { $0.state != .left || servers.contains($0.id) }
-            .sorted { rank($0) < rank($1) }.filter { names.insert($0.displayName).inserted }
+        let candidates = status.peers.filter { $0.state != .left || servers.contains($0.id) }.filter
+        { $0.visitor == nil }
+        .sorted { rank($0) < rank($1) }.filter { names.insert($0.displayName).inserted }
         return Array(candidates.prefix(peerLimit))
     }
 }

@@ -16,7 +16,7 @@ package struct ProxyModel: Codable, Hashable, Sendable {
 
     init(_ proxy: MeshProxy) {
         let options = proxy.options
-        address = options.address.map { "\($0)" }
+        address = proxy.address.map { "\($0)" }
         hasLogin = options.loginFile != nil
         forwards = options.forwards.map {
             ForwardModel(listen: "\($0.listen)", target: "\($0.target)", host: $0.target.host)

@@ -71,6 +71,7 @@ extension TrustModel {
         logPercent = budget.logPercent
         quotaPercent = Dictionary(log.admins.map { ("\($0)", budget.quotaPercent(of: $0)) }) { $1 }
         zone = node.configuration.zone
+        contact = node.contactStage
         checkpointBlockers = node.checkpointBlockers.map(\.description)
         synchronizedSponsors = node.checkpointScope.confirmed.sorted().map(\.description)
         ledgerRevocations = node.ledgerEntries(bucket: LedgerBucket.policy).count
@@ -86,6 +87,7 @@ extension TrustModel {
             if let id = server.node { locations[id] = (.server, server.name) }
         }
         let lastSeen = Dictionary(view.peers.map { ($0.id, $0.lastSeen) }) { $1 }
+        let configured = node.configuredPeers(at: now.boot)
         return report.members.map { member in
             var model = TrustMemberModel(id: "\(member.id)", hostname: view.names[member.id])
             var requested: String? = node.configuration.hostname
@@ -102,6 +104,8 @@ extension TrustModel {
             model.routes = facts.offeredNetworks.map(\.description)
             model.acceptedRoutes = facts.acceptedNetworks.map(\.description)
             model.offersExit = facts.offeredExit != nil
+            model.visitor = facts.isVisitor
+            model.configuredPeer = configured.contains(member.id)
             model.credential = member.credential.text
             model.role = locations[member.id]?.role
             model.datastoreName = locations[member.id]?.name

@@ -62,6 +62,9 @@ package struct TrustModel: Codable, Hashable, Sendable {
     /// How many revocations the ledger holds.
     package var ledgerRevocations: Int?
 
+    /// How current the node's view is. Nodes before 0.5.0 omit it.
+    package var contact: ContactStage?
+
     package init(meshID: String, node: String, root: String, owner: String) {
         self.meshID = meshID
         self.node = node
@@ -105,6 +108,11 @@ package struct TrustMemberModel: Codable, Hashable, Sendable {
     package var routes: [String]?
     package var acceptedRoutes: [String]?
     package var offersExit: Bool?
+    // Nodes before 0.5.0 omit the following fields.
+    /// Whether the member is normally offline.
+    package var visitor: Bool?
+    /// Whether the member responds at an address in the token or in `peer`.
+    package var configuredPeer: Bool?
 
     package init(id: String, hostname: String?) {
         self.id = id

@@ -106,9 +106,9 @@ extension Members {
             case .alive where found.record == nil: .debug
             case .alive: former == .suspect ? .info : .notice
             case .suspect, .unknown: .info
-            // Only a machine that was running has failed, and an ephemeral one is expected to go.
+            // Only a machine that was running has failed, and others are expected to go.
             case .dead where former == .unknown || former == .left: .info
-            case .dead: found.facts.isEphemeral ? .notice : .warning
+            case .dead: found.facts.isEphemeral || found.facts.isVisitor ? .notice : .warning
             case .left: former == .unknown ? .info : .notice
             }
         let change = found.state == .left ? "left the mesh" : "is \(found.state)"

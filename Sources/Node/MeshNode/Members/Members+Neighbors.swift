@@ -22,7 +22,7 @@ extension Members {
 
     /// Whether `member` is a neighbor. In a large mesh, this is as of the last search.
     func wantsSession(with member: NodeID) -> Bool {
-        guard let found = known[member], !isLeaving else { return false }
+        guard let found = known[member], !isLeaving, !found.isAway else { return false }
         if needsFoundingSession(with: found) { return true }
         if let homeRelay { return member == homeRelay }
         if let relay = homeRelay(of: found) { return relay == node }
@@ -44,7 +44,7 @@ extension Members {
         var wanted = Set(known.all.lazy.filter { needsFoundingSession(with: $1) }.map(\.key))
         if let homeRelay { return wanted.union([homeRelay]) }
         var graph: [NodeID] = []
-        for (member, found) in known.all {
+        for (member, found) in known.all where !found.isAway {
             let relay = homeRelay(of: found)
             if relay == nil { graph.append(member) } else if relay == node { wanted.insert(member) }
         }

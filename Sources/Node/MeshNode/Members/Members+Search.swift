@@ -133,7 +133,7 @@ extension Members {
     var peerCache: [UInt8] {
         let others = known.all.filter { $1.endpoint != nil && !$1.isConnected }.keys
         let reached = (connected.sorted() + others.sorted()).compactMap { known[$0] }
-        let addresses = reached.compactMap { member in
+        let addresses = reached.filter { !$0.facts.isVisitor }.compactMap { member in
             ([member.endpoint].compactMap { $0 } + (member.record?.endpoints ?? []))
                 .first { !$0.ip.isLinkLocal && !$0.isVirtual }
         }

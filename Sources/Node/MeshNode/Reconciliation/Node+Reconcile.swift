@@ -48,6 +48,7 @@ extension Node {
         }
         if member.certificate != change.before?.certificate { memberAdmitted(member.certificate) }
         relayLimitChanged(change)
+        if member.isAway, change.before?.isPresent == true { endVisit(of: member.certificate) }
         if change.hasReturned { records.ledger.markSeenAlive(id) }
         guard member.isConnected else { return }
         if !wasConnected || change.mayHaveAnotherLog { trust.connect(id, &context) }
@@ -219,6 +220,7 @@ extension Node {
         facts.release = .current
         facts.logConfirmation = trust.confirmation(at: context.now.boot)
         facts.homeRelay = membership.homeRelay
+        facts.isVisitor = settings.isVisitor
         routes.describe(in: &facts, settings)
         describeRelayLimit(in: &facts)
         records.publish(facts, &context)

@@ -41,6 +41,8 @@ package struct MachineFacts: Hashable, Sendable {
         case relayLimitReached = 14
         /// A ``HostnameClaim``. If absent, an earlier release took the hostname.
         case hostnameClaim = 15
+        /// Present, with an empty value, on a visitor.
+        case visitor = 16
     }
 
     private var values: [UInt8: [UInt8]] = [:]
@@ -143,6 +145,8 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let readsCheckpoints = followsAppointments
     /// As a server, removes the machines that the admin log forgets from the datastore.
     package static let removesForgotten = protectsRunningCluster
+    /// Neither searches for a visitor nor reports it as missing.
+    package static let knowsVisitors = protectsRunningCluster
 
     /// The version of this build.
     package static let current = protectsRunningCluster

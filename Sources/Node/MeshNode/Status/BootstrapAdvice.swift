@@ -321,7 +321,7 @@ struct BootstrapAdvice {
 
     /// The machines that are online and could run a datastore, by name.
     private var online: [NodeID] {
-        ([node.id] + node.members.filter { $1.isPresent && !$1.facts.isEphemeral }.keys)
+        ([node.id] + node.residents.filter { $1.isPresent && !$1.facts.isEphemeral }.keys)
             .sorted { (names[$0] ?? "", $0) < (names[$1] ?? "", $1) }
     }
 

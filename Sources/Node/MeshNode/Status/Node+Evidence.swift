@@ -29,7 +29,7 @@ extension Node {
 
     /// The peers to ping for evidence about the tunnels; empty if there is some already.
     package func peersToProbe(at now: BootInstant) -> [NodeID] {
-        let online = members.filter { $1.state == .alive }
+        let online = residents.filter { $1.state == .alive }
         let hasEvidence = online.values.contains { member in
             member.activity?.received.map { now - $0 < Self.evidenceLimit } ?? false
         }
@@ -40,7 +40,7 @@ extension Node {
     }
 
     private func tunnelEvidence(_ status: NodeStatus) -> Diagnostic? {
-        let online = status.peers.filter { $0.state == .alive }
+        let online = status.peers.filter { $0.state == .alive && !$0.isVisitor }
         guard !online.isEmpty else { return nil }
         let failed = online.filter { $0.tunnel == .failed }.map { status.machine($0.id) }
         guard failed.isEmpty else {
@@ -78,7 +78,9 @@ extension Node {
                 case .dead, .left: true
                 case .suspect, .unknown: peer.tunnel == .failed
                 }
-            guard isOffline, !reported.contains(peer.id), let member = members[peer.id] else {
+            guard isOffline, !peer.isVisitor, !reported.contains(peer.id),
+                let member = members[peer.id]
+            else {
                 return false
             }
             return [member.packetQueuedAt, member.activity?.packetSent].contains { sent in

@@ -93,6 +93,7 @@ package struct MemberStatus: Sendable {
     package var offeredExit: InternetFamilies?
     package var path: PathReport?
     package var tunnel: TunnelCondition
+    package var isVisitor: Bool
 }
 
 extension Members {
@@ -113,7 +114,8 @@ extension Members {
             suite: member.sending == nil ? nil : tunnel?.suite,
             isVoter: member.certificate.roles.contains(.voter),
             refusesJoined: !member.segmentation.isUsable, offeredExit: member.facts.offeredExit,
-            path: path, tunnel: path?.isFiltered == true ? .failed : tunnelCondition(of: node))
+            path: path, tunnel: path?.isFiltered == true ? .failed : tunnelCondition(of: node),
+            isVisitor: member.facts.isVisitor)
     }
 }
 

@@ -45,6 +45,9 @@ extension PathFinder {
         }
     }
 
+    /// Whether a member's port has accepted a TCP connection from this node.
+    package var hasOpenStream: Bool { !streams.plainRemotes.isEmpty }
+
     /// The relays that can report this node's external address, configured peers first.
     func outsideRelays(at now: BootInstant) -> [NodeID] {
         let configured = configuredMembers(at: now)

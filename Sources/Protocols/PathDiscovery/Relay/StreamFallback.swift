@@ -146,7 +146,7 @@ struct StreamFallback {
     }
 
     /// The remote addresses of plain TCP streams, whose port is also the member's UDP port.
-    private var plainRemotes: [SocketAddress] {
+    var plainRemotes: [SocketAddress] {
         streams.values.filter { $0.kind == .plain }.map(\.remote)
     }
 

@@ -5,6 +5,7 @@ import Logging
 import NetAddress
 import ProcessSupport
 import Proxy
+import Synchronization
 import Transport
 
 /// Connects local applications to peers, and peers to local ports, on a node without a mesh
@@ -21,6 +22,7 @@ package final class MeshProxy: Sendable {
     package let streams: MemberStreams
     private let mailbox: Mailbox<ProxyLoop.Commands>
     private let service: ProxyLoop
+    private let boundAddress: Mutex<SocketAddress?> = Mutex(nil)
 
     /// The proxy stays idle until ``start()``, and has no local port until ``listen(on:for:)``.
     package init(_ options: ProxyOptions, mtu: Int, _ logger: Logger) throws(NodeServiceError) {
@@ -47,7 +49,7 @@ package final class MeshProxy: Sendable {
         do throws(SystemCallError) {
             service = try ProxyLoop(
                 stack, device: device.otherEnd, mailbox: mailbox, streams: streams,
-                login: login.flatMap { $0 }, servedPorts: options.servedPorts, logger)
+                login: login.flatMap { $0 }, options, logger)
         } catch {
             throw .system(error)
         }
@@ -79,6 +81,7 @@ package final class MeshProxy: Sendable {
         throws(SystemCallError)
     {
         let listener = try StreamListener(boundTo: address)
+        if forward == nil { boundAddress.withLock { $0 = listener.localAddress } }
         mailbox.post { $0.listeners.append((listener, forward)) }
     }
 
@@ -92,6 +95,9 @@ package final class MeshProxy: Sendable {
 
     // MARK: - Status
 
+    /// The address of the SOCKS5 and HTTP proxy.
+    package var address: SocketAddress? { boundAddress.withLock { $0 } ?? options.address }
+
     /// The number of established and pending connections.
     package var connectionCount: Int { service.connectionCount.load(ordering: .relaxed) }
 
@@ -100,7 +106,9 @@ package final class MeshProxy: Sendable {
         guard config.interfaceName == nil else { return [] }
         let proxy = config.proxy
         var lines: [String] = []
-        if let address = proxy.address {
+        if proxy.isPrivate {
+            lines.append("this user can reach members through the proxy that `status` shows")
+        } else if let address = proxy.address {
             lines.append(
                 "applications can reach members through the proxy at \(address): SOCKS5, "
                     + "HTTP CONNECT, plain HTTP")

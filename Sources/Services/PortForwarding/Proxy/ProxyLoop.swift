@@ -32,6 +32,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     private let streams: MemberStreamTable
     private let device: OwnedDescriptor
     private let login: ProxyLogin?
+    private let isPrivate: Bool
     private let limitLog: LimitLog
     private var connections: [UInt64: ProxyConnection] = [:]
     private var names: NameTable?
@@ -46,17 +47,18 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
 
     init(
         _ stack: UserspaceTCPStack, device: OwnedDescriptor, mailbox: Mailbox<Commands>,
-        streams: MemberStreams, login: ProxyLogin?, servedPorts: [UInt16],
+        streams: MemberStreams, login: ProxyLogin?, _ options: ProxyOptions,
         _ logger: Logger
     ) throws(SystemCallError) {
         self.stack = stack
         self.streams = MemberStreamTable(streams, stack)
         self.device = device
         self.login = login
+        isPrivate = options.isPrivate
         limitLog = LimitLog(logger)
         loop = try EventLoop(mailbox)
         _ = try loop.watch(device.number, .device)
-        for port in Set(servedPorts) where !stack.listen(on: port) {
+        for port in Set(options.servedPorts) where !stack.listen(on: port) {
             logger.warning("cannot serve port \(port) to members: out of memory")
         }
     }
@@ -108,6 +110,9 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
 
     func accept(_ accepted: StreamSocket, from peer: SocketAddress, for forward: PortForward?) {
         let socket = RelaySocket(accepted)
+        guard !isPrivate || forward != nil || accepted.isFromOwnUserOrRoot(peer) else {
+            return limitLog.report("the private proxy rejected a connection from another user")
+        }
         guard makeRoom(isIncoming: false) else { return }
         let connection = ProxyConnection(
             loop.makeToken(), socket,

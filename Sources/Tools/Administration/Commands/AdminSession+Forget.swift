@@ -70,7 +70,8 @@ extension AdminSession {
         let able = staying.filter {
             $0.online && $0.release ?? 0 >= ProtocolRelease.followsAppointments.rawValue
         }
-        let successor = able.first { $0.role == .server } ?? able.first { $0.id == trust.node }
+        let successor =
+            able.first { $0.role == .server } ?? able.first { $0.id == trust.defaultSponsor }
         let ids = Set(try staying.map { try nodeID($0.id, "member") })
         let entries = try sign { signer, _ in
             try signer.handOverInvitations(

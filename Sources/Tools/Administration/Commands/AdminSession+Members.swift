@@ -55,7 +55,7 @@ extension AdminSession {
         }
         var sponsors: Set<NodeID> = []
         for member in try trust.members(
-            names.isEmpty ? [trust.node] : listed(in: names), "--sponsor")
+            names.isEmpty ? [trust.defaultSponsor] : listed(in: names), "--sponsor")
         {
             guard !member.outdated else {
                 throw CommandFailure.usageError(

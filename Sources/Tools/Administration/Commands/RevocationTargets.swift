@@ -15,7 +15,8 @@ extension TrustModel {
                 "revoke", "\(own.label) is the node that this command is connected to",
                 fix: "run the command on another member")
         }
-        if let both = try members(listed(in: keep ?? []), "--keep").first(where: targets.contains) {
+        let kept = keep == Self.keepAll ? [] : listed(in: keep ?? [])
+        if let both = try members(kept, "--keep").first(where: targets.contains) {
             throw .usageError(
                 "--keep", "\(both.label) is also a machine to revoke", fix: "remove it from --keep")
         }

@@ -50,7 +50,7 @@ func entryTable(_ entries: [AdminEntryModel]) -> String {
 }
 
 /// A signer chooses the date of its entry, so any value must be printable.
-func date(_ unixSeconds: Int64) -> String {
+package func date(_ unixSeconds: Int64) -> String {
     guard (0..<253_402_300_800).contains(unixSeconds) else { return "invalid" }
     return Date(timeIntervalSince1970: Double(unixSeconds)).formatted(.iso8601)
 }

@@ -27,10 +27,11 @@ package enum FleetText {
     package static func status(_ results: [FleetResult<StatusModel>]) -> String {
         table(results, ["IPV4", "VERSION", "SITE", "PEERS", "ROLE", "CLUSTER", "WARNINGS"]) {
             status in
-            [
+            let peers = status.peers.filter { $0.visitor == nil }
+            return [
                 [
                     status.node.ipv4 ?? "-", status.node.version, status.node.site ?? "-",
-                    "\(status.peers.count(where: \.isOnline))/\(status.peers.count)",
+                    "\(peers.count(where: \.isOnline))/\(peers.count)",
                     status.cluster.role ?? "-", status.cluster.derivedHealth.rawValue,
                     "\(status.node.warnings?.count ?? 0)",
                 ]
@@ -77,6 +78,13 @@ package enum FleetText {
         return
             (["healthy machines: \(healthy) of \(results.count)"] + layout.labeled(missing + rows))
             .joined(separator: "\n")
+    }
+
+    /// One line for each thing that keeps a machine from being healthy, without its fix.
+    package static func problems(_ results: [FleetResult<[Diagnostic]>]) -> [String] {
+        let findings = grouped(results) { $0.result?.filter { $0.level > .note }.map(\.text) ?? [] }
+        let errors = grouped(results) { $0.error.map { [$0.error] } ?? [] }
+        return (errors + findings).map { "\($0.machines): \($0.item)" }
     }
 
     private static func grouped<Value, Item: Hashable>(

@@ -60,10 +60,11 @@ package struct PeerListing {
 
     /// Counts peers by state, as in `2 alive, 1 dead`.
     static func counts(_ peers: [PeerModel]) -> String {
-        [PeerModel.State.alive, .suspect, .dead, .left, .known].compactMap { state in
-            let count = peers.count { $0.state == state }
-            return count == 0 ? nil : "\(count) \(state.rawValue)"
-        }.joined(separator: ", ")
+        let states = [PeerModel.State.alive, .suspect, .dead, .left, .known].map { state in
+            (count: peers.count { $0.state == state && !$0.isAway }, name: state.rawValue)
+        }
+        return (states + [(peers.count(where: \.isAway), "away")]).filter { $0.count > 0 }
+            .map { "\($0.count) \($0.name)" }.joined(separator: ", ")
     }
 
     /// Of many offline peers, selects only those that failed most recently.
@@ -93,10 +94,8 @@ package struct PeerListing {
             case .dead: .bad
             case .left, .known: .faint
             }
-        return [
-            Cell(peer.displayName), Cell(peer.ipv4 ?? "-"), Cell(peer.state.rawValue, tone),
-            path(peer),
-        ]
+        let state = peer.isAway ? Cell("away", .faint) : Cell(peer.state.rawValue, tone)
+        return [Cell(peer.displayName), Cell(peer.ipv4 ?? "-"), state, path(peer)]
     }
 
     private func path(_ peer: PeerModel) -> Cell {

@@ -34,6 +34,7 @@ struct AccessCommand: AsyncParsableCommand {
             commandName: "show",
             abstract: "Print the policy in force as a file, and each machine's groups and grants.")
 
+        @OptionGroup var meshes: MeshOptions
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
@@ -54,6 +55,7 @@ struct AccessCommand: AsyncParsableCommand {
         @Flag(help: "Check without a node, and assume that the machines exist.")
         var offline = false
 
+        @OptionGroup var meshes: MeshOptions
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
@@ -106,6 +108,7 @@ struct AccessCommand: AsyncParsableCommand {
         @Argument(help: "The service, such as tcp/443, udp/5000-5100 or ping.")
         var service: String
 
+        @OptionGroup var meshes: MeshOptions
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 

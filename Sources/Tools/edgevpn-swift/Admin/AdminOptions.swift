@@ -14,6 +14,7 @@ struct AdminKeyOptions: ParsableArguments {
 struct AdminOptions: ParsableArguments {
     @OptionGroup var consent: ConsentOptions
     @OptionGroup var key: AdminKeyOptions
+    @OptionGroup var meshes: MeshOptions
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 

@@ -69,6 +69,7 @@ struct InviteCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the invitations and their remaining uses.")
 
+        @OptionGroup var meshes: MeshOptions
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 

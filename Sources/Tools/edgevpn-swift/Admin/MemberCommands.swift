@@ -42,6 +42,7 @@ struct ForgetCommand: AsyncParsableCommand {
     var machine: String
 
     @OptionGroup var options: RecoveryOptions
+    @OptionGroup var meshes: MeshOptions
 
     func run() async throws {
         let session = try await AdminSession.open(
@@ -70,6 +71,7 @@ struct AuditCommand: AsyncParsableCommand {
         commandName: "audit",
         abstract: "Show the admin keys and every revocation, invitation and admission.")
 
+    @OptionGroup var meshes: MeshOptions
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 

@@ -24,7 +24,8 @@ struct RevokeCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Keep these members and the local node, and revoke all others. Required with --yes.",
+            "Keep these members and the local node, and revoke all others; all keeps every "
+                + "member. Required with --yes.",
             valueName: "a,b"))
     var keep: [String] = []
     @Flag(help: "Close every open invitation too, in case the machine has one.")

@@ -3,6 +3,7 @@ import ClusterHost
 import LinuxIO
 import HTTPAPI
 import MeshBase
+import NodeClient
 import Operations
 import ProcessSupport
 
@@ -41,29 +42,8 @@ extension ClusterCommand {
             let binary = SystemFile.linkTarget("/proc/self/exe") ?? "edgevpn-swift"
             // The user who runs kubectl needs the same access to the node as this command.
             let prefix = ProcessInput.current.environment["SUDO_UID"] == nil ? [] : ["sudo"]
-            let words = (prefix + [binary, "cluster", "credential", "--api", "\(client.address)"])
-                .map(JSONValue.string)
-            let plugin: JSONValue = [
-                "apiVersion": ExecCredential.apiVersion, "command": words[0],
-                "args": .array(Array(words.dropFirst())), "interactiveMode": "IfAvailable",
-            ]
-            print(
-                """
-                apiVersion: v1
-                kind: Config
-                current-context: mesh
-                contexts:
-                - {name: mesh, context: {cluster: mesh, user: \(credential.user.doubleQuoted)}}
-                clusters:
-                - name: mesh
-                  cluster:
-                    server: \(credential.server)
-                    certificate-authority-data: \(credential.authority.utf8.base64)
-                users:
-                - name: \(credential.user.doubleQuoted)
-                  user:
-                    exec: \(plugin.text)
-                """)
+            let plugin = prefix + [binary, "cluster", "credential", "--api", "\(client.address)"]
+            print(KubeconfigText.text(credential, plugin: plugin))
         }
     }
 }

@@ -1,0 +1,89 @@
+import ClusterHost
+import Configuration
+import LinuxIO
+import MeshBase
+import NodeClient
+import Operations
+import ProcessSupport
+
+/// A program that `mesh exec` runs with access to one mesh. Sites reuse addresses and hostnames, so
+/// everything that a client stores by those is kept apart for each mesh.
+package struct MeshProgram {
+    private let arguments: [String]
+    private let mesh: SavedMesh
+    /// Without the wrappers of an enclosing `mesh exec`.
+    private let searchPath: [String]
+
+    package init(_ arguments: [String], in mesh: SavedMesh) throws(CommandFailure) {
+        self.arguments = arguments
+        self.mesh = mesh
+        let inherited = VisitingNode.environment["PATH"]?.split(separator: ":").map(String.init)
+        searchPath = (inherited ?? ChildProcess.searchPath).filter {
+            !$0.hasPrefix(mesh.directory.parentPath)
+        }
+        _ = try program(in: searchPath)
+    }
+
+    /// - Returns: the program's exit status.
+    package func run(during visit: Visit) async throws -> Int32 {
+        guard let proxy = try await visit.client.ask(ShowStatus()).proxy?.address else {
+            throw CommandFailure.operating("the node has no proxy", fix: "read \(mesh.logFile)")
+        }
+        let path = [try writeSSHWrappers(proxy: proxy)] + searchPath
+        var environment = visit.environment.filter { !$0.key.lowercased().hasSuffix("_proxy") }
+        environment["PATH"] = path.joined(separator: ":")
+        // Go ignores all_proxy, so Helm still downloads charts over HTTPS.
+        for name in ["all_proxy", "ALL_PROXY"] { environment[name] = "socks5h://\(proxy)" }
+        environment["http_proxy"] = "http://\(proxy)"
+        environment["no_proxy"] = "localhost,127.0.0.1,::1"
+        environment["KUBECONFIG"] = try await writeKubeconfig(visit, proxy: proxy)
+        environment["KUBECACHEDIR"] = "\(mesh.directory)/kubectl-cache"
+        return try await ForegroundProgram.run(
+            [try program(in: path)] + arguments.dropFirst(), environment: environment)
+    }
+
+    private func program(in path: [String]) throws(CommandFailure) -> String {
+        guard let program = arguments.first.flatMap({ ChildCommand.find($0, in: path) }) else {
+            throw .usageError(
+                "mesh exec",
+                arguments.first.map { "cannot find \(quoted($0))" } ?? "no program is specified",
+                fix:
+                    "specify an installed program, as in `mesh exec \(mesh.name) -- kubectl get nodes`"
+            )
+        }
+        return program
+    }
+
+    /// Without this file, kubectl would use the user's default cluster. So it is also written if the
+    /// mesh issues no credential, and the credential plugin then prints the reason.
+    private func writeKubeconfig(_ visit: Visit, proxy: String) async throws -> String {
+        let credential = try? await visit.client.ask(GetKubectlCredential())
+        let text = KubeconfigText.text(
+            credential, context: mesh.name, proxy: "http://\(proxy)",
+            plugin: [
+                VisitingNode.program, "cluster", "credential", "--api", "\(visit.client.address)",
+            ])
+        let path = "\(mesh.directory)/kubeconfig"
+        try mesh.write(to: path) { Array("\(text)\n".utf8) }
+        return path
+    }
+
+    /// OpenSSH reads no proxy from the environment.
+    ///
+    /// - Returns: the directory of the wrappers.
+    private func writeSSHWrappers(proxy: String) throws -> String {
+        let directory = "\(mesh.directory)/bin"
+        let options = [
+            "ProxyCommand=\(VisitingNode.program.shellWord) mesh connect \(proxy) %h %p",
+            "UserKnownHostsFile=\"\(mesh.directory)/known_hosts\"", "ControlPath=none",
+        ].flatMap { ["-o", $0] }
+        for name in ["ssh", "scp", "sftp"] {
+            guard let program = ChildCommand.find(name, in: searchPath) else { continue }
+            let command = ([program] + options).map(\.shellWord).joined(separator: " ")
+            try mesh.write(to: "\(directory)/\(name)", mode: 0o700) {
+                Array("#!/bin/sh\nexec \(command) \"$@\"\n".utf8)
+            }
+        }
+        return directory
+    }
+}

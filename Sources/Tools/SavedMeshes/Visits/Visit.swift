@@ -1,0 +1,135 @@
+import Administration
+import ClusterHost
+import Daemon
+import HTTPAPI
+import LinuxIO
+import MeshBase
+import MeshNode
+import Operations
+import ProcessSupport
+
+/// A running node that has learned the current state of a saved mesh.
+package struct Visit: Sendable {
+    package let mesh: SavedMesh
+    package let client: APIClient
+    /// As of the start of the visit.
+    let trust: TrustModel
+
+    /// The time to learn which machines are online, after the ledger has listed them.
+    private static let livenessLimit: Duration = .seconds(3)
+    private static let confirmationLimit: Duration = .seconds(15)
+    private static let outputLimit: Int = 16 << 20
+
+    /// Runs `body` while a node is in the mesh.
+    ///
+    /// - Parameter timeout: how long to wait for the first member.
+    package static func run<Value>(
+        _ mesh: SavedMesh, timeout: Duration, _ body: (Visit) async throws -> Value
+    ) async throws -> Value {
+        var node = try VisitingNode(mesh)
+        do {
+            try await node.acquire()
+            let trust = try await synchronize(mesh, node.client, timeout: timeout)
+            if trust.reachesSite {
+                try mesh.update { $0.lastReachedUnixSeconds = SystemClock.wall().seconds }
+            }
+            let value = try await body(Visit(mesh: mesh, client: node.client, trust: trust))
+            await node.release()
+            return value
+        } catch {
+            await node.release()
+            throw error
+        }
+    }
+
+    /// With an outdated member list, `doctor` would skip new machines and `revoke` would exclude them.
+    private static func synchronize(_ mesh: SavedMesh, _ client: APIClient, timeout: Duration)
+        async throws -> TrustModel
+    {
+        let deadline = ContinuousClock.now + timeout
+        var stages: Set<ContactStage?> = []
+        while true {
+            let trust = try await client.trust()
+            if trust.contact == .synchronized { break }
+            stages.insert(trust.contact)
+            guard ContinuousClock.now < deadline, trust.status != .revoked else {
+                throw await failure(of: mesh, client, trust, stages: stages)
+            }
+            try await Task.sleep(for: VisitingNode.pollInterval * 2)
+        }
+        let end = ContinuousClock.now + livenessLimit
+        while ContinuousClock.now < end,
+            try await client.ask(ListPeers()).contains(where: { $0.state == .known && !$0.isAway })
+        {
+            try await Task.sleep(for: VisitingNode.pollInterval * 2)
+        }
+        return try await client.trust()
+    }
+
+    private static func failure(
+        of mesh: SavedMesh, _ client: APIClient, _ trust: TrustModel, stages: Set<ContactStage?>
+    ) async -> CommandFailure {
+        if stages.contains(.connected), trust.status == .member {
+            return mesh.unreachable("it responds too slowly, so raise --mesh-timeout")
+        }
+        let findings = trust.status == .pending ? try? await client.ask(RunDoctor()).findings : nil
+        if let finding = findings?.first(where: { $0.has(.notJoined) }) {
+            return mesh.unreachable(finding.text)
+        }
+        guard stages.contains(.ignored) || trust.status != .member else {
+            return mesh.unreachable()
+        }
+        // Members send no notice to a node that they reject.
+        let hasJoined = trust.residents.contains { $0.hostname != nil }
+        return mesh.unreachable(
+            "a peer is online but does not accept this machine, "
+                + (hasJoined
+                    ? "which was probably revoked"
+                    : "so the token is probably closed and you need an invitation"))
+    }
+
+    /// Fails if only a hub is online, as when the site's uplink is cut.
+    func requireSite() throws(CommandFailure) {
+        if !trust.reachesSite { throw onlyHubResponds }
+    }
+
+    var onlyHubResponds: CommandFailure { mesh.unreachable("only its hub responds") }
+
+    /// Waits until the site has this node's admin log. No machine can fetch it after the visit.
+    func confirmDelivery() async throws {
+        let deadline = ContinuousClock.now + Self.confirmationLimit
+        while ContinuousClock.now < deadline {
+            let trust = try await client.trust()
+            if trust.siteMachines.contains(where: \.confirmed) { return }
+            if !trust.reachesSite, trust.residents.contains(where: \.confirmed) {
+                throw mesh.unreachable("only its hub has the change so far")
+            }
+            try await Task.sleep(for: VisitingNode.pollInterval * 4)
+        }
+        throw mesh.unreachable("no machine has confirmed the change, which the next visit delivers")
+    }
+
+    /// The environment in which a command uses this visit's node.
+    var environment: [String: String] {
+        VisitingNode.environment.merging(["EDGEVPN_API": "\(client.address)"]) { $1 }
+    }
+
+    /// Runs this binary against the node, without a terminal.
+    func capture(_ arguments: [String]) async throws -> CommandOutput {
+        try await runBlocking { () throws(HostFailure) in
+            do throws(SystemCallError) {
+                return try ChildCommand.capture(
+                    [VisitingNode.program] + arguments, environment: environment.assignments,
+                    limit: Self.outputLimit, options: .diesWithThread)
+            } catch { throw HostFailure("\(error)") }
+        }
+    }
+}
+
+extension SavedMesh {
+    fileprivate func unreachable(_ cause: String? = nil) -> CommandFailure {
+        let last = (try? record())?.lastReachedUnixSeconds.map { "last reached at \(date($0))" }
+        let parts = ["error: unreachable", last ?? "never reached", cause].compactMap(\.self)
+        return CommandFailure(code: .unreachable, description: parts.joined(separator: "; "))
+    }
+}

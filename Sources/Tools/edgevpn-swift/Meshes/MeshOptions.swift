@@ -1,0 +1,35 @@
+import ArgumentParser
+
+/// `--mesh`, on the commands that can run in saved meshes. ``MeshDispatch`` acts on it.
+struct MeshOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Run the command in saved meshes: a name, a list separated by commas, a pattern, or all.",
+            valueName: "meshes"))
+    var mesh: [String] = []
+    @OptionGroup var visit: VisitOptions
+}
+
+struct VisitOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Wait this long for a saved mesh to respond.", valueName: "seconds"))
+    var meshTimeout: UInt16 = 15
+
+    var timeout: Duration { .seconds(meshTimeout) }
+}
+
+private protocol AnyOptionGroup {
+    var options: any ParsableArguments { get }
+}
+
+extension OptionGroup: AnyOptionGroup {
+    fileprivate var options: any ParsableArguments { wrappedValue }
+}
+
+extension ParsableArguments {
+    /// Finds an option group of a parsed command, at any depth.
+    func group<Group: ParsableArguments>(_ type: Group.Type) -> Group? {
+        if let match = self as? Group { return match }
+        return Mirror(reflecting: self).children.lazy
+            .compactMap { ($0.value as? any AnyOptionGroup)?.options.group(type) }.first
+    }
+}
