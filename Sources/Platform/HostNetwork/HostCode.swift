@@ -3,7 +3,10 @@ import MeshNode
 
 /// The codes of findings about the host, in addition to those in ``DoctorCode``.
 package enum HostCode: String, FindingCode {
+    /// The kernel lacks a [build option](docs/reference/kernels.md#build-options). It is a problem
+    /// if a configured feature needs that option. (problem, note)
     case kernelFeatureMissing = "kernel-feature-missing"
+    /// A strict `rp_filter` keeps the node from using a standby uplink. (note)
     case standbyUplinkFiltered = "standby-uplink-filtered"
 
     package var section: String { HostSection.interface.rawValue }

@@ -58,6 +58,9 @@ package struct Diagnostic: Hashable, Sendable {
 }
 
 /// The codes of a module's findings. Scripts depend on the raw values, so they never change.
+///
+/// The comment of each case becomes its row in docs/reference/findings.md. Write it for an operator,
+/// and end it with the levels in parentheses.
 package protocol FindingCode: RawRepresentable<String>, CaseIterable, Sendable {
     /// The heading under which `doctor` lists the finding.
     var section: String { get }

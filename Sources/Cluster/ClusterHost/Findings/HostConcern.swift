@@ -3,19 +3,35 @@ import MeshBase
 /// Something that the node keeps in order around its datastore. Each has one step and one finding,
 /// and its failure does not make the datastore unhealthy.
 package enum HostConcern: String, FindingCode, Codable {
+    /// The node cannot rotate the log of K3s under OpenRC. (note)
     case logRotation = "log-rotation-failed"
+    /// etcd is full, and the node cannot compact or defragment it. (problem)
     case etcdSpace = "etcd-compaction-failed"
+    /// The node cannot save the list of servers in its state directory. (problem)
     case record = "cluster-record-unsaved"
+    /// The node cannot point the datastore's configuration at a live server. (problem)
     case configuration = "datastore-config-outdated"
+    /// The node cannot read or update an agent's K3s token or cluster settings. (problem)
     case joinToken = "join-token-outdated"
+    /// The node cannot save a rotated K3s server token. (problem)
     case serverToken = "server-token-outdated"
+    /// With kubeadm, the node cannot replace the kubelet's expired certificate. (problem)
     case kubeletCertificate = "kubelet-certificate-expired"
+    /// A `bootstrap.after` hook failed. (note)
     case afterHook = "bootstrap-hook-failed"
+    /// The machine has no route to Kubernetes Services, and the node cannot add one. (problem)
     case serviceRoute = "service-route-failed"
+    /// The node cannot write the pod network's files, routes or NAT rules. (problem)
     case podNetwork = "pod-network-failed"
+    /// After an adoption, the `kubernetes` Service still lists the server's previous address.
+    /// (problem)
     case apiEndpoints = "api-endpoints-stale"
+    /// The Kubernetes API rejects the saved labels and taints of a Node that has rejoined.
+    /// (problem)
     case nodeMetadata = "node-labels-not-restored"
+    /// The Kubernetes API rejects the Node's zone label. (note)
     case siteLabel = "site-label-failed"
+    /// The Kubernetes API rejects the mesh's zone for CoreDNS. (problem)
     case coreDNS = "coredns-zone-failed"
 
     package var section: String { "cluster" }

@@ -2,6 +2,8 @@ import AdminLog
 import MeshBase
 
 package enum TrustCode: String, FindingCode {
+    /// A neighbor follows another owner key, as after `admin new`. Set `owner` on the machine that
+    /// is wrong. (problem)
     case ownerConflict = "owner-conflict"
 
     package var section: String { DoctorCode.awaitingOwner.section }

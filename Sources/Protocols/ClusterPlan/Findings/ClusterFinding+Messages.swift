@@ -1,32 +1,76 @@
 import MeshBase
 
 extension ClusterFinding {
-    /// A stable, machine-readable identifier.
+    /// A stable identifier for scripts. Each comment below is a row in docs/reference/findings.md.
     package var code: String {
         switch issue {
+        // No majority of the servers responds to this machine. See
+        // [The cluster is down](docs/troubleshooting.md#the-cluster-is-down). (outage)
         case .quorumLost, .quorumUnknown: "quorum-lost"
+        // Datastores are restarting for a restore, an upgrade or a token rotation. Wait. Three
+        // minutes after the last step, any remaining failure is reported under its own code.
+        // (outage, note)
         case .maintenance: "maintenance"
+        // A machine is in the cluster, but its node runs without the `cluster` option or with
+        // `role: none`. (problem)
         case .notConfigured: "datastore-not-configured"
+        // After `k3s token rotate`, running servers reject the new token. No agent is promoted, and
+        // `cluster move` and a server's `cluster rejoin` are rejected. Restart K3s on each listed
+        // server in turn. (note)
         case .tokenNotLoaded: "server-token-not-loaded"
+        // etcd has reached its quota. Wait for the
+        // [automatic repair](docs/reference/failures.md#automatic-repairs-of-etcd). If the finding
+        // persists, delete data or raise the quota. (outage)
         case .datastoreFull: "datastore-full"
+        // A server's node is stopped or unreachable. (problem)
         case .serverAbsent: "server-down"
+        // A server's node is running, but its datastore does not respond. (outage, problem)
         case .serverFails: "server-failing"
+        // The datastore on this machine is starting. (outage)
         case .starting: "starting"
+        // The datastore does not list this server as a voting member. Wait: a removed server
+        // normally rejoins automatically. If it does not, run `cluster rejoin`. (outage)
         case .notListed: "not-a-member"
+        // This machine is being removed from the datastore. Wait. The removal needs another server
+        // that is ready. (outage)
         case .leaving: "leaving"
+        // A machine was admitted as a server, but never started or never caught up. (problem)
         case .serverStalled: "server-not-started"
+        // A machine runs as a server, but the datastore lists it as an agent. (problem)
         case .serverListedAsAgent: "server-listed-as-agent"
+        // The datastore lists a member that is not a node of this mesh. (problem)
         case .memberUnknown: "member-unknown"
+        // A machine was revoked, but the datastore still lists it. (problem)
         case .memberRevoked: "member-withdrawn"
+        // An agent's node is stopped or unreachable. (note)
         case .agentAbsent: "agent-down"
+        // An agent's node is running, but the agent cannot reach the datastore. (outage, problem)
         case .agentFails: "agent-failing"
+        // A node stopped taking part in the bootstrap, for example because of conflicting votes or
+        // different bootstrap policies. Run `doctor` on that machine. (outage, problem)
         case .joinFails(.alarm): "alarm"
+        // A machine has a datastore that this mesh did not bootstrap. Stop that datastore, move its
+        // data elsewhere, and restart the node. To keep a K3s,
+        // [adopt it](docs/guides/adopt-k3s.md). (outage, problem)
         case .joinFails(.foreignDatastore): "foreign-datastore"
+        // A machine [cannot join](docs/troubleshooting.md#a-machine-does-not-join-the-cluster) the
+        // datastore. (outage, problem)
         case .joinFails: "join-stuck"
+        // This machine is the founder, but its datastore fails to start. (outage)
         case .foundingFails: "founding-failing"
+        // This machine was revoked. Stop the node. To join again, it needs an empty state directory
+        // and a token that is still valid. (outage)
         case .revoked: "withdrawn"
+        // Half or more of the lease voters are down, so `lock`, `elect`, `cluster upgrade` and
+        // `cluster move` do not work. Start them, or
+        // [appoint new voters](docs/guides/repair-a-cluster.md#replace-lost-voters). (problem)
         case .leaseVotersLost: "lease-voters-lost"
+        // No machine that voted for the bootstrap is still a member, so new machines cannot verify
+        // the cluster. Run `cluster appoint` with the owner key. (problem)
         case .votersLost: "voters-lost"
+        // The cluster has fewer servers than the policy specifies. Wait if a machine is joining.
+        // Otherwise, an eligible agent is promoted once all servers respond. If there is none, add
+        // a machine, or remove `role: agent` from an agent. (note)
         case .serversMissing: "servers-missing"
         }
     }

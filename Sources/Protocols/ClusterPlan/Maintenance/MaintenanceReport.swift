@@ -92,6 +92,8 @@ package struct UpkeepFinding: Codable, Hashable, Sendable {
 
 extension Diagnostic {
     fileprivate init(upkeep text: String, remedy: Remedy) {
+        // Snapshots are off or were missed twice, a certificate expires within 30 days or was not
+        // renewed, K3s versions differ, or images are missing. (note)
         self.init(code: "upkeep", level: .note, text: text, remedy: remedy)
     }
 }

@@ -12,8 +12,16 @@ package struct PlacementReport: Hashable, Sendable {
 
         var code: String {
             switch self {
+            // The cluster spans several [sites](docs/reference/sites.md), and has no quorum without
+            // one of them. Run the `cluster move` command that `doctor` prints. That needs machines
+            // with `role: auto` at three sites. (note)
             case .criticalSite: "critical-site"
+            // A majority of the servers reach each other only through one relay. Run the
+            // `cluster move` command that `doctor` prints, add another machine with a public
+            // address, or forward a UDP port to each server. (note)
             case .criticalRelay: "critical-relay"
+            // A server move is in progress or was interrupted. Wait, or run the `cluster move`
+            // command that `doctor` prints. (note)
             case .extraServer: "extra-server"
             }
         }
