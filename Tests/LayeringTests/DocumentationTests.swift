@@ -66,11 +66,20 @@ struct DocumentationTests {
         #expect(page.anchors == ["use---route-11-nat", "steps", "steps-1"])
     }
 
-    @Test("docs/README.md links to every page")
+    @Test("Every page is in the index for operators or in the one for developers")
     func index() throws {
-        let index = try #require(pages.first { $0.path == "docs/README.md" })
-        let unlisted = Set(pages.map(\.path)).subtracting(index.links.map(\.path) + [index.path])
-        #expect(unlisted.sorted() == [])
+        let operators = try #require(pages.first { $0.path == "docs/README.md" })
+        let developers = try #require(pages.first { $0.path == "docs/development/README.md" })
+        let forOperators = Set(operators.links.map(\.path) + [operators.path])
+        let forDevelopers = Set(developers.links.map(\.path))
+        for path in pages.map(\.path) {
+            if path.hasPrefix("docs/development/"), path != developers.path {
+                #expect(forDevelopers.contains(path), "add \(path) to \(developers.path)")
+                #expect(!forOperators.contains(path), "remove \(path) from \(operators.path)")
+            } else {
+                #expect(forOperators.contains(path), "add \(path) to \(operators.path)")
+            }
+        }
     }
 
     @Test("The README, getting started, concepts and guides have at most 25,000 words")
