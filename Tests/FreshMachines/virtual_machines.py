@@ -10,6 +10,9 @@ PACKAGES = """systemd-sysv udev dbus kmod e2fsprogs zstd procps iproute2 iputils
     ifupdown isc-dhcp-client network-manager firewalld ufw wireguard-tools selinux-policy-default policycoreutils""".split()
 # Each scenario enables the services that it is about.
 OPTIONAL_SERVICES = "NetworkManager NetworkManager-wait-online firewalld ufw nftables etcd".split()
+# These would only use up emulated CPU time.
+UNUSED_UNITS = """getty.target e2scrub_reap.service e2scrub_all.timer fstrim.timer apt-daily.timer apt-daily-upgrade.timer
+    dpkg-db-backup.timer""".split()
 UNUSED_FILES = ["/usr/share/locale/*", "/usr/share/man/*"] + [
     "/lib/modules/*/kernel/%s/*" % part
     for part in "sound drivers/gpu drivers/media drivers/infiniband drivers/net/wireless drivers/net/ethernet".split()]
@@ -27,8 +30,10 @@ RestartSec=2
 WantedBy=sysinit.target
 """
 ROUTER, NAME_SERVER = "192.168.77.254", "192.168.77.253"
-# Seconds for any step of an emulated guest on a busy host.
-LIMIT = 600
+# Seconds for any step of an emulated guest.
+LIMIT = int(os.environ.get("GUEST_TIMEOUT", 300))
+DIAGNOSTICS = """edgevpn-swift doctor; edgevpn-swift status; systemctl --failed; cat /proc/loadavg /etc/resolv.conf; ip -brief address
+    nft list ruleset; tail -n 60 /var/lib/edgevpn/cluster/etcd.log; journalctl --output short-monotonic --no-hostname -n 1000"""
 
 
 def make_guest_root():
@@ -61,10 +66,12 @@ def make_guest_root():
 
 
 class GuestSite(Site):
-    """A LAN with a DHCP server."""
+    """A LAN with a DHCP server. The guests' commands and their output go to the open file `transcript`."""
 
-    def __init__(self, root):
+    def __init__(self, root, transcript):
         super().__init__(root)
+        self.transcript = transcript
+        self.begin = time.monotonic()
         self.dhcp = None
 
     def __enter__(self):
@@ -94,11 +101,14 @@ class GuestSite(Site):
             self.dhcp.kill()
             self.dhcp.wait()
 
-    def print_logs(self):
+    def note(self, text):
+        print("[%3d s] %s" % (time.monotonic() - self.begin, text.rstrip()), file=self.transcript, flush=True)
+
+    def save_diagnostics(self):
         for machine in self.machines:
             with contextlib.suppress(SystemExit, OSError, subprocess.TimeoutExpired):
-                print("---", machine.name, machine.try_run(
-                    "edgevpn-swift doctor; systemctl --failed; journalctl -b -n 40 -u edgevpn-swift", 90)[1], sep="\n", flush=True)
+                text = machine.try_run(DIAGNOSTICS, 90)[1]
+                self.note("%s:\n%s" % (machine.name, machine.console() if isinstance(machine, Guest) else text))
 
     def guest(self, name, kernel="6.1"):
         self.machines.append(Guest(self, name, kernel))
@@ -130,7 +140,7 @@ class Guest:
         self.write("/etc/fstab", "/dev/vda / ext4 rw 0 1\n")
         self.write("/etc/network/interfaces", "auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n")
         self.write("/etc/systemd/system/test-shell.service", SHELL_UNIT)
-        self.prepare("systemctl enable test-shell")
+        self.prepare("systemctl enable test-shell; systemctl mask " + " ".join(UNUSED_UNITS))
 
     def write(self, path, text):
         place = self.files / path.lstrip("/")
@@ -160,7 +170,9 @@ class Guest:
             run("ip", "-n", self.site.lan, "link", "set", tap, "master", "lan", "up")
         self.shell, port = socket.socketpair()
         self.unread = b""
-        accelerator = ["-accel", "kvm", "-cpu", "host"] if os.access("/dev/kvm", os.W_OK) else ["-accel", "tcg", "-cpu", "Westmere"]
+        self.site.note(self.name + " starts")
+        # QEMU uses the first that works. /dev/kvm can exist on a host that cannot run guests.
+        accelerator = ["-accel", "kvm", "-accel", "tcg", "-cpu", "Westmere"]
         drives = [word for _, disk in self.volumes for word in ("-drive", "if=virtio,format=raw,cache=unsafe,file=%s" % disk)]
         with port:
             self.qemu = subprocess.Popen(
@@ -171,7 +183,8 @@ class Guest:
                  "-netdev", "tap,id=eth0,script=no,downscript=no,ifname=" + tap,
                  "-device", "virtio-net-pci,netdev=eth0,romfile=,mac=02:00:00:00:01:%02x" % self.number,
                  "-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-chardev", "socket,id=shell,fd=%d" % port.fileno(),
-                 "-device", "virtserialport,chardev=shell,name=shell"], stdin=subprocess.DEVNULL, pass_fds=[port.fileno()])
+                 "-device", "virtserialport,chardev=shell,name=shell"],
+                stdin=subprocess.DEVNULL, stderr=self.site.transcript, pass_fds=[port.fileno()])
 
     def boot(self):
         self.start()
@@ -201,6 +214,7 @@ class Guest:
         # The port can be open only once, so the command gets a pipe for /dev/stdout and /dev/stderr.
         self.shell.sendall(("{ timeout %d sh -c %s </dev/null 2>&1; echo @@$?; } | cat\n" % (limit, shlex.quote(command))).encode())
         text, match = self.read_until(rb"@@(\d+)\n", limit + 30)
+        self.site.note("%s: `%s` exited with %d\n%s" % (self.name, command, int(match[1]), text))
         return int(match[1]), text
 
     def run(self, command, limit=LIMIT):
