@@ -75,6 +75,9 @@ struct K3sUpgradeTests {
         #expect(failure?.description.contains("keyCertSign") == true)
         run(["/bin/sh", "-c", "cd \(scratch.path); cat signing.crt >>server/tls/server-ca.crt"])
         _ = try upgrade.check(candidate, expecting: nil)
+        // K3s checks the key usage only in a chain.
+        run(["/bin/sh", "-c", "cd \(scratch.path); cp plain.crt server/tls/server-ca.crt"])
+        _ = try upgrade.check(candidate, expecting: nil)
     }
 
     @Test("Only a copy in a private directory is run, and the directory is removed afterwards")

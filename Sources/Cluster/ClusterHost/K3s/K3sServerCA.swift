@@ -25,9 +25,10 @@ struct K3sServerCA {
         return sha256(root?.der ?? file)
     }
 
-    /// Whether a K3s with ``K3sVersion/requiresCertificateSigning`` would reject this CA.
+    /// Whether a K3s with ``K3sVersion/requiresCertificateSigning`` would reject this CA. It trusts a
+    /// single certificate whatever its key usage.
     var lacksCertificateSigning: Bool {
-        guard let first = certificates.first else { return false }
+        guard certificates.count > 1, let first = certificates.first else { return false }
         return !first.maySignCertificates
             || root(among: \.isCA) != nil && root(among: \.maySignCertificates) == nil
     }
