@@ -59,6 +59,10 @@ package enum NodeServiceError: Error, CustomStringConvertible {
             : "such as `edgevpn-swift set --listen \(port)`, and \(service.restartAdvice)"
     }
 
+    /// Also loads the driver at each later boot.
+    private static let loadDriverCommand: String =
+        "modprobe tun && mkdir -p /etc/modules-load.d && echo tun >> /etc/modules-load.d/tun.conf"
+
     /// How to fix it, in one sentence.
     package var fix: String {
         switch self {
@@ -69,7 +73,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
             "create it with `mkdir -p /dev/net && mknod /dev/net/tun c 10 200`, "
                 + "or use --interface none"
         case .noTunDevice(hasDriver: false):
-            "load its driver with `modprobe tun`, or use --interface none"
+            "load its driver with `\(Self.loadDriverCommand)`, or use --interface none"
         case .interfaceTaken: "choose another name with --interface"
         case .portTaken(let port):
             "stop the process that uses it (see `ss -lunp sport = :\(port)`), or use another port, "
@@ -97,7 +101,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
     package var command: String? {
         switch self {
         case .noTunDevice(hasDriver: true): "mkdir -p /dev/net && mknod /dev/net/tun c 10 200"
-        case .noTunDevice(hasDriver: false): "modprobe tun"
+        case .noTunDevice(hasDriver: false): Self.loadDriverCommand
         case .otherMesh(let path): Self.leaveCommand(stateDirectory: path)
         case .storage(.tooPermissive(let path, _, let wanted)):
             "chmod \(String(wanted, radix: 8)) \(path.shellWord)"
