@@ -57,7 +57,8 @@ import Testing
         let noise = [UInt8](repeating: 7, count: 32_768)
         try updateFile(own, noise + sha256(noise).bytes)
         #expect(check(own, true).contains("snapshot restore failed"))
-        #expect(etcdProcess(in: directory) == process && restore.isReady)
+        #expect(etcdProcess(in: directory) == process)
+        try restore.checkReadiness()
         #expect(directoryEntries(directory) == files)
     }
 
@@ -74,7 +75,8 @@ import Testing
         unlink(file)
         #expect(problem { try restore.reset(to: file, number: 2) } != "")
         executor.resume()
-        #expect(mesh.run { _ in restore.isReady }, "\(mesh.stateDescription)")
+        #expect(
+            mesh.run { _ in (try? restore.checkReadiness()) != nil }, "\(mesh.stateDescription)")
         #expect(mesh.etcdctl(as: 0, at: 0, ["get", "late"]).1.contains("kept"))
     }
 }

@@ -117,6 +117,17 @@ struct HostFindingTests {
         #expect(access.report()?.certificateFile == data + "/agent/client-kube-proxy.crt")
     }
 
+    @Test("The readiness check after an upgrade reports why it fails")
+    func readinessCause() async {
+        let path = machine.scratch.path
+        let k3s = K3sSettings(configDirectory: path + "/missing", interface: "")
+        let restore = K3sRestore(k3s: k3s, directory: path + "/cluster")
+        let access = DatastoreAccess(
+            DatastoreServer(executor: machine.daemon, k3s: k3s, restore: restore))
+        let result = await access.perform(.checkReady)
+        #expect("\(result)".contains(k3s.adminKubeconfig))
+    }
+
     @Test("A damaged record is reported as damaged, not as a missing role")
     func damagedRecord() throws {
         try bootstrap()

@@ -115,7 +115,7 @@ import Testing
         #expect(server.share() == nil && server.secret == "old")
     }
 
-    @Test("The start gate adopts a token that the node has not seen yet")
+    @Test("The start gate adopts a token that the node has not seen yet, or blocks the start")
     func gateAdoptsTheToken() throws {
         let server = try Server()
         #expect(server.secret == "old")
@@ -125,6 +125,12 @@ import Testing
         let k3s = K3sSettings(
             program: path + "/k3s", dataDirectory: path + "/data", configDirectory: path + "/etc",
             interface: "no-such-device")
+        let draft = path + "/cluster/server-token.new"
+        mkdir(draft, 0o700)
+        #expect(
+            UnitGate.verdict(directory: path + "/cluster", k3s: k3s, role: .server)
+                == .refused("cannot adopt the rotated server token: open \(draft): Is a directory"))
+        rmdir(draft)
         _ = UnitGate.verdict(directory: path + "/cluster", k3s: k3s, role: .server)
         #expect(server.secret == "new")
     }

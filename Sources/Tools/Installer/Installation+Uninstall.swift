@@ -86,7 +86,11 @@ extension Installation {
         {
             report("stopped the datastore and kept its data")
         }
-        let files = removeStartGates(root: root, k3sConfiguration: k3sConfiguration)
+        let (files, failures) = removeStartGates(root: root, k3sConfiguration: k3sConfiguration)
         for file in files { report("removed the mesh's settings from \(file)") }
+        for (file, cause) in failures.sorted(by: <) {
+            report(
+                "cannot remove the mesh's settings from \(file) (\(cause)); remove them yourself")
+        }
     }
 }

@@ -150,8 +150,7 @@ package struct DatastoreAccess: Sendable {
         case .resume: try send(.resume(.held))
         case .reset(let snapshot, let number): try send(.reset(snapshot: snapshot, number: number))
         case .commit: try send(.commit)
-        case .checkReady:
-            guard try query(.isReady) else { return .failed("the datastore is not ready") }
+        case .checkReady: try send(.checkReadiness)
         case .checkBinary(let path, let hash):
             let file: UpgradeFile = try query(.checkUpgrade(path: path, hash: hash))
             return .binary(file.version, hash: file.hash)

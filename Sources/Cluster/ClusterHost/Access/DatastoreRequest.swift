@@ -27,7 +27,7 @@ package enum DatastoreRequest: Codable, Sendable {
 
     case cluster
     case servers
-    case isReady
+    case checkReadiness
     case serves(IPAddress)
     case checkpoint
     case remember(RestoreCheckpoint)
@@ -69,7 +69,8 @@ package enum DatastoreRequest: Codable, Sendable {
         case .yieldLeadership, .saveSnapshot, .listSnapshots, .listPreviousData, .planAdoption: true
         case .rebuildOrigin, .listNewerData, .listProblems, .saveUpgradeSnapshot: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
-            .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
+            .etcdClientAccess, .cluster, .servers, .checkReadiness, .serves, .checkpoint,
+            .restoreProof,
             .commit, .installedVersion, .kubeletStatus:
             true
         }

@@ -76,7 +76,7 @@ package struct DatastoreServer: Sendable {
                 request, for: user)
         case .cluster: return try restorable().cluster
         case .servers: return try restorable().servers
-        case .isReady: return try restorable().isReady
+        case .checkReadiness: try restorable().checkReadiness()
         case .serves(let address): return try restorable().serves(address)
         case .checkpoint: return try restorable().note
         case .remember(let note): try restorable().remember(note)

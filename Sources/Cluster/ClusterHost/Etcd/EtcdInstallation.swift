@@ -13,7 +13,7 @@ protocol EtcdInstallation: Sendable {
     func backupFiles(among secrets: String?) throws(HostFailure) -> [String: String]
     func check(_ seed: BackupSeed) throws(HostFailure)
 
-    func isReady(_ record: HostRecord) -> Bool
+    func checkReadiness(_ record: HostRecord) throws(HostFailure)
     /// - Throws: if the snapshot is damaged, or belongs to a cluster that this one cannot replace.
     func verify(_ snapshot: SnapshotFile, _ record: HostRecord, allowsForeign: Bool)
         throws(HostFailure)
@@ -42,8 +42,8 @@ struct StandaloneEtcd: EtcdInstallation {
         _ = try EtcdWorkspace(directory: seed.path, locate: locateProgram)
     }
 
-    func isReady(_ record: HostRecord) -> Bool {
-        (try? EtcdClient(paths.tlsFiles, interrupt: -1).agents(at: [record.address])) != nil
+    func checkReadiness(_ record: HostRecord) throws(HostFailure) {
+        _ = try EtcdClient(paths.tlsFiles, interrupt: -1).agents(at: [record.address])
     }
 
     func verify(_ snapshot: SnapshotFile, _ record: HostRecord, allowsForeign: Bool)

@@ -35,8 +35,8 @@ package struct EtcdRestore: DatastoreRestore {
         answers(address, port: EtcdPlan.clientPort)
     }
 
-    package var isReady: Bool {
-        (try? HostRecord(serverIn: directory)).map(etcd.isReady) ?? false
+    package func checkReadiness() throws(HostFailure) {
+        try etcd.checkReadiness(try HostRecord(serverIn: directory))
     }
 
     // MARK: - Preflight checks

@@ -30,6 +30,6 @@ package enum SystemdScope {
     /// Only a rejection means that there are no scopes. If systemd is merely slow, a start that
     /// fails and is retried is better than a datastore in the wrong control group.
     package static func isAvailable(probe: CommandOutput) -> Bool {
-        probe.succeeded || probe.timedOut || probe.errors.contains("timed out")
+        probe.succeeded || probe.isSystemdSlow
     }
 }

@@ -275,7 +275,7 @@ package func systemdHasUnit(unit: String) -> Bool {
     guard fileExists("/run/systemd/system"), let program = locateProgram("systemctl") else {
         return false
     }
-    return runCommand([program, "cat", unit + ".service"], limit: 10_000).succeeded
+    return querySystemd([program, "cat", unit + ".service"]).succeeded
 }
 
 /// Returns this process's unit, based on its cgroups. Returns `nil` in a user session or user

@@ -82,7 +82,11 @@ package enum UnitGate {
                 }
                 // K3s would overwrite a token that was rotated since the node's last probe.
                 let token = K3sServerToken(k3s: k3s, directory: directory)
-                _ = try? token.adoptNewest(isStarting: true)
+                do throws(HostFailure) {
+                    _ = try token.adoptNewest(isStarting: true)
+                } catch {
+                    return .refused("\(HostConcern.serverToken.summary): \(error)")
+                }
                 token.backdatePasswordFile()
             }
             return .allowed("this machine is a member of the certified cluster")

@@ -12,9 +12,11 @@ extension K3sLaunch {
     }
 
     private static func systemdUnit(_ unit: String) -> K3sLaunch? {
-        guard fileExists("/run/systemd/system") else { return nil }
+        guard fileExists("/run/systemd/system"), let program = locateProgram("systemctl") else {
+            return nil
+        }
         let properties = "--property=ExecStart,Environment,EnvironmentFiles,ActiveState"
-        let shown = runProgram("systemctl", ["show", properties, unit + ".service"], limit: 20_000)
+        let shown = querySystemd([program, "show", properties, unit + ".service"])
         return K3sLaunch(unit: unit, systemdProperties: shown.output) { try? readText($0) }
     }
 

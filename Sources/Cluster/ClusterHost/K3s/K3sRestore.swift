@@ -55,8 +55,8 @@ package struct K3sRestore: DatastoreRestore {
         answers(address, port: K3sPlan.apiPort) || answers(address, port: 2379)
     }
 
-    package var isReady: Bool {
-        (try? k3s.api(.server, interrupt: -1).checkReadiness()) != nil
+    package func checkReadiness() throws(HostFailure) {
+        try k3s.api(.server, interrupt: -1).checkReadiness()
     }
 
     // MARK: - Backups
@@ -212,7 +212,7 @@ package struct K3sRestore: DatastoreRestore {
     /// Restores the previous data, which K3s renames to `etcd-old-TIME` before a restore.
     private func restorePreviousData() throws(HostFailure) {
         let known = Set(
-            ((try? readText(resetDirectory + "/known")) ?? "").split(separator: "\n")
+            try readText(resetDirectory + "/known").split(separator: "\n")
                 .map(String.init))
         let kept = directoryEntries(databases).first {
             $0.hasPrefix("etcd-old-") && !known.contains($0) && !$0.hasSuffix(".new")

@@ -41,8 +41,8 @@ struct KubeadmEtcd: EtcdInstallation {
             interrupt: interrupt)
     }
 
-    func isReady(_ record: HostRecord) -> Bool {
-        (try? KubeadmDriver.api(.server, interrupt: -1).checkReadiness()) != nil
+    func checkReadiness(_ record: HostRecord) throws(HostFailure) {
+        try KubeadmDriver.api(.server, interrupt: -1).checkReadiness()
     }
 
     /// Another cluster's snapshot is never accepted, because its CA keys are not in the file.

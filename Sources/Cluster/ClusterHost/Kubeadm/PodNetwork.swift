@@ -79,8 +79,11 @@ package struct PodNetwork: Hashable, Sendable {
         let isActive = NFTable.outlines(of: [tableName.table])[tableName] != nil
         guard isActive || fileExists(configurationFile) else { return }
         try setRoutes([:], on: interface)
-        if let netlink = try? Netlink(), let index = netlink.index(of: bridge) {
-            try? netlink.removeLink(index)
+        do throws(NetlinkError) {
+            let netlink = try Netlink()
+            if let index = netlink.index(of: bridge) { try netlink.removeLink(index) }
+        } catch {
+            throw HostFailure("cannot remove the bridge \(bridge): \(error)")
         }
         removeConfiguration()
     }

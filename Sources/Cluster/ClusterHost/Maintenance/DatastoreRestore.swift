@@ -28,8 +28,8 @@ package protocol DatastoreRestore: Sendable {
     /// status.
     func serves(_ address: IPAddress) -> Bool
 
-    /// Whether the datastore on this machine responds to a read.
-    var isReady: Bool { get }
+    /// - Throws: why the datastore on this machine does not respond to a read.
+    func checkReadiness() throws(HostFailure)
 
     /// Turns `snapshot`, or the current data, into a cluster of one server. The datastore is stopped.
     ///

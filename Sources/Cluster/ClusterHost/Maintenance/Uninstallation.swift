@@ -38,8 +38,10 @@ package func disableService(_ name: String, root: String) -> Bool {
 /// - Parameters:
 ///   - root: the system's root without a trailing slash; empty for the running system.
 ///   - k3sConfiguration: K3s' configuration directory in that system.
-/// - Returns: the files that were changed or removed.
-package func removeStartGates(root: String, k3sConfiguration: String) -> [String] {
+/// - Returns: the files that were changed or removed, and the cause for each that could not be.
+package func removeStartGates(root: String, k3sConfiguration: String) -> (
+    files: [String], failures: [String: String]
+) {
     let configuration = root + k3sConfiguration
     var files = [K3sPlan.dropInName, K3sRoleSettings.linkName, K3sAgentSettings.lateDropInName].map
     {
@@ -53,8 +55,9 @@ package func removeStartGates(root: String, k3sConfiguration: String) -> [String
         }
     }
     files = files.filter(fileExists)
+    var failures: [String: String] = [:]
     for file in files {
-        removeFile(file)
+        if unlink(file) != 0 { failures[file] = errnoText(errno) }
         // Fails harmlessly if the directory has other drop-ins.
         rmdir(file.parentPath)
     }
@@ -63,9 +66,16 @@ package func removeStartGates(root: String, k3sConfiguration: String) -> [String
         k3sConfiguration, K3sSettings.defaultConfigDirectory, K0sRoleSettings.defaultDirectory,
         "/etc/conf.d", "/etc/sysconfig",
     ].map { root + $0 }
-    let marked = shared.flatMap { location in directoryEntries(location).map { "\(location)/\($0)" }
+    let paths = shared.flatMap { location in directoryEntries(location).map { "\(location)/\($0)" }
     }
-    return files + marked.filter { (try? MarkedLines.remove(from: $0)) == true }
+    for path in paths where (try? readText(path))?.contains(MarkedLines.mark) == true {
+        do throws(HostFailure) {
+            if try MarkedLines.remove(from: path) { files.append(path) }
+        } catch {
+            failures[path] = error.description
+        }
+    }
+    return (files.filter { failures[$0] == nil }, failures)
 }
 
 /// Stops a datastore that outlived its node, and keeps its data.

@@ -63,11 +63,15 @@ struct Workloads: Sendable {
     }
 
     private func removeFirewallRules() -> [String] {
+        var problems: [String] = []
         // kube-proxy's own table in its nftables mode; usually there is none.
         for name in NFTable.allNames() where name.table == "kube-proxy" {
-            try? NFTable.delete(name)
+            do {
+                try NFTable.delete(name)
+            } catch {
+                problems.append("cannot remove kube-proxy's table: \(error)")
+            }
         }
-        var problems: [String] = []
         // The rules may be in either of the kernel's two backends.
         for name in ["iptables", "ip6tables"].flatMap({ [$0 + "-nft", $0 + "-legacy", $0] }) {
             guard let save = tool(name + "-save"), let restore = tool(name + "-restore") else {
