@@ -28,6 +28,7 @@ extension MeshTests {
                     groups: {shops: [kiosk, vault]}
                     rules: [{from: everyone, to: everyone, allow: [ping]}]
                     grants: [{from: laptop, to: shops, allow: [write]}]
+                    exits: [vault]
                     settings: {shops: {accept-routes: all}}
                     """)
                 #expect(
@@ -61,7 +62,7 @@ extension MeshTests {
                     nft add rule inet lab output meta mark != 0 drop
                     """)
                 let rollout = try laptop.host.start([
-                    try Lab.binary(), "set", "--exit-node", "vault", "--force", "--on",
+                    try Lab.binary(), "set", "--exit-node", "vault", "--on",
                     "kiosk,laptop", "--api",
                     laptop.api,
                 ])
@@ -70,6 +71,7 @@ extension MeshTests {
                 }
                 try await rollout.waitForOutput(
                     "laptop: not changed, because the change failed on kiosk")
+                #expect(rollout.output.contains("vault is not an exit node yet"))
                 try await laptop.waitFor("config show --on kiosk", toPrint: "25M")
                 #expect(try await !kiosk.ask(["config", "show"]).output.contains("vault"))
 
