@@ -113,7 +113,7 @@ extension YAMLEvents {
             location = self.location(parser.pointee.context_mark)
         }
         let lines = text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        let line = lines.dropFirst(location.line - 1).first?.drop { $0 == UInt8(ascii: " ") }
+        let line = lines.dropFirst((location.line ?? 1) - 1).first?.drop { $0 == UInt8(ascii: " ") }
         if line?.starts(with: "```".utf8) == true {
             return location.problem(
                 "this line is a Markdown code fence",

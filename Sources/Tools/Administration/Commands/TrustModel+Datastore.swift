@@ -1,3 +1,4 @@
+import AdminLog
 import MeshBase
 import MeshNode
 import Operations
