@@ -109,10 +109,10 @@ enum Program {
             let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
             var command = try parse(arguments)
             if let dispatch = MeshDispatch(command, arguments: arguments) {
-                run(PendingCommand(run: dispatch.run))
+                run(.inSavedMeshes(dispatch))
             }
-            if var asynchronous = command as? any AsyncParsableCommand {
-                run(PendingCommand { try await asynchronous.run() })
+            if let asynchronous = command as? any AsyncParsableCommand {
+                run(.local(asynchronous))
             }
             try command.run()
         } catch {
@@ -138,8 +138,16 @@ enum Program {
     }
 
     /// The main thread hands the command to a task, and never uses it again.
-    private struct PendingCommand: @unchecked Sendable {
-        let run: () async throws -> Void
+    private enum PendingCommand: @unchecked Sendable {
+        case local(any AsyncParsableCommand)
+        case inSavedMeshes(MeshDispatch)
+
+        func run() async throws {
+            switch self {
+            case .local(var command): try await command.run()
+            case .inSavedMeshes(let dispatch): try await dispatch.run()
+            }
+        }
     }
 
     private static func run(_ pending: PendingCommand) -> Never {
