@@ -33,9 +33,10 @@ extension Node {
     package var contactStage: ContactStage {
         let connected = residents.filter(\.value.isConnected)
         guard !connected.isEmpty else { return reachability.paths.hasOpenStream ? .ignored : .none }
+        // A member without a confirmation has an empty admin log, which it does not announce.
         let isSynchronized = connected.contains { id, member in
             records.ledger.hasCaughtUp(with: id)
-                && (member.facts.release < .hasAdminLog || adminLog.isSynchronized(with: id))
+                && (member.facts.logConfirmation == nil || adminLog.isSynchronized(with: id))
         }
         return isSynchronized ? .synchronized : .connected
     }
