@@ -29,9 +29,6 @@ struct Forgetting: Sendable {
     private(set) var sparesListedMachines = false
     /// The stored ledger may have many ephemeral nodes that are long gone.
     private var isStarting = true
-    /// The member list for which each retired machine was last recalled. Without a live server, the
-    /// list depends on which machines are hidden, so the recall may itself end the listing.
-    private var recalledFor: [NodeID: [ClusterMember]] = [:]
 
     /// - Returns: the machines to forget now.
     mutating func update(
@@ -40,13 +37,10 @@ struct Forgetting: Sendable {
     ) -> [Machine] {
         defer { (isStarting, forgottenByPeers) = (false, []) }
         (deadline, sparesListedMachines) = (nil, false)
-        recalledFor = recalledFor.filter { log.forgotten[$0.key] != nil }
-        for machine in records.retired.sorted() {
-            if cause(for: machine, membership, records, log) != nil {
-                guard isListed(machine, records, cluster) else { continue }
-                let list = cluster.view.members
-                guard recalledFor.updateValue(list, forKey: machine) != list else { continue }
-            }
+        for machine in records.retired.sorted()
+        where isListed(machine, records, cluster)
+            || cause(for: machine, membership, records, log) == nil
+        {
             records.recall(machine, &context)
         }
         var forgotten: [Machine] = []
@@ -77,13 +71,13 @@ struct Forgetting: Sendable {
     }
 
     /// The address is in the datastore's certificates until `cluster remove`. A lost founder's own
-    /// member list is never updated, so the current list must agree.
+    /// member list is never updated, so the current list must agree. A new server may have the address.
     private func isListed(_ machine: NodeID, _ records: Records, _ cluster: ClusterCoordinator)
         -> Bool
     {
         guard let record = records.record(of: machine), let ipv4 = record.ipv4 else { return false }
         return record.priority > .requested && cluster.lists(machine, at: ipv4)
-            && cluster.view.members.contains { $0.ipv4 == ipv4 }
+            && cluster.view.members.contains { $0.ipv4 == ipv4 && $0.mayBelong(to: machine) }
     }
 
     /// Why the machine is forgotten while it is absent and not listed; `nil` if it is not.

@@ -33,3 +33,10 @@ extension NodeID {
     /// Whether a datastore name ends in this node's ID digits. The hostname part may change.
     func matchesDigits(memberName name: String) -> Bool { MemberName(name)?.digits == nameDigits }
 }
+
+extension ClusterMember {
+    /// Whether the name fits the node. An adopted member's name has no digits, and fits any node.
+    package func mayBelong(to node: NodeID) -> Bool {
+        MemberName(name).map { $0.digits == node.nameDigits } ?? !name.isEmpty
+    }
+}
