@@ -93,7 +93,7 @@ private struct Shop {
         let state = "\(owner.home)/\(name)-\(machine)"
         let process = try owner.host.start(
             owner.command(
-                "exec $E up --token-file \(token) --interface none --hostname \(machine) --state-dir \(state) --api unix:\(state).sock \(options)"
+                "exec $E up --token-file \(token) --interface none --dns off --hostname \(machine) --state-dir \(state) --api unix:\(state).sock \(options)"
             ))
         try await owner.expect("$E wait-for machine:hub --timeout 90 --api unix:\(state).sock")
         return process

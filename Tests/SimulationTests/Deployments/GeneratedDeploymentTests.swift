@@ -7,9 +7,21 @@ import Testing
 struct GeneratedDeploymentTests {
     @Test(
         "A generated deployment keeps all invariants",
-        arguments: 0..<UInt64(setting("WORLD_SEEDS", default: 32)))
+        arguments: 0..<UInt64(setting("WORLD_SEEDS", default: 12)))
     func keepsInvariants(seed: UInt64) {
         expectPasses(Deployment(seed: seed))
+    }
+
+    @Test("Further generated deployments keep all invariants", arguments: UInt64(12)..<32)
+    func furtherDeploymentsKeepInvariants(seed: UInt64) {
+        expectPasses(Deployment(seed: seed))
+    }
+
+    @Test("A forgotten server stays forgotten when a new server gets its address")
+    func reusedServerAddress() throws {
+        let deployment = Deployment(seed: 18)
+        try #require(deployment.features.isSuperset(of: ["smallAddressRange", "reinstallInTurn"]))
+        expectPasses(deployment)
     }
 
     @Test("Shrinking keeps only the machines, events and features that a failure needs")

@@ -90,7 +90,7 @@ struct ShopsRun {
             let name = "shop\(shop)-\(hostname)"
             let command =
                 "up --token-file \(token(of: shop)) --state-dir \(lab.directory)/\(name) "
-                + "--hostname \(hostname) --api \(lab.api(name)) \(options)"
+                + "--hostname \(hostname) --api \(lab.api(name)) --dns off \(options)"
             return try lab.start(
                 lab.inside(space, [binary] + command.components(separatedBy: " ")), log: name)
         }

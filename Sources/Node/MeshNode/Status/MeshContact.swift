@@ -35,9 +35,9 @@ package struct MeshContact: Sendable {
 
     init(_ node: Node, _ status: NodeStatus) {
         let (paths, now) = (node.reachability.paths, status.takenAt)
-        let residents = node.residents
-        let online = residents.filter { $1.state == .alive }.keys
-        self.init(knownPeers: residents.count, onlinePeers: online.count, port: status.port)
+        let peers = node.members.filter { !$1.facts.isVisitor || $1.state == .alive }
+        let online = peers.filter { $1.state == .alive }.keys
+        self.init(knownPeers: peers.count, onlinePeers: online.count, port: status.port)
         uptime = node.uptime(at: now)
         servesCluster = status.cluster.isServing
         func isRemote(_ id: NodeID) -> Bool { paths.address(of: id).map(paths.isOnLink) == false }
@@ -58,7 +58,7 @@ package struct MeshContact: Sendable {
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
         guard online.isEmpty else { return }
         // Only a node that was once accepted has received the records of other members.
-        let introduced = residents.filter { $1.record != nil }.keys
+        let introduced = peers.filter { $1.record != nil }.keys
         mayBeRevoked = node.hasAdminKey && !introduced.isEmpty
         if node.hasAdminKey, introduced.isEmpty { admissible = node.id }
         let servers = status.cluster.members.map(\.node)

@@ -11,7 +11,7 @@ package struct MeshCommandLine: Sendable {
     private let operands: [String]
     /// The flags that were removed, such as `--yes`.
     package private(set) var flags: [String] = []
-    /// Options that the command needs on a visit, and that the operator has not typed.
+    /// Options that the command needs, but that do not identify the change.
     package var implied: [String] = []
 
     package init(_ arguments: [String]) {
@@ -22,6 +22,9 @@ package struct MeshCommandLine: Sendable {
                 if !word.contains("=") { rest = rest.dropFirst() }
             } else if ["--yes", "--force", "--dry-run", "--json"].contains(word) {
                 flags.append(word)
+            } else if word == "--keep", rest.first == "all" {
+                // Scripts give their consent this way, so it does not make another change.
+                implied += [word, rest.removeFirst()]
             } else {
                 words.append(word)
             }

@@ -23,11 +23,16 @@ package enum MeshSummary {
 
     /// Omits short IDs, because a machine or a key has another one in each mesh.
     private static func normalized(_ line: String) -> String {
-        let words = line.split(separator: " ").map { word in
-            let digits = word.drop { $0 == "(" }.prefix { $0.isLetter || $0.isNumber || $0 == "-" }
-            guard digits.count == 8, digits.allSatisfy(\.isHexDigit) else { return String(word) }
-            return "\(word[..<digits.startIndex])ID\(word[digits.endIndex...])"
-        }
+        let words = line.drop { $0 == " " }.split(separator: " ", omittingEmptySubsequences: false)
+            .map { word in
+                let digits = word.drop { $0 == "(" }.prefix {
+                    $0.isLetter || $0.isNumber || $0 == "-"
+                }
+                guard digits.count == 8, digits.allSatisfy(\.isHexDigit) else {
+                    return String(word)
+                }
+                return "\(word[..<digits.startIndex])ID\(word[digits.endIndex...])"
+            }
         return words.joined(separator: " ").replacing(" (ID)", with: "")
     }
 }

@@ -1,5 +1,7 @@
 /// What the commands remember about a saved mesh, in `record.json`.
 package struct MeshRecord: Codable, Hashable, Sendable {
+    /// Whether the mesh has ever accepted this machine.
+    var hasJoined: Bool = false
     package var lastReachedUnixSeconds: Int64?
     /// The commands that the operator has approved and the mesh has not confirmed, oldest first.
     package var outstanding: [String] = []

@@ -81,7 +81,7 @@ package struct MeshStore: Sendable {
             {
                 return mesh
             }
-            guard try mesh.record().lastReachedUnixSeconds == nil else {
+            guard try !mesh.record().hasJoined else {
                 throw CommandFailure.refused(
                     "\(name) is saved already, with \(isSame ? "other options" : "another token")",
                     fix: isSame

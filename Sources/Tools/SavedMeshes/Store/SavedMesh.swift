@@ -66,7 +66,7 @@ package struct SavedMesh: Hashable, Sendable {
     /// Without its state, the node would join as a new machine that has no grants.
     func requireIntact() throws(CommandFailure) {
         _ = try token()
-        if try record().lastReachedUnixSeconds != nil, directoryEntries(stateDirectory).isEmpty {
+        if try record().hasJoined, directoryEntries(stateDirectory).isEmpty {
             throw damaged("\(stateDirectory) is missing or empty")
         }
     }

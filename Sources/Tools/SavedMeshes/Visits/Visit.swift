@@ -30,10 +30,11 @@ package struct Visit: Sendable {
         do {
             try await node.acquire()
             let trust = try await synchronize(mesh, node.client, timeout: timeout)
-            if trust.reachesSite {
-                try mesh.update { $0.lastReachedUnixSeconds = SystemClock.wall().seconds }
-            }
-            let value = try await body(Visit(mesh: mesh, client: node.client, trust: trust))
+            try mesh.update { $0.hasJoined = true }
+            let visit = Visit(mesh: mesh, client: node.client, trust: trust)
+            let value = try await body(visit)
+            // The command's result matters more than this record.
+            try? await visit.recordContact()
             await node.release()
             return value
         } catch {
@@ -86,6 +87,17 @@ package struct Visit: Sendable {
                 + (hasJoined
                     ? "which was probably revoked"
                     : "so the token is probably closed and you need an invitation"))
+    }
+
+    /// Only a packet from the site counts, because a hub notices a cut uplink late.
+    private func recordContact() async throws {
+        let site = Set(trust.siteMachines.map(\.id))
+        let peers = try await client.ask(ListPeers()).filter { site.contains($0.id) }
+        guard let age = peers.compactMap(\.lastSeenSeconds).min() else { return }
+        try mesh.update {
+            $0.lastReachedUnixSeconds =
+                SystemClock.wall().seconds - Duration.seconds(age).components.seconds
+        }
     }
 
     /// Fails if only a hub is online, as when the site's uplink is cut.

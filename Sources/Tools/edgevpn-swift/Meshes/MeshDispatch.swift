@@ -70,7 +70,7 @@ struct MeshDispatch {
         }
         var line = MeshCommandLine(arguments)
         if lacksTargets, !(command is PeersCommand || command is PingCommand) {
-            line.implied = ["--on", "all"]
+            line.implied += ["--on", "all"]
         }
         return line
     }
