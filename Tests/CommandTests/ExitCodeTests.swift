@@ -44,6 +44,16 @@ struct ExitCodeTests {
         #expect(outcome.code == 0 && !outcome.output.isEmpty && outcome.errors.isEmpty)
     }
 
+    @Test("A Markdown fence in the configuration is reported as such")
+    func markdownFence() throws {
+        try Program.withDirectory { directory in
+            let file = "\(directory)/node.yaml"
+            try Data("relay: off\n```\n".utf8).write(to: URL(fileURLWithPath: file))
+            let outcome = try Program.run(["config", "check", file])
+            #expect(outcome.code == 2 && outcome.errors.contains(":2: this line is a Markdown"))
+        }
+    }
+
     @Test("up reports all configuration errors with their locations")
     func upReportsAllErrorsWithLocations() throws {
         try Program.withDirectory { directory in

@@ -138,7 +138,6 @@ struct PolicyFileTests {
             ("# nothing\n", "the file is empty"), ("groups: {a: [alpha]}", "has no \"rules\""),
             ("rules: []\n---\nrules: []", "second document"), ("- a", "the file is a list"),
             ("rules: []\nrules: []", "duplicate key"), ("rules:\n\t- a", "not tabs"),
-            ("```yaml\nrules: []\n```", "Markdown"), ("rules: []\n```\n", "Markdown"),
             ("rules: {from: alpha}", "start each item with a hyphen"),
             ("rules: [{from: alpha, to: beta, deny: all}]", "whatever no rule allows is denied"),
             ("groups: {a: [], A: []}\nrules: []", "already in use"),

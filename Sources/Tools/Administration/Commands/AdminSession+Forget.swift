@@ -110,3 +110,25 @@ extension AdminSession {
         return risks
     }
 }
+
+extension APIClient {
+    /// Waits while a machine or a server is suspected. A machine that has just lost power counts as
+    /// online until the failure detector has decided.
+    package func waitForLiveness(of machine: String) async throws {
+        guard let target = try? await members().members([machine], "forget").first else { return }
+        let end = ContinuousClock.now + .seconds(60)
+        var hasReported = false
+        while ContinuousClock.now < end {
+            let status = try await ask(ShowStatus())
+            let ids: [String] =
+                [target.id] + (target.role == nil ? [] : status.cluster.members ?? [])
+            guard status.peers.contains(where: { $0.state == .suspect && ids.contains($0.id) })
+            else { return }
+            if !hasReported {
+                printError("waiting until unresponsive machines are confirmed to be down")
+            }
+            hasReported = true
+            try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+}
