@@ -225,6 +225,7 @@ struct TrapTests {
                 Place("MeshNode/NetworkToken.swift", "constants"),
                 Place("PathDiscovery/PeerPaths.swift", lesser),
                 Place("Storage/LinuxFileSystem.swift", lesser),
+                Place("YAML/YAMLEvents.swift", "line numbers start at 1"),
                 Place("Demo/DemoProbes.swift", "a four-bit field is never negative"),
             ])
         try expect(

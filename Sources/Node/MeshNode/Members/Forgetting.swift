@@ -29,6 +29,9 @@ struct Forgetting: Sendable {
     private(set) var sparesListedMachines = false
     /// The stored ledger may have many ephemeral nodes that are long gone.
     private var isStarting = true
+    /// Until a ready server's member list arrives, the list in use depends on which machines are
+    /// known. Without a pause, forgetting and recalling a former server could alternate forever.
+    private var pausedUntil: BootInstant = .zero
 
     /// - Returns: the machines to forget now.
     mutating func update(
@@ -37,11 +40,13 @@ struct Forgetting: Sendable {
     ) -> [Machine] {
         defer { (isStarting, forgottenByPeers) = (false, []) }
         (deadline, sparesListedMachines) = (nil, false)
-        for machine in records.retired.sorted()
-        where isListed(machine, records, cluster)
-            || cause(for: machine, membership, records, log) == nil
-        {
-            records.recall(machine, &context)
+        for machine in records.retired.sorted() {
+            if isListed(machine, records, cluster) {
+                pausedUntil = context.now.boot + Members.searchInterval
+                records.recall(machine, &context)
+            } else if cause(for: machine, membership, records, log) == nil {
+                records.recall(machine, &context)
+            }
         }
         var forgotten: [Machine] = []
         for machine in membership.ephemeral.union(log.forgotten.keys).union(forgottenByPeers)
@@ -58,7 +63,8 @@ struct Forgetting: Sendable {
             let followsPeer =
                 cause == .ephemeral && forgottenByPeers.contains(machine) && !mayReturn
             if !isStarting, !followsPeer {
-                let due = member.lastPresent + gracePeriod(of: member, cause, mayReturn: mayReturn)
+                var due = member.lastPresent + gracePeriod(of: member, cause, mayReturn: mayReturn)
+                if cause == .retired { due = max(due, pausedUntil) }
                 guard due <= context.now.boot else {
                     deadline = earlier(deadline, due)
                     continue
@@ -70,7 +76,7 @@ struct Forgetting: Sendable {
         return forgotten
     }
 
-    /// The address is in the datastore's certificates until `cluster remove`. A lost founder's own
+    /// The address is in the datastore's certificates until its removal. A lost founder's own
     /// member list is never updated, so the current list must agree. A new server may have the address.
     private func isListed(_ machine: NodeID, _ records: Records, _ cluster: ClusterCoordinator)
         -> Bool
