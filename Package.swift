@@ -302,7 +302,7 @@ let package = Package(
             "Tools/SavedMeshes",
             values + [
                 "Administration", "ClusterHost", "Configuration", "Daemon", "HTTPAPI", "LinuxIO",
-                "MeshNode", "NodeClient", "Operations", "ProcessSupport",
+                "MeshNode", "NodeClient", "Operations", "ProcessSupport", "RecoveryPlanning",
             ]),
         .executableTarget(
             name: "edgevpn-swift",

@@ -56,6 +56,15 @@ import Testing
         #expect(!record.hasFinished("set a", digest: "a"))
     }
 
+    @Test("An outstanding change is listed once and last, whatever the order of its options")
+    func outstandingChanges() {
+        var record = MeshRecord()
+        for command in ["set --a 1 --b 2", "set --a 2 --b 1", "set --b 2 --a 1"] {
+            record.approve(command)
+        }
+        #expect(record.outstanding == ["set --a 2 --b 1", "set --b 2 --a 1"])
+    }
+
     @Test("The exit status distinguishes a problem from a lack of contact")
     func exitStatus() {
         let results = [MeshResult("a"), MeshResult("b", .unreachable), MeshResult("c", .problem)]
@@ -85,7 +94,7 @@ import Testing
         ]
         #expect(
             MeshSummary.lines(of: results) == [
-                "in a, b:", "  old: revoked", "  key ID: stays", "in b:", "  loses its quorum",
+                "in a, b:", "  old: revoked", "  key ...: stays", "in b:", "  loses its quorum",
             ])
     }
 

@@ -33,6 +33,21 @@ struct VisitorTests {
         try simulation.require("the visitor returns", within: 10) { $0.outstandingProblems.isEmpty }
     }
 
+    @Test("Packets that arrive after a visitor has left cause no lasting traffic")
+    func latePackets() throws {
+        let simulation = try mesh(3)
+        let visitor = try simulation.id(of: 0)
+        let address = try #require(simulation.node(of: 1)?.members[visitor]?.endpoint)
+        let key = try #require(simulation.node(of: 1)?.members[visitor]?.certificate.staticKey)
+        simulation.shutDown(0)
+        simulation.run(until: simulation.now + .seconds(2))
+        _ = simulation.inject(.endpointMoved(key, to: address), into: 1)
+        simulation.run(until: simulation.now + .seconds(45))
+        let before = simulation.traffic[1].bytesByDestination[address.ip]
+        simulation.run(until: simulation.now + .seconds(120))
+        #expect(simulation.traffic[1].bytesByDestination[address.ip] == before)
+    }
+
     @Test("A running visitor reconnects after a partition")
     func reconnectsAfterPartition() throws {
         let simulation = try mesh(3)

@@ -171,6 +171,7 @@ extension Node {
     private mutating func runPeriodicWork() {
         stale.invalidateDue(records.zoneContent, forgetting, services, context)
         guard membership.beginSearch(at: context.now.boot) else { return }
+        endPastVisits()
         membership.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)
         if records.address.isSettled { trust.firstContacts.completeProbation() }

@@ -48,7 +48,11 @@ extension MeshTests {
                 try await laptop.expect("echo >.local/share/edgevpn/meshes/shop1/token")
                 try await laptop.waitFor(
                     "$E doctor --mesh all", status: 1, toPrint: "healthy meshes: 1 of 2")
-                try await laptop.expect("$E mesh remove shop1 --yes && $E doctor --mesh all")
+                let add = "$E mesh add shop1 --token-file shop1.token --yes"
+                try await laptop.expect(add, toPrint: "has write")
+                // The revocation has closed the token.
+                try await laptop.expect(
+                    "$E mesh remove shop1 --yes && \(add) --hostname new", toPrint: "granted")
             }
         }
 

@@ -15,7 +15,7 @@ struct ShopsRun {
     private var laptopBinary: String { "\(home)/edgevpn-swift" }
 
     /// Probes slow down once the membership has been stable for a while.
-    private static let settlingTime: Double = 75
+    private static let settlingTime: Double = 120
 
     static func run(_ arguments: [String]) throws {
         let options = try Options(

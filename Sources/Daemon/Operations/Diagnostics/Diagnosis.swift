@@ -100,8 +100,11 @@ package struct Diagnosis: Sendable {
 
     private var nodeFindings: [Diagnostic] {
         guard let details else { return earlierReleaseFindings }
+        // A hub that only relays needs no rule.
+        let hasTraffic = details.hasInterface || status.proxy != nil
         // A pending node has its own finding.
         return details.warnings.filter { !$0.has(.nodeRevoked) || trust?.status != .pending }
+            .filter { !$0.has(.policyIsolates) || hasTraffic }
             .map(explainingExit)
             .map {
                 $0.has(.differentMesh)

@@ -41,6 +41,15 @@ extension Node {
         return isSynchronized ? .synchronized : .connected
     }
 
+    /// A visitor's last packets can arrive after its departure, and create paths again. A path that has
+    /// just responded belongs to a new visit.
+    mutating func endPastVisits() {
+        for (id, member) in members.filter(\.value.isAway).sorted(by: { $0.key < $1.key })
+        where !reachability.paths.isConfirmed(id, at: context.now.boot) {
+            endVisit(of: member.certificate)
+        }
+    }
+
     /// Drops the visitor's paths and sessions, which ends all probes and handshakes.
     mutating func endVisit(of visitor: MembershipCertificate) {
         membership.known[visitor.nodeID]?.waiting.removeAll()

@@ -70,7 +70,7 @@ package struct MeshChange: Sendable {
     /// Once a change is done everywhere, the same command is a new change, such as another rotation.
     private func finishedMeshes(among meshes: [SavedMesh]) -> [SavedMesh] {
         let records = meshes.map { try? $0.record() }
-        guard records.contains(where: { $0?.outstanding.contains(command.text) != false }) else {
+        guard records.contains(where: { $0?.isOutstanding(command.text) != false }) else {
             return []
         }
         return zip(meshes, records).filter { $1?.hasFinished(command.text, digest: digest) == true }
@@ -127,7 +127,10 @@ package struct MeshChange: Sendable {
         let approved = Dictionary(plans.map { ($0.mesh, $0.output) }) { $1 }
         let byName = Dictionary(meshes.map { ($0.name, $0) }) { $1 }
         func change(_ plans: ArraySlice<MeshResult>) async -> [MeshResult] {
-            await tour.visit(plans.compactMap { byName[$0.mesh] }, activity: "changed") {
+            await tour.visit(
+                plans.compactMap { byName[$0.mesh] },
+                activity: plans.startIndex == 0 ? "first change" : "changed"
+            ) {
                 $0.status == .ok ? ["done     \($0.mesh)"] : $0.lines
             } _: {
                 try await apply(approved[$0.mesh.name] ?? [], during: $0)

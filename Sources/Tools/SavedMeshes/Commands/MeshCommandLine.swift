@@ -41,7 +41,7 @@ package struct MeshCommandLine: Sendable {
     package var digest: String {
         let files = (words + operands).filter { fileType($0) == S_IFREG }
             .compactMap { try? readFile($0, limit: 1 << 20) }
-        return sha256(Array(text.utf8) + files.joined()).bytes.hex
+        return sha256(Array(MeshRecord.canonical(text).utf8) + files.joined()).bytes.hex
     }
 
     /// Rejects input that only the first mesh could read.

@@ -31,8 +31,8 @@ package enum MeshSummary {
                 guard digits.count == 8, digits.allSatisfy(\.isHexDigit) else {
                     return String(word)
                 }
-                return "\(word[..<digits.startIndex])ID\(word[digits.endIndex...])"
+                return "\(word[..<digits.startIndex])...\(word[digits.endIndex...])"
             }
-        return words.joined(separator: " ").replacing(" (ID)", with: "")
+        return words.joined(separator: " ").replacing(" (...)", with: "")
     }
 }

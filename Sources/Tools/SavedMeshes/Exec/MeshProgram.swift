@@ -1,3 +1,4 @@
+import Administration
 import ClusterHost
 import Configuration
 import LinuxIO
@@ -38,8 +39,13 @@ package struct MeshProgram {
         environment["no_proxy"] = "localhost,127.0.0.1,::1"
         environment["KUBECONFIG"] = try await writeKubeconfig(visit, proxy: proxy)
         environment["KUBECACHEDIR"] = "\(mesh.directory)/kubectl-cache"
-        return try await ForegroundProgram.run(
+        let status = try await ForegroundProgram.run(
             [try program(in: path)] + arguments.dropFirst(), environment: environment)
+        // A denial looks like a closed port to the program, and is forgotten when the node stops.
+        if status != 0, let access = try? await visit.client.access(), !access.denials.isEmpty {
+            printError("note: the access policy has denied this traffic:\n\(access.denialTable)")
+        }
+        return status
     }
 
     private func program(in path: [String]) throws(CommandFailure) -> String {
@@ -73,10 +79,18 @@ package struct MeshProgram {
     /// - Returns: the directory of the wrappers.
     private func writeSSHWrappers(proxy: String) throws -> String {
         let directory = "\(mesh.directory)/bin"
-        let options = [
-            "ProxyCommand=\(VisitingNode.program.shellWord) mesh connect \(proxy) %h %p",
+        let separation = [
             "UserKnownHostsFile=\"\(mesh.directory)/known_hosts\"", "ControlPath=none",
-        ].flatMap { ["-o", $0] }
+        ]
+        // The first value wins, so a jump host replaces the proxy. ssh reaches it with the same file.
+        let configuration =
+            separation + [
+                "Include ~/.ssh/config", "Include /etc/ssh/ssh_config",
+                "ProxyCommand \(VisitingNode.program.shellWord) mesh connect \(proxy) %h %p",
+            ]
+        let file = "\(mesh.directory)/ssh_config"
+        try mesh.write(to: file) { configuration.flatMap { "\($0)\n".utf8 } }
+        let options = ["-F", file] + separation.flatMap { ["-o", $0] }
         for name in ["ssh", "scp", "sftp"] {
             guard let program = ChildCommand.find(name, in: searchPath) else { continue }
             let command = ([program] + options).map(\.shellWord).joined(separator: " ")

@@ -14,10 +14,22 @@ package struct MeshRecord: Codable, Hashable, Sendable {
     package init() {}
 
     package mutating func approve(_ command: String) {
-        if !outstanding.contains(command) { outstanding.append(command) }
+        finish(command)
+        outstanding.append(command)
     }
 
-    package mutating func finish(_ command: String) { outstanding.removeAll { $0 == command } }
+    package mutating func finish(_ command: String) {
+        outstanding.removeAll { Self.canonical($0) == Self.canonical(command) }
+    }
+
+    package func isOutstanding(_ command: String) -> Bool {
+        outstanding.map(Self.canonical).contains(Self.canonical(command))
+    }
+
+    /// The same for any order of the options.
+    static func canonical(_ command: String) -> String {
+        command.split(separator: " --").sorted().joined(separator: "\n")
+    }
 
     package mutating func setSubmitted(_ isSubmitted: Bool, digest: String) {
         submitted.removeAll { $0 == digest }
@@ -26,6 +38,6 @@ package struct MeshRecord: Codable, Hashable, Sendable {
 
     /// Whether the mesh has confirmed the change, and no later one may have undone it.
     package func hasFinished(_ command: String, digest: String) -> Bool {
-        submitted.last == digest && !outstanding.contains(command)
+        submitted.last == digest && !isOutstanding(command)
     }
 }

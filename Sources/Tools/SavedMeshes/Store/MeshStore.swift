@@ -19,9 +19,15 @@ package struct MeshStore: Sendable {
             environment["XDG_DATA_HOME"], environment["HOME"].map { "\($0)/.local/share" },
         ]
         guard let base = bases.compactMap(\.self).first(where: { $0.hasPrefix("/") }) else {
-            throw .operating("this user has no home directory", fix: "set HOME or XDG_DATA_HOME")
+            throw .operating("HOME is not set", fix: "set HOME or XDG_DATA_HOME")
         }
         directory = "\(base)/edgevpn/meshes"
+        var status = stat()
+        guard stat(directory, &status) != 0 || status.st_uid == geteuid() else {
+            throw .refused(
+                "\(directory) belongs to another user",
+                fix: "run the command as that user, without sudo")
+        }
     }
 
     /// Sorted by name.
@@ -59,7 +65,7 @@ package struct MeshStore: Sendable {
         return try select(name)[0]
     }
 
-    /// Saves a mesh, unless it is saved already. Replaces one that was never reached.
+    /// Saves a mesh, unless it is saved already. Replaces a damaged token, and a mesh that was never joined.
     ///
     /// - Parameter options: for the node's configuration file.
     package func add(_ name: String, token text: String, options: [NodeOption: [String]]) throws
@@ -76,6 +82,9 @@ package struct MeshStore: Sendable {
                 fix: "use that name, or create a separate token for each site")
         }
         if all.contains(mesh) {
+            if (try? mesh.token()) == nil {
+                try mesh.write(to: mesh.tokenFile) { Array(text.utf8) }
+            }
             let isSame = fileText(mesh.tokenFile, limit: 1 << 16) == text
             if isSame, options.isEmpty || fileText(mesh.configFile, limit: 1 << 16) == configuration
             {

@@ -25,7 +25,9 @@ package struct SavedMesh: Hashable, Sendable {
 
     func token() throws(CommandFailure) -> NetworkToken {
         guard let token = try? parseToken(inFile: tokenFile, path: "") else {
-            throw damaged("\(tokenFile) is not a readable token")
+            throw damaged(
+                "\(tokenFile) is not a readable token",
+                fix: "run `edgevpn-swift mesh add \(name) --token-file FILE`")
         }
         return token
     }
@@ -35,8 +37,8 @@ package struct SavedMesh: Hashable, Sendable {
         guard let bytes = try? readFile(recordFile, limit: 1 << 20),
             let record = try? decodeJSON(MeshRecord.self, from: bytes)
         else {
-            throw .operating(
-                "the saved mesh is damaged: \(recordFile) is unreadable",
+            throw damaged(
+                "\(recordFile) is unreadable",
                 fix: "delete that file, and repeat the changes that were outstanding")
         }
         return record
@@ -67,13 +69,14 @@ package struct SavedMesh: Hashable, Sendable {
     func requireIntact() throws(CommandFailure) {
         _ = try token()
         if try record().hasJoined, directoryEntries(stateDirectory).isEmpty {
-            throw damaged("\(stateDirectory) is missing or empty")
+            throw damaged(
+                "\(stateDirectory) is missing or empty",
+                fix: "restore it, or run `edgevpn-swift mesh remove \(name)` and add the mesh again"
+            )
         }
     }
 
-    private func damaged(_ cause: String) -> CommandFailure {
-        .operating(
-            "the saved mesh is damaged: \(cause)",
-            fix: "restore it, or run `edgevpn-swift mesh remove \(name)` and add the mesh again")
+    private func damaged(_ cause: String, fix: String) -> CommandFailure {
+        .operating("the saved mesh is damaged: \(cause)", fix: fix)
     }
 }

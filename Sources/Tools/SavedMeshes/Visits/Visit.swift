@@ -20,16 +20,20 @@ package struct Visit: Sendable {
     private static let confirmationLimit: Duration = .seconds(15)
     private static let outputLimit: Int = 16 << 20
 
+    /// Makes the members accept the node.
+    package typealias Admission = (APIClient) async throws -> Void
+
     /// Runs `body` while a node is in the mesh.
     ///
     /// - Parameter timeout: how long to wait for the first member.
     package static func run<Value>(
-        _ mesh: SavedMesh, timeout: Duration, _ body: (Visit) async throws -> Value
+        _ mesh: SavedMesh, timeout: Duration, ifRejected admit: Admission? = nil,
+        _ body: (Visit) async throws -> Value
     ) async throws -> Value {
         var node = try VisitingNode(mesh)
         do {
             try await node.acquire()
-            let trust = try await synchronize(mesh, node.client, timeout: timeout)
+            let trust = try await synchronize(mesh, node.client, timeout: timeout, admit)
             try mesh.update { $0.hasJoined = true }
             let visit = Visit(mesh: mesh, client: node.client, trust: trust)
             let value = try await body(visit)
@@ -44,7 +48,9 @@ package struct Visit: Sendable {
     }
 
     /// With an outdated member list, `doctor` would skip new machines and `revoke` would exclude them.
-    private static func synchronize(_ mesh: SavedMesh, _ client: APIClient, timeout: Duration)
+    private static func synchronize(
+        _ mesh: SavedMesh, _ client: APIClient, timeout: Duration, _ admit: Admission?
+    )
         async throws -> TrustModel
     {
         let deadline = ContinuousClock.now + timeout
@@ -54,6 +60,10 @@ package struct Visit: Sendable {
             if trust.contact == .synchronized { break }
             stages.insert(trust.contact)
             guard ContinuousClock.now < deadline, trust.status != .revoked else {
+                if let admit, stages.contains(.ignored), !stages.contains(.connected) {
+                    try await admit(client)
+                    return try await synchronize(mesh, client, timeout: timeout, nil)
+                }
                 throw await failure(of: mesh, client, trust, stages: stages)
             }
             try await Task.sleep(for: VisitingNode.pollInterval * 2)

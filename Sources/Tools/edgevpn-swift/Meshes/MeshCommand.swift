@@ -52,10 +52,9 @@ struct MeshCommand: AsyncParsableCommand {
             let step = "mesh add \(name)"
             try mesh.update { $0.approve(step) }
             do {
-                let result = try await Visit.run(mesh, timeout: visit.timeout) {
-                    try await $0.grantOwnAccess(
-                        ["write", "kubectl"], keyFile: key.adminKey, prompt: Prompt(isAssumed: yes))
-                }
+                let first = try FirstVisit(
+                    to: mesh, keyFile: key.adminKey, prompt: Prompt(isAssumed: yes))
+                let result = try await first.run(timeout: visit.timeout)
                 try mesh.update { $0.finish(step) }
                 try output.show(MeshListing(mesh)) { "saved and joined \(name)\n\(result)" }
             } catch {
@@ -109,7 +108,7 @@ struct MeshCommand: AsyncParsableCommand {
 
         private func drop(_ command: String, in meshes: [SavedMesh]) throws {
             let affected = meshes.filter {
-                (try? $0.record())?.outstanding.contains(command) == true
+                (try? $0.record())?.isOutstanding(command) == true
             }
             guard !affected.isEmpty else {
                 throw CommandFailure.usageError(
