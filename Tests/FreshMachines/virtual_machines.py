@@ -65,6 +65,12 @@ def make_guest_root():
     return root
 
 
+def has_kvm():
+    """Without hardware virtualization, /dev/kvm may exist but cannot boot Debian's kernels."""
+    with open("/proc/cpuinfo") as file:
+        return os.access("/dev/kvm", os.W_OK) and not {"vmx", "svm"}.isdisjoint(file.read().split())
+
+
 class GuestSite(Site):
     """A LAN with a DHCP server. The guests' commands and their output go to the open file `transcript`."""
 
@@ -171,8 +177,7 @@ class Guest:
         self.shell, port = socket.socketpair()
         self.unread = b""
         self.site.note(self.name + " starts")
-        # QEMU uses the first that works. /dev/kvm can exist on a host that cannot run guests.
-        accelerator = ["-accel", "kvm", "-accel", "tcg", "-cpu", "Westmere"]
+        accelerator = ["-accel", "kvm", "-cpu", "host"] if has_kvm() else ["-accel", "tcg", "-cpu", "Westmere"]
         drives = [word for _, disk in self.volumes for word in ("-drive", "if=virtio,format=raw,cache=unsafe,file=%s" % disk)]
         with port:
             self.qemu = subprocess.Popen(
@@ -204,6 +209,7 @@ class Guest:
             except (TimeoutError, ConnectionError):
                 data = b""
             if not data:
+                self.cut_power()
                 raise SystemExit("%s does not respond; its console shows:\n%s" % (self.name, self.console()[-3000:]))
             self.unread += data
         text, self.unread = self.unread[:match.start()], self.unread[match.end():]
