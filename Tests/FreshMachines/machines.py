@@ -2,7 +2,7 @@
 
 Each keeps its changes to one unpacked root for itself, and is gone without a trace at the end.
 """
-import contextlib, ctypes, json, os, pathlib, re, select, shutil, signal, socket, struct, subprocess, sys, tempfile, threading, time
+import contextlib, ctypes, fcntl, json, os, pathlib, re, select, shutil, signal, socket, struct, subprocess, sys, tempfile, threading, time
 
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -81,7 +81,10 @@ class Site:
 
     def __enter__(self):
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-        remove_stale()
+        # Runs that start together would remove the same files.
+        with open(__file__) as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            remove_stale()
         run("ip", "netns", "add", self.lan)
         # Without a fixed address, the bridge would take another one whenever a port is added.
         run("ip", "-n", self.lan, "link", "add", "lan", "address", "02:00:00:00:00:fe", "type", "bridge")

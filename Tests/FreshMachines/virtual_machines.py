@@ -92,14 +92,17 @@ class GuestSite(Site):
         super().__exit__(*details)
 
     def announce(self, name_server, domain):
-        """Clients renew their leases every 30 s. Only NAME_SERVER resolves printer.second.example."""
+        """Only NAME_SERVER resolves printer.second.example.
+
+        dhclient renews its lease every 30 s. NetworkManager ignores T1, so the lease is as short as dnsmasq allows.
+        """
         self.stop_dhcp()
         options = ["router," + ROUTER, "dns-server," + name_server, "domain-name," + domain, "T1,30"]
         self.dhcp = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", "ip", "netns", "exec", self.lan, "dnsmasq", "--no-daemon", "--conf-file=/dev/null",
              "--no-resolv", "--no-hosts", "--no-ping", "--bind-interfaces", "--listen-address=" + NAME_SERVER, "--local=/#/",
              "--host-record=printer.second.example,192.168.77.200", "--dhcp-authoritative",
-             "--dhcp-range=192.168.77.100,192.168.77.150,1h", "--dhcp-leasefile=%s/leases" % self.directory,
+             "--dhcp-range=192.168.77.100,192.168.77.150,2m", "--dhcp-leasefile=%s/leases" % self.directory,
              *["--dhcp-option=option:" + option for option in options]], stderr=subprocess.DEVNULL)
 
     def stop_dhcp(self):
