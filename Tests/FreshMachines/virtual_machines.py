@@ -94,7 +94,7 @@ class GuestSite(Site):
     def announce(self, name_server, domain):
         """Only NAME_SERVER resolves printer.second.example.
 
-        dhclient renews its lease every 30 s. NetworkManager ignores T1, so the lease is as short as dnsmasq allows.
+        dhclient renews its lease every 30 s. NetworkManager renews later, so the lease is as short as dnsmasq allows.
         """
         self.stop_dhcp()
         options = ["router," + ROUTER, "dns-server," + name_server, "domain-name," + domain, "T1,30"]
