@@ -49,6 +49,14 @@ import Testing
         #expect(settings(try unit(flags, variables: variables)).configuredDataDirectory == expected)
     }
 
+    @Test("Flags that override the node's drop-in are reported, without their values")
+    func conflictingFlags() throws {
+        try settings(try unit("--debug", variables: "")).checkFlags(of: "k3s")
+        let k3s = settings(try unit("--node-ip 10.0.0.1 --token=secret", variables: ""))
+        let failure = #expect(throws: HostFailure.self) { try k3s.checkFlags(of: "k3s") }
+        #expect(failure?.description == "k3s has --node-ip, --token")
+    }
+
     @Test("OpenRC's arguments are read as the installer and Kairos write them")
     func openRC() {
         let script = """

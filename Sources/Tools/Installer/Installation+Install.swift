@@ -43,6 +43,7 @@ extension Installation {
                 options: (InstalledService.configFile, ServiceConfigFile.text([:])), token: nil)
             return false
         }
+        try checkPackageIsInUse()
         let config = try SettingsLoader(flags: flags, configFile: configFile).resolve()
         let token = try newToken(config)
         let options = try newOptions(flags, configFile: configFile)
@@ -170,7 +171,8 @@ extension Installation {
             }
             throw CommandFailure.refused(
                 "\(setting.path) already sets \(option.rawValue) to a different value",
-                fix: "change it with `edgevpn-swift set`, or edit that file and restart the service"
+                fix:
+                    "edit that file and restart the service; most options also work with `edgevpn-swift set`"
             )
         }
         guard !missing.isEmpty else { return nil }

@@ -85,6 +85,17 @@ package struct Installation {
             || !isPresent && exists(Installation.script) && exists("/usr/bin/edgevpn-swift")
     }
 
+    /// - Throws: if the files of an earlier `install` take precedence over those of the package.
+    func checkPackageIsInUse() throws(CommandFailure) {
+        let binary = "/usr/local/bin/edgevpn-swift"
+        guard hasPackage, isPresent, exists(binary) else { return }
+        let files = [Installation.unitLink, Installation.localUnit, Installation.list, binary]
+            .filter { exists($0) }.map { root + $0 }.joined(separator: " ")
+        throw .refused(
+            "an earlier installation in /usr/local takes precedence over the package",
+            fix: "to switch to the package, run `rm \(files)`, and then `\(program) install`")
+    }
+
     /// - Throws: if a distribution package owns the files.
     package func checkPackage() throws(CommandFailure) {
         guard !hasPackage else {

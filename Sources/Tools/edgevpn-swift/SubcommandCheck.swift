@@ -24,14 +24,20 @@ func findSubcommand(
         guard !isRoot || word != "help" else { break }
         let names = subcommands.flatMap { $0.names } + (isRoot ? ["help"] : [])
         let parent = path.joined(separator: " ")
+        let intended = isRoot ? otherProgramsNames[word.lowercased()] : nil
         throw .usageError(
             parent, "unknown subcommand \(quoted(word))",
             fix: suggestion(
-                for: word.lowercased(), among: names,
+                for: intended ?? word.lowercased(), among: names,
                 else: "run `\(parent) --help` to list the subcommands"))
     }
     return (command, path.count - 1)
 }
+
+/// The closest spelling of these is a command that does something else.
+private let otherProgramsNames: [String: String] = [
+    "join": "install", "login": "install", "remove": "forget", "delete": "forget",
+]
 
 /// Options and values such as `tcp/80` are left to the parser.
 private func looksLikeSubcommand(_ word: String) -> Bool {

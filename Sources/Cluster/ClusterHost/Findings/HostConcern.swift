@@ -33,6 +33,8 @@ package enum HostConcern: String, FindingCode, Codable {
     case siteLabel = "site-label-failed"
     /// The Kubernetes API rejects the mesh's zone for CoreDNS. (problem)
     case coreDNS = "coredns-zone-failed"
+    /// The K3s service has a flag, such as `--node-ip`, that overrides the node's settings. (note)
+    case serviceFlags = "k3s-flags-conflict"
 
     package var section: String { "cluster" }
 
@@ -61,11 +63,12 @@ package enum HostConcern: String, FindingCode, Codable {
         case .nodeMetadata: "cannot restore the labels and taints of a Node that has rejoined"
         case .siteLabel: "cannot label the Node with its site"
         case .coreDNS: "cannot add the mesh's zone to CoreDNS"
+        case .serviceFlags: "flags of the K3s service override the settings for the mesh"
         }
     }
 
     var level: Diagnostic.Level {
-        [.logRotation, .siteLabel, .afterHook].contains(self) ? .note : .problem
+        [.logRotation, .siteLabel, .afterHook, .serviceFlags].contains(self) ? .note : .problem
     }
 
     /// What the cause most often calls for.
@@ -77,6 +80,8 @@ package enum HostConcern: String, FindingCode, Codable {
         case .configuration: "correct that file, or make it writable"
         case .kubeletCertificate: "check this machine's clock and the files in /etc/kubernetes/pki"
         case .afterHook: "correct the hook and run it yourself"
+        case .serviceFlags:
+            "remove them from the service, keep cluster-wide ones in K3s' config.yaml, and restart K3s"
         case .serviceRoute: "give this machine a default route"
         case .podNetwork: "correct that file, or load the kernel's modules for NAT and bridges"
         case .apiEndpoints: "check etcd's messages in the log of K3s"

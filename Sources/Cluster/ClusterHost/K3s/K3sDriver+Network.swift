@@ -31,6 +31,10 @@ extension K3sDriver {
     func hostSteps(_ record: HostRecord) -> [HostStep] {
         [
             HostStep(.serviceRoute, addServiceRoutes),
+            HostStep(.serviceFlags) { () throws(HostFailure) in
+                if !self.hasCheckedFlags { try self.k3s.checkFlags(of: self.unit(record.role)) }
+                self.hasCheckedFlags = true
+            },
             HostStep(.apiEndpoints) { () throws(HostFailure) in
                 try self.removeStaleEndpoints(record)
             },

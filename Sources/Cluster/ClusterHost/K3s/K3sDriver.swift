@@ -52,6 +52,7 @@ final class K3sDriver: TokenDriver {
     private let serverToken: K3sServerToken
     private var heartbeats = KubeletHeartbeats()
     var hasRemovedStaleEndpoints: Bool = false
+    var hasCheckedFlags: Bool = false
 
     let name = "k3s"
     let kind = "k3s/1"

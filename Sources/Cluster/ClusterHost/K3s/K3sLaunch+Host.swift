@@ -3,12 +3,32 @@ import Glibc
 import LinuxIO
 
 extension K3sLaunch {
+    private static let usualUnits: [String] = ["k3s", "k3s-agent"]
+
     /// Returns the services of K3s on this machine, and its processes in this network namespace.
     package static func installed(program: String) -> [K3sLaunch] {
-        ["k3s", "k3s-agent"].compactMap { systemdUnit($0) ?? openRCService($0) }
+        usualUnits.compactMap(service) + renamedServices
             + processes(of: program).map {
                 K3sLaunch(unit: nil, isRunning: true, arguments: $0.arguments)
             }
+    }
+
+    /// `INSTALL_K3S_NAME` creates a service `k3s-NAME`. The node never starts one, so it gets no unit.
+    private static var renamedServices: [K3sLaunch] {
+        let units = directoryEntries("/etc/systemd/system").filter { $0.hasSuffix(".service") }
+            .map { String($0.dropLast(".service".count)) }
+        return (units + directoryEntries("/etc/init.d"))
+            .filter { $0.hasPrefix("k3s-") && !usualUnits.contains($0) }.compactMap(service)
+            .filter { $0.arguments.prefix(2).contains(where: ["server", "agent"].contains) }
+            .map { service in
+                var launch = service
+                launch.unit = nil
+                return launch
+            }
+    }
+
+    private static func service(_ unit: String) -> K3sLaunch? {
+        systemdUnit(unit) ?? openRCService(unit)
     }
 
     private static func systemdUnit(_ unit: String) -> K3sLaunch? {

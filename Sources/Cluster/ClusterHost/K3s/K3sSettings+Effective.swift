@@ -99,6 +99,14 @@ extension K3sSettings {
         }
     }
 
+    /// - Throws: if a flag of the service overrides a key that the node sets in its drop-in.
+    package func checkFlags(of unit: String) throws(HostFailure) {
+        guard let service = services.first(where: { $0.unit == unit }) else { return }
+        let flags = K3sAdoption.conflictingFlags(in: service.arguments.joined(separator: " "))
+        guard !flags.isEmpty else { return }
+        throw HostFailure("\(unit) has " + flags.map { "--\($0)" }.joined(separator: ", "))
+    }
+
     private func isSamePath(_ first: String, _ second: String) -> Bool {
         let resolved = [first, second].map { (SystemFile.realPath($0) ?? $0).split(separator: "/") }
         return resolved.first == resolved.last

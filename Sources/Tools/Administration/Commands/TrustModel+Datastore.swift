@@ -23,7 +23,9 @@ extension TrustModel {
                 : "stop its node first"
             throw .refused(
                 "\(member.label) is online",
-                fix: "\(step), or lock it out with `edgevpn-swift revoke \(member.id)`")
+                fix:
+                    "\(step); if it was stolen, run `edgevpn-swift revoke \(member.id)` on another member"
+            )
         }
         guard let name = member.datastoreName,
             let newest = onlineServers.map({ $0.release ?? 0 }).max(),
