@@ -8,8 +8,6 @@ import ProcessSupport
 extension AdminSession {
     /// A server that has just started first waits to discover the machine.
     private static let removalLimit: Duration = .seconds(90)
-    /// Each probe waits a second.
-    private static let probeLimit: Int = 60
 
     /// Hides a machine that is gone from lists and DNS until it returns, and hands over its
     /// invitations. The cluster's servers then remove the machine from the datastore.
@@ -17,12 +15,6 @@ extension AdminSession {
         // After a rebuild, only the admin log knows the sponsors that were lost.
         let isSponsor = trust.invitations.contains { $0.sponsors.contains(machine.lowercased()) }
         let member = try trust.members([machine], "forget", orStrangers: isSponsor)[0]
-        if member.online, try await hasJustFailed(member) {
-            let latest = try await AdminSession(
-                client, trust: client.trust(), log: client.ask(ShowAdminLog(isBrief: true)),
-                key: key, prompt: prompt)
-            return try await latest.forget(member.id)
-        }
         try trust.checkRetirement(of: member)
         let node = try nodeID(member.id, "forget")
         var command = try sign { signer, _ in try signer.forget(node, through: member.ledgerVersion)
@@ -58,23 +50,6 @@ extension AdminSession {
                 ? "removed \(name.printable) from the datastore"
                 : "to verify the removal, run `edgevpn-swift cluster status` on a server")
         return outcome
-    }
-
-    /// A machine that was just switched off counts as online until the failure detector notices.
-    private func hasJustFailed(_ member: TrustMemberModel) async throws -> Bool {
-        for attempt in 0..<Self.probeLimit {
-            guard let probe = try? await client.ask(PingMachine(node: member.id)),
-                probe.rttMs == nil
-            else { return false }
-            if try await !client.trust().members.contains(where: { $0.id == member.id && $0.online }
-            ) {
-                return true
-            }
-            if attempt == 1 {
-                prompt.show("waiting until the mesh reports \(member.label.printable) as down")
-            }
-        }
-        return false
     }
 
     /// Keeps the invitations usable after a rebuild.
@@ -137,8 +112,8 @@ extension AdminSession {
 }
 
 extension APIClient {
-    /// Waits while a machine or a server is suspected. A machine that has just lost power counts as
-    /// online until the failure detector has decided.
+    /// Waits while the machine does not respond or a server is suspected. A machine that has just
+    /// lost power counts as online until the failure detector has decided.
     package func waitForLiveness(of machine: String) async throws {
         guard let target = try? await members().members([machine], "forget").first else { return }
         let end = ContinuousClock.now + .seconds(60)
@@ -147,8 +122,11 @@ extension APIClient {
             let status = try await ask(ShowStatus())
             let ids: [String] =
                 [target.id] + (target.role == nil ? [] : status.cluster.members ?? [])
-            guard status.peers.contains(where: { $0.state == .suspect && ids.contains($0.id) })
-            else { return }
+            if !status.peers.contains(where: { $0.state == .suspect && ids.contains($0.id) }) {
+                guard status.peers.contains(where: { $0.id == target.id && $0.isOnline }),
+                    try await ask(PingMachine(node: target.id)).rttMs == nil
+                else { return }
+            }
             if !hasReported {
                 printError("waiting until unresponsive machines are confirmed to be down")
             }

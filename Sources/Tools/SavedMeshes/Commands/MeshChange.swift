@@ -1,6 +1,7 @@
 import Administration
 import LinuxIO
 import MeshBase
+import MeshNode
 import Operations
 import ProcessSupport
 
@@ -20,11 +21,14 @@ package struct MeshChange: Sendable {
         let isSigned: Bool
         /// Whether the operator must check the member list, because a thief may have added to it.
         let showsMembers: Bool
+        /// The names of the machines that it revokes or forgets.
+        let removes: [String]
 
-        package init(hasDryRun: Bool, isSigned: Bool, showsMembers: Bool) {
+        package init(hasDryRun: Bool, isSigned: Bool, showsMembers: Bool, removes: [String]) {
             self.hasDryRun = hasDryRun
             self.isSigned = isSigned
             self.showsMembers = showsMembers
+            self.removes = removes
         }
     }
 
@@ -63,14 +67,14 @@ package struct MeshChange: Sendable {
         try approve(summary)
         // A record that cannot be written fails the mesh's own visit.
         for mesh in meshes { try? mesh.update { $0.approve(command.text) } }
-        let applied = await apply(ready, in: meshes)
+        let applied = await apply(ready, in: meshes, isTested: !finished.isEmpty)
         return try report(applied, others: earlier + failed)
     }
 
     /// Once a change is done everywhere, the same command is a new change, such as another rotation.
     private func finishedMeshes(among meshes: [SavedMesh]) -> [SavedMesh] {
         let records = meshes.map { try? $0.record() }
-        guard records.contains(where: { $0?.isOutstanding(command.text) != false }) else {
+        guard records.contains(where: { $0?.isOutstanding(command.text) == true }) else {
             return []
         }
         return zip(meshes, records).filter { $1?.hasFinished(command.text, digest: digest) == true }
@@ -86,10 +90,7 @@ package struct MeshChange: Sendable {
         if traits.hasDryRun {
             let run = try await visit.capture(command.arguments(adding: ["--dry-run"]))
             plan = MeshResult(visit.mesh.name, of: run)
-            if plan.isUsageError, traits.isSigned,
-                try visit.mesh.record().submitted.contains(digest)
-            {
-                // A machine's name no longer resolves after it was revoked or forgotten.
+            if plan.isUsageError, try hasRemovedMachines(visit) {
                 plan = MeshResult(visit.mesh.name)
                 plan.output = Self.submittedPlan
             } else if !plan.output.isEmpty {
@@ -111,6 +112,16 @@ package struct MeshChange: Sendable {
         return plan
     }
 
+    /// A machine's name no longer resolves after an earlier run has revoked or forgotten it.
+    private func hasRemovedMachines(_ visit: Visit) throws -> Bool {
+        let names = visit.trust.members.flatMap { [$0.hostname, $0.requestedHostname] }
+        let removed = traits.removes.map { canonicalMachineName($0, zone: visit.trust.zone) }
+        guard !removed.isEmpty, !removed.contains(where: { names.contains($0) }) else {
+            return false
+        }
+        return try visit.mesh.record().submitted.contains(digest)
+    }
+
     /// The first mesh tests the change, so it should be one that is fully online and still needs it.
     private static func rank(_ plan: MeshResult) -> Int {
         if plan.status == .unreachable { return 3 }
@@ -123,19 +134,23 @@ package struct MeshChange: Sendable {
         printError((["Plan:"] + summary).joined(separator: "\n"))
     }
 
-    private func apply(_ plans: [MeshResult], in meshes: [SavedMesh]) async -> [MeshResult] {
+    /// - Parameter isTested: whether an earlier run has finished the change in some mesh.
+    private func apply(_ plans: [MeshResult], in meshes: [SavedMesh], isTested: Bool) async
+        -> [MeshResult]
+    {
         let approved = Dictionary(plans.map { ($0.mesh, $0.output) }) { $1 }
         let byName = Dictionary(meshes.map { ($0.name, $0) }) { $1 }
         func change(_ plans: ArraySlice<MeshResult>) async -> [MeshResult] {
             await tour.visit(
                 plans.compactMap { byName[$0.mesh] },
-                activity: plans.startIndex == 0 ? "first change" : "changed"
+                activity: plans.startIndex == 0 && !isTested ? "first change" : "changed"
             ) {
                 $0.status == .ok ? ["done     \($0.mesh)"] : $0.lines
             } _: {
                 try await apply(approved[$0.mesh.name] ?? [], during: $0)
             }
         }
+        guard !isTested else { return await change(plans[...]) }
         let first = await change(plans.prefix(1))
         // A site that was offline before the change is no sign of a bad change.
         let wasOffline = plans.first?.status == .unreachable

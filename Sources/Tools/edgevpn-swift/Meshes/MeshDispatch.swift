@@ -79,9 +79,12 @@ struct MeshDispatch {
     private var change: MeshChange.Traits? {
         let hasDryRun = command.group(DryRunOptions.self) != nil
         guard hasDryRun || command is ClusterCommand.Snapshot.Save else { return nil }
+        let removed =
+            (command as? RevokeCommand)?.machines
+            ?? (command as? ForgetCommand).map { [$0.machine] }
         return MeshChange.Traits(
             hasDryRun: hasDryRun, isSigned: command.group(ConsentOptions.self) != nil,
-            showsMembers: command is RevokeCommand)
+            showsMembers: command is RevokeCommand, removes: removed ?? [])
     }
 
     /// These never end, produce a file or a secret, or rearrange the servers of one cluster.
