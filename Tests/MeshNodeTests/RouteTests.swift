@@ -154,11 +154,13 @@ struct RouteTests {
         #expect(
             MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [
                 .ephemeral, .homeRelay, .voterCandidate, .routesWithoutNAT, .relayLimitReached,
+                .visitor,
             ])
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
         // A node with these facts is not in a cluster, so it has no pods.
         facts.podNetworks = []
         facts.isEphemeral = true
+        facts.isVisitor = true
         facts[.voterCandidate] = []
         facts.homeRelay = NodeID(.zero)
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)

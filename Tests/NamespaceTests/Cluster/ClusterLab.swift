@@ -164,8 +164,7 @@ extension ClusterLab {
 
     /// Compiles the preload library that fakes a daemon's clock.
     func wrongClockLibrary() async throws -> String {
-        let source = URL(filePath: standInK3s).deletingLastPathComponent()
-            .deletingLastPathComponent().appending(path: "Support/WrongClock/wrong_clock.c").path
+        let source = checkout.appending(path: "Tests/Support/WrongClock/wrong_clock.c").path
         let library = "\(lab.directory)/wrong_clock.so"
         try await hub.run(["cc", "-shared", "-fPIC", "-O2", "-o", library, source])
         return library

@@ -136,9 +136,7 @@ extension TroubleshootingAdviceTests {
     func adviceFixesWrongClock() async throws {
         try await withSingleK3s { machine, _ in
             let lab = machine.host.lab
-            let source = URL(filePath: standInK3s).deletingLastPathComponent()
-                .deletingLastPathComponent().appending(path: "Support/WrongClock/wrong_clock.c")
-                .path
+            let source = checkout.appending(path: "Tests/Support/WrongClock/wrong_clock.c").path
             let library = "\(lab.directory)/wrong_clock.so"
             try await machine.types("cc -shared -fPIC -O2 -o \(library) \(source)")
             // The fake clock becomes correct once NTP is enabled.
