@@ -68,6 +68,20 @@ struct HostnameSimulationTests {
         try expectHolder(1, in: mesh)
     }
 
+    @Test("A machine that replaces one that has just failed is never advised to rename itself")
+    func immediateReplacement() throws {
+        let mesh = try mesh(seed: 2)
+        mesh.world.crash(1)
+        mesh.start(2)
+        var levels: Set<Diagnostic.Level?> = []
+        for _ in 0..<60 {
+            mesh.run(seconds: 1)
+            levels.insert(try finding(on: 2, in: mesh)?.level)
+        }
+        #expect(levels == [.starting, nil])
+        try expectHolder(2, on: [0, 2], in: mesh)
+    }
+
     @Test("An older machine that is renamed does not take the hostname")
     func rename() throws {
         let mesh = try mesh(seed: 3)

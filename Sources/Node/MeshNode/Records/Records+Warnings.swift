@@ -45,7 +45,8 @@ extension Records {
 
     /// All but one machine with the same hostname get a generated name. That is a problem only on
     /// those machines, unless their release resolves the hostname by another rule.
-    func duplicateHostnameProblem(_ mesh: RecordInputs) -> Diagnostic? {
+    func duplicateHostnameProblem(_ mesh: RecordInputs, mayBeGone: (NodeID) -> Bool) -> Diagnostic?
+    {
         let (members, wanted) = (mesh.members, hostname.lowercased())
         let others = members.filter {
             $0.value.isPresent && $0.value.record?.hostname.lowercased() == wanted
@@ -55,6 +56,12 @@ extension Records {
         let renamed = ([node] + others).map { Remedy.Machine($0, name: names[$0] ?? $0.short) }
             .filter { $0.name.lowercased() != wanted }
         guard let first = renamed.first else { return nil }
+        // A reinstalled machine must not be advised to give up its predecessor's name.
+        if first.id == node, others.allSatisfy(mayBeGone) {
+            return Diagnostic(
+                .duplicateHostname, .starting,
+                "checking whether the other machine with the hostname \(hostname) is still running")
+        }
         let reportsItself = first.id.flatMap { members[$0]?.facts[.hostnameClaim] } != nil
         return Diagnostic(
             .duplicateHostname, reportsItself ? .note : .problem,

@@ -35,7 +35,7 @@ package enum DoctorCode: String, Hashable, FindingCode {
     /// Another member claims this machine's address. (problem)
     case duplicateAddress = "duplicate-address"
     /// Several nodes use one hostname. The first holder keeps it; rename the others.
-    /// (problem, note)
+    /// (problem, starting, note)
     case duplicateHostname = "duplicate-hostname"
     /// Some DNS records are not served, because the zone is full. (problem)
     case dnsZoneFull = "dns-zone-full"

@@ -19,11 +19,20 @@ extension Node {
             identityCheck.problem(reachability.paths),
             records.addressProblem(mesh),
             records.addressChangeProblem(mesh, at: context.now.boot),
-            records.duplicateHostnameProblem(mesh),
+            records.duplicateHostnameProblem(mesh, mayBeGone: mayBeGone),
             unmanagedDatastoreProblem,
             records.zoneProblem(among: members),
             isAlone ? reachability.differentMeshProblem(settings.hostname) : nil,
         ].compactMap(\.self)
+    }
+
+    /// The failure detector can list an idle member as alive for most of this time.
+    private static let detectionTime: Duration = .seconds(45)
+
+    /// Whether a member that peers report as alive may have failed before this node started.
+    private func mayBeGone(_ member: NodeID) -> Bool {
+        uptime(at: context.now.boot) < Self.detectionTime
+            && membership.swim.lastHeard(from: member) == nil
     }
 
     /// No server lists a machine of an earlier generation, and nothing else would stop its datastore.
