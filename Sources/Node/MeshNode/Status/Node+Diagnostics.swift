@@ -151,7 +151,7 @@ extension Node {
         let (policy, endpoint) = (evaluator.policy, machines.endpoint(of: id))
         // A policy file cannot use a hostname that a previous installation also has.
         let name = hostnames[id] ?? settings.hostname
-        let own = Remedy.Machine(id, name: isHostnameShared(name) ? id.short : name)
+        let own = Remedy.Machine(id, name: isHostnameShared(settings.hostname) ? id.short : name)
         let lists =
             policy.rules.flatMap { [$0.from, $0.to] } + [
                 policy.servers, policy.agents, policy.exits,
