@@ -4,7 +4,9 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run cluster
 ///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--rounds 5] [--seconds 5]
-///         [--without-vector-aes]
+///         [--only TEXT] [--without-vector-aes]
+///
+/// `--only` selects the rows whose label contains the text.
 struct ClusterRun {
     private let site: Site
     private let seconds: Int
@@ -18,7 +20,8 @@ struct ClusterRun {
 
     static func run(_ arguments: [String]) throws {
         let options = try Options(
-            arguments, defaults: ["--nebula": "nebula", "--rounds": "5", "--seconds": "5"],
+            arguments,
+            defaults: ["--nebula": "nebula", "--rounds": "5", "--seconds": "5", "--only": ""],
             flags: ["--without-vector-aes"])
         let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
         try prepareRun(needing: [
@@ -36,7 +39,9 @@ struct ClusterRun {
             try run.start("Nebula", run.site.nebula(options["--nebula"])),
             try run.start("No tunnel", nil),
         ]
-        let rows = try run.workloads.map { try $0.row(for: candidates, rounds: rounds) }
+        let rows = try run.workloads.filter { $0.isSelected(by: options) }.map {
+            try $0.row(for: candidates, rounds: rounds)
+        }
         print("\n" + markdown([""] + candidates.map(\.name) + ["up / Nebula"], rows))
     }
 
@@ -73,38 +78,12 @@ struct ClusterRun {
             }
             return address
         }
-        try startEtcd(at: addresses)
+        try lab.startEtcd(in: Self.etcdMembers.map { "n\($0)" }, at: addresses)
         let candidate = Candidate(
             name: name, suite: "", target: addresses[0], processes: processes,
             from: "n\(Self.relayed)")
         if vpn != nil { try lab.waitUntilReachable(candidate) }
         return candidate
-    }
-
-    /// The server has the shortest election timeout, so it becomes the leader. Without fsync, the
-    /// network's share of a write is as large as it can be.
-    private func startEtcd(at addresses: [String]) throws {
-        let members = addresses.map { "\($0)=http://\($0):2380" }.joined(separator: ",")
-        for (node, address) in zip(Self.etcdMembers, addresses) {
-            let words = [
-                "etcd", "--name=\(address)", "--data-dir=\(lab.directory)/etcd-\(address)",
-                "--unsafe-no-fsync",
-                "--listen-peer-urls=http://\(address):2380",
-                "--initial-advertise-peer-urls=http://\(address):2380",
-                "--listen-client-urls=http://\(address):2379",
-                "--advertise-client-urls=http://\(address):2379",
-                "--initial-cluster=\(members)", "--initial-election-tick-advance=false",
-                "--election-timeout=\(node == Self.server ? 1_000 : 20_000)",
-            ]
-            _ = try lab.start(site.inside(node, words), log: "etcd-\(address)")
-        }
-        try execute(
-            site.inside(
-                Self.server,
-                [
-                    "etcdctl", "--endpoints=\(addresses[0]):2379", "--command-timeout=30s", "put",
-                    "key", "value",
-                ]))
     }
 
     private var workloads: [Workload] {

@@ -17,6 +17,15 @@ struct CommandResult {
 /// Set by the signal handler and checked between commands.
 nonisolated(unsafe) var isInterrupted = false
 
+/// Sleeps, unless a signal interrupts the run.
+func pause(seconds: Double) throws {
+    let end = Date() + seconds
+    while end.timeIntervalSinceNow > 0 {
+        if isInterrupted { throw Failure("interrupted") }
+        Thread.sleep(forTimeInterval: min(1, end.timeIntervalSinceNow))
+    }
+}
+
 /// Runs a command to completion. The output includes standard error.
 @discardableResult
 func execute(_ words: [String], mayFail: Bool = false) throws -> CommandResult {

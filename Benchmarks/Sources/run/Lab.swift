@@ -6,7 +6,7 @@ import Foundation
 ///
 /// Each candidate runs a tunnel over it. The iperf3 server always runs in b.
 final class Lab {
-    let name = "bench\(ProcessInfo.processInfo.processIdentifier)"
+    let name: String
     let directory: String
     /// The CPU that everything is pinned to, or `nil` for no pinning. On one CPU, throughput is the
     /// inverse of the total work per bit, which is more repeatable than with free scheduling.
@@ -20,13 +20,19 @@ final class Lab {
     /// An open port in b that is never read.
     static let discardPort = 7302
 
-    init(processor: Int?, tools: String) throws {
+    /// Creates a lab without namespaces. Labs that exist at the same time need different suffixes.
+    init(suffix: String, processor: Int? = nil, tools: String = "") throws {
+        name = "bench\(ProcessInfo.processInfo.processIdentifier)\(suffix)"
         self.processor = processor
         self.tools = tools
         directory = NSTemporaryDirectory() + "/" + name
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
+    }
+
+    convenience init(processor: Int?, tools: String) throws {
+        try self.init(suffix: "", processor: processor, tools: tools)
         for side in Side.allCases { try addNamespace(side.rawValue) }
         try wire("a", Side.a.outer, "b", Side.b.outer)
         _ = try start(inside(.b, ["iperf3", "-s"]), log: "iperf3")
@@ -96,6 +102,14 @@ final class Lab {
         throw Failure("\(file) does not appear\n" + logs())
     }
 
+    /// Stops one background process and waits until it has exited.
+    func stop(_ identifier: Int32) {
+        for process in running where process.processIdentifier == identifier && process.isRunning {
+            process.terminate()
+            process.waitUntilExit()
+        }
+    }
+
     /// Stops the lab's processes and deletes its namespaces and files.
     func remove() {
         for process in running.reversed() where process.isRunning { process.terminate() }
@@ -107,7 +121,9 @@ final class Lab {
             process.waitUntilExit()
         }
         for process in daemons { kill(process, SIGTERM) }
-        for space in spaces { _ = try? execute(["ip", "netns", "delete", space]) }
+        // A datastore outlives the node that started it.
+        let script = #"ip netns pids "$0" | xargs -r kill -KILL; ip netns delete "$0""#
+        for space in spaces { _ = try? execute(["sh", "-c", script, space]) }
         try? FileManager.default.removeItem(atPath: directory)
     }
 }

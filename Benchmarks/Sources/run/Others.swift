@@ -1,7 +1,6 @@
 import Foundation
 
-// Other VPNs, if installed. Each uses MTU 1420 and newly generated keys. Nebula gets large socket
-// buffers, as our nodes do, and between two machines a routine for each core.
+// Other VPNs, if installed. Each uses MTU 1420 and newly generated keys.
 extension Lab {
     /// The name, binary and start function of each VPN.
     static func others(nebula: String) -> [(
@@ -50,63 +49,6 @@ extension Lab {
         return Candidate(
             name: "edgevpn \(version ?? "")", suite: "libp2p", target: "10.1.0.2",
             processes: processes, probes: [.datagrams, .pings])
-    }
-
-    /// `nebula-cert` must be in the same directory as `binary`.
-    func nebula(binary: String) throws -> Candidate {
-        let version = try execute([binary, "-version"]).output.firstLine
-            .split(separator: " ").last.map(String.init)
-        let authority = try makeNebulaCA(binary: binary)
-        let processes = try Side.allCases.map { side in
-            let words = try nebulaCommand(
-                binary: binary, authority: authority, name: side.rawValue,
-                address: "10.211.6.\(side.number)/24",
-                discovery: "static_host_map: {10.211.6.\(side.other.number): "
-                    + "[\"\(side.other.outer):7106\"]}",
-                routines: processor == nil ? ProcessInfo.processInfo.activeProcessorCount : 1)
-            return try start(inside(side, words), log: "nebula-\(side.rawValue)")
-        }
-        return other("nebula", version ?? "", "aes-256-gcm", 6, processes)
-    }
-
-    /// Returns the directory of a new CA.
-    func makeNebulaCA(binary: String) throws -> String {
-        let base = "\(directory)/nebula"
-        try FileManager.default.createDirectory(atPath: base, withIntermediateDirectories: true)
-        try execute([
-            binary + "-cert", "ca", "-name", "benchmark", "-out-crt", "\(base)/ca.crt", "-out-key",
-            "\(base)/ca.key",
-        ])
-        return base
-    }
-
-    /// Writes a host's certificate and configuration, and returns its command line.
-    func nebulaCommand(
-        binary: String, authority: String, name: String, address: String, discovery: String,
-        mtu: Int = 1_420, routines: Int = 1
-    ) throws -> [String] {
-        let own = "\(authority)/\(name)"
-        try execute([
-            binary + "-cert", "sign", "-name", name, "-ip", address,
-            "-ca-crt", "\(authority)/ca.crt", "-ca-key", "\(authority)/ca.key", "-out-crt",
-            "\(own).crt",
-            "-out-key", "\(own).key",
-        ])
-        let text = """
-            pki: {ca: \(authority)/ca.crt, cert: \(own).crt, key: \(own).key}
-            \(discovery)
-            listen: {host: 0.0.0.0, port: 7106, read_buffer: 8388608, write_buffer: 8388608}
-            tun: {dev: nebula0, mtu: \(mtu), tx_queue: 5000}
-            cipher: aes
-            routines: \(routines)
-            logging: {level: error}
-            firewall:
-              outbound: [{port: any, proto: any, host: any}]
-              inbound: [{port: any, proto: any, host: any}]
-
-            """
-        try write(text, to: "\(own).yml")
-        return [binary, "-config", "\(own).yml"]
     }
 
     private func openvpn() throws -> Candidate {

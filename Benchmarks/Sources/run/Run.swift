@@ -20,7 +20,7 @@ import Foundation
 /// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node,
 /// ``PathsRun`` that of overlays and TLS, ``IdleRun`` that of an idle cluster,
 /// ``HistoryRun`` that of an old mesh, ``ShopsRun`` that of visiting many meshes,
-/// and ``SiteRun`` a site that starts at once.
+/// ``UplinkRun`` the Internet traffic of an idle site, and ``SiteRun`` a site that starts at once.
 @main
 enum Run {
     static func main() {
@@ -39,6 +39,7 @@ enum Run {
             case "idle": try IdleRun.run(Array(arguments.dropFirst()))
             case "history": try HistoryRun.run(Array(arguments.dropFirst()))
             case "shops": try ShopsRun.run(Array(arguments.dropFirst()))
+            case "uplink": try UplinkRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }
         } catch {

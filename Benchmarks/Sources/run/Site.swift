@@ -99,21 +99,13 @@ struct Site {
             stranger: { try peers($0).first { $0.suite == nil && $0.endpoint == nil }?.ipv4 })
     }
 
-    /// The first node is the lighthouse and the relay. The MTU leaves room for the relay's header.
+    /// The first node is the lighthouse and the relay.
     func nebula(_ binary: String) throws -> SiteVPN {
-        let authority = try lab.makeNebulaCA(binary: binary)
+        let network = try NebulaNetwork(binary: binary, in: lab)
         let commands = try (0..<count).map { node in
-            let discovery = """
-                static_host_map: {"10.212.0.1": ["172.30.0.1:7106"]}
-                lighthouse: {hosts: ["10.212.0.1"], local_allow_list: {"172.30.0.0/16": true, "::/0": false}}
-                relay: {relays: ["10.212.0.1"]}
-                """
-            return try lab.nebulaCommand(
-                binary: binary, authority: authority, name: "n\(node)",
-                address: "10.212.\(host(node))/16",
-                discovery: node == 0
-                    ? "lighthouse: {am_lighthouse: true}\nrelay: {am_relay: true}" : discovery,
-                mtu: 1_400)
+            try network.command(
+                name: "n\(node)", address: "10.212.\(host(node))/16",
+                role: node == 0 ? .lighthouse : .client(of: "10.212.0.1", at: lanAddress(0)))
         }
         return SiteVPN(
             commands: commands,
