@@ -460,6 +460,7 @@ struct SwimRulesTests {
         _ = try requests(within: 100)
         swim.admit(node(2))
         #expect(try requests(within: 60) == 4)
+        #expect(try requests(within: 3_600) == 9)
         #expect(try requests(within: 3_600) == 6)
         swim.expel(node(2))
         #expect(try requests(within: 3_600) == 0)

@@ -19,7 +19,8 @@ func rows(_ text: String) -> [String] {
         let status: StatusModel = try model(
             """
             {"node": {"id": "aa", "hostname": "alpha", "version": "1",
-                      "overheadBytesPerDay": 1460000, "metered": true},
+                      "overheadBytesPerDay": 9460000, "uplinkBytesPerDay": 1460000,
+                      "metered": true},
              "peers": [{"id": "bb", "state": "alive"}, {"id": "cc", "state": "dead"}],
              "cluster": {"phase": "ready", "snapshotAgeSeconds": 7200}}
             """)
@@ -27,7 +28,7 @@ func rows(_ text: String) -> [String] {
         #expect(lines.contains("ipv4 not assigned"))
         #expect(lines.contains("peers 1 alive, 1 dead"))
         #expect(lines.contains("snapshot 2 h old"))
-        #expect(lines.contains("overhead 1.5 MB a day (metered)"))
+        #expect(lines.contains("overhead 1.5 MB a day on the uplink, 8.0 MB on the LAN (metered)"))
     }
 
     @Test("The peer table for scripts has one line per peer, and no escape sequences from peers")

@@ -62,7 +62,7 @@ struct ExhaustionTests {
 
     private mutating func seal(_ body: [UInt8], _ finder: inout PathFinder) -> [UInt8] {
         var actions: [PathAction] = []
-        finder.send(body, to: node.localNode, random: &random, into: &actions)
+        finder.send(body, to: node.localNode, at: .zero, random: &random, into: &actions)
         for case .send(let datagram, _) in actions { return datagram }
         return []
     }

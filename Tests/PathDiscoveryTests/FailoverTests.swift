@@ -20,7 +20,7 @@ struct FailoverTests {
     func verifiesIdlePaths(hasFailed: Bool) {
         var network = settledNetwork()
         if hasFailed { network.blockedPairs = [[0, 1]] }
-        network.finders[0].verifyOnLinkPaths(to: network.node(1), at: network.now)
+        network.finders[0].verifyIdlePaths(to: network.node(1), at: network.now)
         network.run(.seconds(3))
         #expect(network.hasSelectedRelay == hasFailed)
     }

@@ -93,7 +93,7 @@ func oneAddress() {
 
     var actions: [PathAction] = []
     let peer = introductions(site.log[0])[0].peer.node
-    site.finders[0].send([1, 2, 3], to: peer, random: &site.random, into: &actions)
+    site.finders[0].send([1, 2, 3], to: peer, at: site.now, random: &site.random, into: &actions)
     site.deliver(actions, from: 0)
     let received = site.log[1].compactMap {
         if case .message(_, let body) = $0 { body } else { nil }
@@ -151,7 +151,7 @@ func replayedMessages() {
     site.settle()
     let node = (0...1).map { site.finders[$0].localNode }
     var actions: [PathAction] = []
-    site.finders[0].send([7], to: node[1], random: &site.random, into: &actions)
+    site.finders[0].send([7], to: node[1], at: site.now, random: &site.random, into: &actions)
     guard case .send(let datagram, _) = actions[0] else {
         Issue.record("unexpected actions: \(actions)")
         return
@@ -171,7 +171,7 @@ func replayedMessages() {
     #expect(site.finders[1].address(of: node[0]) == site.addresses[0])
 
     var fresh: [PathAction] = []
-    site.finders[0].send([8], to: node[1], random: &site.random, into: &fresh)
+    site.finders[0].send([8], to: node[1], at: site.now, random: &site.random, into: &fresh)
     guard case .send(let next, _) = fresh[0] else {
         Issue.record("unexpected actions: \(fresh)")
         return

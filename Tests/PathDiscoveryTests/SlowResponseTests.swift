@@ -78,7 +78,7 @@ private struct SlowNetwork {
                 if nextMessage <= now {
                     finders[index].keepAlive(node(1 - index), candidates: [], at: now)
                     finders[index].send(
-                        [1, 2, 3], to: node(1 - index), random: &random, into: &actions)
+                        [1, 2, 3], to: node(1 - index), at: now, random: &random, into: &actions)
                 }
                 finders[index].timeout(at: now, random: &random, into: &actions)
                 send(actions, from: index)

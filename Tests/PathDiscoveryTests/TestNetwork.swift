@@ -85,7 +85,7 @@ struct TestNetwork {
     /// Sends a message that is not a path message, as the failure detector does.
     mutating func sendMessage(from sender: Int, to receiver: Int) {
         var actions: [PathAction] = []
-        finders[sender].send([1], to: node(receiver), random: &random, into: &actions)
+        finders[sender].send([1], to: node(receiver), at: now, random: &random, into: &actions)
         execute(actions, of: sender)
     }
 

@@ -124,6 +124,10 @@ package struct NodeModel: Codable, Hashable, Sendable {
     /// The estimated control traffic in bytes per day, in both directions. Absent during the first
     /// three minutes.
     package var overheadBytesPerDay: UInt64?
+    /// The part of `overheadBytesPerDay` that leaves the LAN.
+    package var uplinkBytesPerDay: UInt64?
+    /// Bytes of control traffic since startup in both directions, by link: `uplink` and `lan`.
+    package var overheadBytes: [String: UInt64]?
     /// `true` with `--metered`; otherwise absent.
     package var metered: Bool?
     /// The configured site, or the one that the cluster has inferred.
@@ -144,6 +148,8 @@ package struct NodeModel: Codable, Hashable, Sendable {
         mappedBy = status.mappedBy?.rawValue
         exit = status.offeredExit?.names
         overheadBytesPerDay = status.overheadBytesPerDay
+        uplinkBytesPerDay = status.uplinkBytesPerDay
+        overheadBytes = ["uplink": status.overheadBytes.uplink, "lan": status.overheadBytes.lan]
         if status.isMetered { metered = true }
         if !status.warnings.isEmpty { warnings = status.warnings }
     }

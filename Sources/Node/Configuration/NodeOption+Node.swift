@@ -157,8 +157,8 @@ extension NodeOption {
 
     package static let metered = NodeOption.flag(
         "metered",
-        "Minimize background traffic, for cellular and satellite links. The node keeps one "
-            + "connection, and neither relays for peers nor serves the DHT. (default: off)"
+        "Minimize background traffic on a cellular or satellite uplink. Besides its LAN and its "
+            + "cluster, the node keeps one connection. It neither relays for peers nor serves the DHT. (default: off)"
     ) { $0.isMetered = $1 }
     .settable(by: .policy)
 

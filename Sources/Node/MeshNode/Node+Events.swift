@@ -25,7 +25,7 @@ extension Node {
         case .pathNeeded(let member, let candidates):
             reachability.paths.keepAlive(member, candidates: candidates, at: now)
         case .reachedIndirectly(let member):
-            reachability.paths.verifyOnLinkPaths(to: member, at: now)
+            reachability.paths.verifyIdlePaths(to: member, at: now)
         case .dataSent(let member):
             guard let found = members[member] else { return }
             reachability.dataSent(to: member, found, at: now)

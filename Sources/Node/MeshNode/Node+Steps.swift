@@ -63,7 +63,7 @@ extension Node {
         while true {
             while let output = context.popOutput() { stack.append(.output(output)) }
             while case .output(.action(let action))? = stack.last {
-                overhead.count(action, at: context.now.boot)
+                overhead.count(action, reachability.paths, at: context.now.boot)
                 actions.append(action)
                 stack.removeLast()
             }

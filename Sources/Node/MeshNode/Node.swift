@@ -98,7 +98,7 @@ package struct Node {
         _ input: NodeInput, at now: Now, into actions: inout [NodeAction]
     ) {
         guard supersededBy == nil else { return }
-        overhead.count(input, at: now.boot)
+        overhead.count(input, reachability.paths, at: now.boot)
         let timers = if case .timeout = input { Node.timers } else { [Handler]() }
         perform(at: now, into: &actions, then: timers) { $0.handle(input) }
         if identityCheck.isDue(

@@ -293,6 +293,11 @@ extension Simulation {
     /// What every machine has sent so far.
     package var traffic: [SimulatedTraffic] { machines.map(\.traffic) }
 
+    /// The bytes that have crossed a site's router, in both directions.
+    package func uplinkBytes(ofSite site: Int) -> Int {
+        machines.filter { $0.site == site }.reduce(0) { $0 + $1.traffic.uplinkBytes }
+    }
+
     /// The number of timer wakeups of each machine.
     package var wakes: [Int] { machines.map(\.allWakes) }
 

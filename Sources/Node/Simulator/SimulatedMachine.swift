@@ -243,10 +243,14 @@ package struct SimulatedTraffic: Sendable {
     package var bytesByKind: [UInt8: Int] = [:]
     /// Only unicast UDP.
     package var bytesByDestination: [IPAddress: Int] = [:]
+    /// What has left the site or arrived at its router, with IP and UDP headers.
+    package var uplinkBytes: Int = 0
 
     mutating func count(_ bytes: [UInt8], kind: UInt8) {
         datagrams += 1
         self.bytes += bytes.count
         bytesByKind[kind, default: 0] += bytes.count
     }
+
+    mutating func countOnUplink(_ bytes: [UInt8]) { uplinkBytes += bytes.count + 28 }
 }

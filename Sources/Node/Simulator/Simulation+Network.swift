@@ -64,10 +64,14 @@ extension Simulation {
         var site = sender.site
         if !sender.network.contains(target.ip) {
             source = translate(source, leaving: near.gateway, to: destination)
+            sender.traffic.countOnUplink(bytes)
             // A lost datagram has passed the sender's NAT, but never reaches the receiver's.
             guard passes(bytes, .outbound, near, of: sender), arrives,
                 let (far, link) = link(at: target.ip), far.site != site,
-                !isLost(from: sender, to: far), passes(bytes, .inbound, link, of: far),
+                !isLost(from: sender, to: far)
+            else { return }
+            far.traffic.countOnUplink(bytes)
+            guard passes(bytes, .inbound, link, of: far),
                 let inner = translate(destination, entering: link.gateway, from: source)
             else { return }
             (destination, site) = (inner, far.site)

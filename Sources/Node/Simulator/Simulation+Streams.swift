@@ -71,6 +71,9 @@ extension Simulation {
         }
         machine.streams.stalledSince[virtual] = nil
         let other = machines[peer.machine]
+        for end in [machine, other] where machine.site != other.site {
+            end.traffic.countOnUplink(bytes)
+        }
         after(segmentDelay(machine, other)) { $0.arrived(bytes, at: other, from: peer.virtual) }
     }
 

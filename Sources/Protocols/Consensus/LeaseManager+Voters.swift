@@ -11,6 +11,8 @@ struct VoterPreferences: Hashable, Sendable {
     var nextTry = BootInstant.zero
     /// When to next query a server for voter changes.
     var nextVoterQuery = BootInstant.zero
+    /// The same, while the query can wait to save traffic.
+    var nextMeteredQuery: BootInstant = .zero
 }
 
 extension LeaseManager {
@@ -112,9 +114,9 @@ extension LeaseManager {
         guard let next = voterQueryDue, now >= next else { return }
         let others = voterPreferences.candidates.filter { $0 != node }
         guard let server = others.randomElement(using: &random) else { return }
-        let interval = isMetered ? timing.meteredInquiry : timing.inquiry
-        voterPreferences.nextVoterQuery =
-            now + interval * Double.random(in: 0.5...1.5, using: &random)
+        let jitter = Double.random(in: 0.5...1.5, using: &random)
+        voterPreferences.nextVoterQuery = now + timing.inquiry * jitter
+        voterPreferences.nextMeteredQuery = now + timing.meteredInquiry * jitter
         send(.want, to: server, into: &actions)
     }
 
@@ -123,7 +125,11 @@ extension LeaseManager {
         else {
             return nil
         }
-        return voterPreferences.nextVoterQuery
+        // Known voters that still run report later voter sets with their next response.
+        let canWait =
+            isMetered
+            && voters.count(where: voterPreferences.candidates.contains) * 2 > voters.count
+        return canWait ? voterPreferences.nextMeteredQuery : voterPreferences.nextVoterQuery
     }
 
     /// The leases whose local value has not been rewritten under the current voters.
@@ -202,6 +208,7 @@ extension LeaseManager {
         learn(link, at: now, into: &actions)
         // There may be more voter changes than fit in one response.
         voterPreferences.nextVoterQuery = min(voterPreferences.nextVoterQuery, now + timing.resend)
+        voterPreferences.nextMeteredQuery = voterPreferences.nextVoterQuery
     }
 
     /// Applies a verified voter change, and cancels the rounds of the previous voter set.

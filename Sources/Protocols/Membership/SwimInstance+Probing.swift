@@ -86,15 +86,19 @@ extension SwimInstance {
             if probeRound.isEmpty { probeRound = probeTargets.shuffled(using: &random) }
             guard let target = probeRound.popLast() else { return nil }
             let isRoutine = isSettled(at: now) && !plan.critical.contains(target)
-            let idleTime =
-                plan.metered.contains(target)
-                ? timing.meteredProbeInterval
-                : isRoutine ? timing.idleProbeInterval : timing.probeInterval
+            let idleTime = idleTime(of: target, isRoutine: isRoutine)
             guard plan.targets.contains(target), hasBeenIdle(target, for: idleTime, at: now)
             else { continue }
             return isRoutine && now < nextIdleProbe ? nil : target
         }
         return nil
+    }
+
+    /// How long a target may send nothing before it is probed.
+    private func idleTime(of target: NodeID, isRoutine: Bool) -> Duration {
+        if plan.metered.contains(target) { return timing.meteredProbeInterval }
+        guard isRoutine else { return timing.probeInterval }
+        return plan.remote.contains(target) ? timing.remoteProbeInterval : timing.idleProbeInterval
     }
 
     /// Whether a present member has sent nothing for `duration`.
@@ -120,16 +124,18 @@ extension SwimInstance {
         duration * (localHealth + 1)
     }
 
-    /// Pings one absent member every ten seconds. The member learns its state and refutes it, which
+    /// Pings one absent member every 10 to 60 s. The member learns its state and refutes it, which
     /// reconnects the two sides of a healed partition.
     mutating func reviveIfDue(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
     ) {
         guard nextRevive <= now else { return }
-        nextRevive =
-            now + timing.reviveInterval * (now - lastChange < SwimLimits.longAbsence ? 1 : 6)
+        let pause = max((now - lastChange) / 10, timing.reviveInterval)
+        nextRevive = now + min(pause, SwimLimits.longestRevivePause)
         guard presentCount < members.count, !plan.isAllMetered else { return }
-        let absent = order.filter { members[$0]?.isPresent == false }
+        let absent = order.filter {
+            members[$0]?.isPresent == false && (!plan.hasMeteredUplink || plan.targets.contains($0))
+        }
         guard let node = absent.randomElement(using: &random) else { return }
         sequence &+= 1
         send(.ping(sequence: sequence), to: node, at: now, into: &actions)

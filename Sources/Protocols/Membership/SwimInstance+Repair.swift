@@ -55,7 +55,7 @@ extension SwimInstance {
     /// Probes also do that, but they slow down on a busy node.
     var nextTableRequest: BootInstant? {
         // A metered node probes too rarely to notice a lost rumor, so it verifies every change.
-        if plan.isAllMetered {
+        if plan.dependsOnMeteredLinks {
             let due = lastTableRequest + timing.reviveInterval
             let hasChanged =
                 summary != summaryAtTableRequest
@@ -63,7 +63,8 @@ extension SwimInstance {
                 || presentCount < members.count && !isSettled(at: due)
             if hasChanged { return due }
             // The home relay may learn of a new member after this node. Each retry waits twice as long.
-            let retry = lastTableRequest + (lastTableRequest - firstRequestAtCount)
+            let pause = min(lastTableRequest - firstRequestAtCount, SwimLimits.longestRequestPause)
+            let retry = lastTableRequest + pause
             return unknownCount > 0 ? max(due, retry) : nil
         }
         let due = lastTableRequest + timing.probeInterval / 2
@@ -79,8 +80,11 @@ extension SwimInstance {
         if members.count != countAtTableRequest { firstRequestAtCount = now }
         // Rows of members that are not admitted yet would be discarded.
         defer { countAtTableRequest = members.count }
-        guard plan.isAllMetered || members.count <= countAtTableRequest else { return }
-        let readers = probeTargets.filter { members[$0]?.readsSummaries == true }
+        let isMetered = plan.dependsOnMeteredLinks
+        guard isMetered || members.count <= countAtTableRequest else { return }
+        let readers = probeTargets.filter {
+            members[$0]?.readsSummaries == true && (!isMetered || plan.metered.contains($0))
+        }
         guard let target = readers.randomElement(using: &random) else { return }
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)
         message.summary = summary

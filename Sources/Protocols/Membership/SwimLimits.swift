@@ -25,8 +25,10 @@ enum SwimLimits {
     /// The pause between repairs of a settled table. Two nodes that admit different members never
     /// agree.
     static let idleRepairInterval: Duration = .seconds(30)
-    /// After this long without a change, absent members are pinged six times less often.
-    static let longAbsence: Duration = .seconds(600)
+    /// The pause between pings to absent members grows to this while nothing changes.
+    static let longestRevivePause: Duration = .seconds(60)
+    /// The longest pause between a metered node's requests for the row of an unknown member.
+    static let longestRequestPause: Duration = .seconds(600)
     /// Longer than a probe round in a small mesh. A member seen within this time is considered
     /// present, regardless of rumors.
     static let silence: Duration = .seconds(10)

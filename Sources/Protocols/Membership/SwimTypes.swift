@@ -42,6 +42,10 @@ package struct ProbePlan: Hashable, Sendable {
     package var critical: Set<NodeID>
     /// The targets that are reached over a metered link, at either end.
     package var metered: Set<NodeID>
+    /// The other targets that are not on the LAN.
+    package var remote: Set<NodeID> = []
+    /// Whether this node's own uplink is metered.
+    package var hasMeteredUplink: Bool = false
 
     package init(targets: Set<NodeID>, critical: Set<NodeID> = [], metered: Set<NodeID> = []) {
         self.targets = targets
@@ -50,6 +54,9 @@ package struct ProbePlan: Hashable, Sendable {
     }
 
     var isAllMetered: Bool { !metered.isEmpty && metered.count == targets.count }
+
+    /// Whether rumors from the rest of the mesh arrive only over metered links.
+    var dependsOnMeteredLinks: Bool { isAllMetered || hasMeteredUplink && !metered.isEmpty }
 }
 
 /// The parameters of SWIM and Lifeguard (arXiv 1707.00788), with memberlist's LAN values.
@@ -57,6 +64,9 @@ package struct SwimTiming: Hashable, Sendable {
     package var probeInterval: Duration = .seconds(1)
     /// The interval between probes of members that are not critical, in a settled mesh.
     package var idleProbeInterval: Duration = .seconds(5)
+    /// How long a member beyond the LAN may send nothing before it is probed. These probes also keep
+    /// the NAT mappings alive.
+    package var remoteProbeInterval: Duration = .seconds(20)
     /// How long a member on a metered link may send nothing before it is probed.
     package var meteredProbeInterval: Duration = .seconds(150)
     /// How long after a change of the table all members are probed at the full rate.
@@ -72,7 +82,7 @@ package struct SwimTiming: Hashable, Sendable {
     package var suspicionCeiling = 6
     /// How many times a rumor is sent, scaled by log10 of the mesh size.
     package var retransmitFactor = 4
-    /// The interval between pings to a random absent member.
+    /// The shortest interval between pings to a random absent member.
     package var reviveInterval: Duration = .seconds(10)
 
     package init() {}

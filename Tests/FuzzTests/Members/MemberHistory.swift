@@ -165,7 +165,7 @@ struct MemberHistory {
                 paths.receive(datagram, from: here, at: now.boot, random: &random, into: &said)
             }
             paths.send(
-                PathMessage.ping(id: 1).encode(), to: node.configuration.identity.node,
+                PathMessage.ping(id: 1).encode(), to: node.configuration.identity.node, at: .zero,
                 random: &random, into: &said)
         }
     }

@@ -131,14 +131,14 @@ struct ContactNetwork {
 
     mutating func sendAsAttacker(_ body: [UInt8]) {
         var actions: [PathAction] = []
-        attacker.send(body, to: node.localNode, random: &random, into: &actions)
+        attacker.send(body, to: node.localNode, at: .zero, random: &random, into: &actions)
         deliver(actions, from: attackerAddress)
     }
 
     /// Whether the peer's next message reaches the node.
     mutating func receivesFromPeer() -> Bool {
         var actions: [PathAction] = []
-        peer.send([1], to: node.localNode, random: &random, into: &actions)
+        peer.send([1], to: node.localNode, at: .zero, random: &random, into: &actions)
         return deliver(actions, from: peerAddress).contains {
             if case .message(peer.localNode, [1]) = $0 { true } else { false }
         }

@@ -2,7 +2,7 @@ import Simulator
 import Testing
 
 func expectPasses(
-    _ deployment: Deployment, through last: DeploymentRun.Stage = .reachability,
+    _ deployment: Deployment, through last: DeploymentRun.Stage = .idle,
     sourceLocation: SourceLocation = #_sourceLocation
 ) {
     let run = DeploymentRun(deployment, through: last)

@@ -78,6 +78,12 @@ extension MetricsText {
             add(count, ["kind": kind])
         }
         begin(
+            "edgevpn_overhead_bytes_total", .counter,
+            "Bytes of control traffic sent and received, on the uplink and on the LAN.")
+        for (link, count) in (status.node.overheadBytes ?? [:]).sorted(by: { $0.key < $1.key }) {
+            add(count, ["link": link])
+        }
+        begin(
             "edgevpn_service_ready_machines", .gauge,
             "Machines that can serve each Kubernetes Service.")
         for service in status.services ?? [] {

@@ -8,18 +8,25 @@ extension MachineFacts {
     }
 }
 
-extension NodeSettings {
-    var usesHomeRelay: Bool { isMetered && !runsDatastore }
-}
-
-/// A metered node keeps one path alive, to its home relay, and publishes that member's ID. Other
-/// members reach the node through the relay until they have a direct path.
+/// A metered node keeps one path alive across its uplink, to its home relay, and publishes that
+/// member's ID. Other members reach the node through the relay until they have a direct path.
 extension Members {
+    /// The bootstrap needs its own sessions, and a cluster machine with an earlier release would stop
+    /// monitoring a node that has a home relay.
+    func usesHomeRelay(_ settings: NodeSettings) -> Bool {
+        guard settings.isMetered, settings.runsDatastore else { return settings.isMetered }
+        return election.isProven
+            && links.cluster.compactMap { known[$0] }.allSatisfy {
+                !$0.isPresent || $0.facts.release >= .monitorsMeteredClusters
+            }
+    }
+
     /// Keeps the home relay while it is connected, and otherwise selects another one.
     mutating func selectHomeRelay(
         _ settings: NodeSettings, _ reachability: Reachability, _ context: inout StepContext
     ) {
-        let relay = settings.usesHomeRelay ? bestHomeRelay(reachability, at: context.now.boot) : nil
+        let relay =
+            usesHomeRelay(settings) ? bestHomeRelay(reachability, at: context.now.boot) : nil
         guard relay != homeRelay, !isLeaving else { return }
         homeRelay = relay
         scheduleSearch(at: context.now.boot)

@@ -5,7 +5,8 @@ import MeshBase
 /// Selects the neighbors: the members that this node stays connected to and monitors.
 ///
 /// - In a small mesh, they are all members. In a larger one, ``SessionGraph`` selects them.
-/// - A metered node has one neighbor, its home relay, and is not part of the graph.
+/// - Across a metered uplink, a node has one neighbor, its home relay. See ``MemberLinks`` for the
+///   exceptions.
 /// - Until the bootstrap ends, a node that may vote adds the voters and the leading candidates.
 ///
 /// Any other member gets a path and a session only while it has traffic.
@@ -24,8 +25,8 @@ extension Members {
     func wantsSession(with member: NodeID) -> Bool {
         guard let found = known[member], !isLeaving, !found.isAway else { return false }
         if needsFoundingSession(with: found) { return true }
-        if let homeRelay { return member == homeRelay }
-        if let relay = homeRelay(of: found) { return relay == node }
+        if member == homeRelay || homeRelay(of: found) == node { return true }
+        if isLinkMetered(to: found) { return false }
         return isSmall || neighbors[member] != nil
     }
 
@@ -42,11 +43,10 @@ extension Members {
     var wantedSessions: Set<NodeID> {
         guard !isLeaving else { return [] }
         var wanted = Set(known.all.lazy.filter { needsFoundingSession(with: $1) }.map(\.key))
-        if let homeRelay { return wanted.union([homeRelay]) }
         var graph: [NodeID] = []
         for (member, found) in known.all where !found.isAway {
-            let relay = homeRelay(of: found)
-            if relay == nil { graph.append(member) } else if relay == node { wanted.insert(member) }
+            if member == homeRelay || homeRelay(of: found) == node { wanted.insert(member) }
+            if !isLinkMetered(to: found) { graph.append(member) }
         }
         if isFullMesh { return wanted.union(graph) }
         graph.sort()
@@ -88,21 +88,16 @@ extension Members {
         member.facts.homeRelay.flatMap { $0 == node || known[$0]?.isPresent == true ? $0 : nil }
     }
 
-    func isLinkMetered(to member: Member) -> Bool {
-        homeRelay != nil || homeRelay(of: member) != nil
-    }
-
     // MARK: - Monitoring
 
     /// Tells the failure detector which members to probe.
-    ///
-    /// - Parameter runsDatastore: makes all of them critical.
-    mutating func updateProbePlan(runsDatastore: Bool, at now: BootInstant) {
+    mutating func updateProbePlan(_ settings: NodeSettings, at now: BootInstant) {
         let established =
             isFullMesh
             ? known.all.keys.filter(wantsSession(with:))
             : neighbors.filter { now - $0.value >= Self.contactTime }.map(\.key)
         var plan = ProbePlan(targets: connected.union(established))
+        plan.hasMeteredUplink = homeRelay != nil
         for member in plan.targets {
             guard let found = known[member] else { continue }
             if isLinkMetered(to: found), !wantsSession(with: member) {
@@ -112,10 +107,10 @@ extension Members {
                 continue
             } else if isLinkMetered(to: found) {
                 plan.metered.insert(member)
-            } else if runsDatastore || found.facts.offeredExit != nil
-                || !found.facts.offeredNetworks.isEmpty
-            {
+            } else if depends(on: found, settings) {
                 plan.critical.insert(member)
+            } else if !links.local.contains(member) {
+                plan.remote.insert(member)
             }
         }
         swim.setProbePlan(plan, at: now)

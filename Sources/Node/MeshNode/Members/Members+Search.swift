@@ -7,7 +7,9 @@ import NetAddress
 extension Members {
     /// Members arrive in bursts, which change the neighbors. A search waits for such a pause.
     private static let settlingTime = Duration.seconds(2)
-    /// After this long, a dead neighbor is searched for less often. It makes contact when it returns.
+    /// After this long, a member that is not present counts as absent.
+    private static let absenceTime: Duration = .seconds(40)
+    /// After this long, an absent neighbor is searched for less often, even on the LAN.
     private static let longAbsence = Duration.seconds(600)
     private static let longestSearchPause = Duration.seconds(600)
 
@@ -68,19 +70,31 @@ extension Members {
             guard let found = known[member], found.state != .left else { continue }
             if found.isConnected {
                 // A metered member keeps its own path alive.
-                guard homeRelay(of: found) == nil else { continue }
+                guard homeRelay(of: found) == nil || !isLinkMetered(to: found) else { continue }
                 context.emit(.pathNeeded(to: member, candidates: found.record?.endpoints ?? []))
             } else if found.isPresent || found.nextSearch <= now {
-                let absence = now - found.lastPresent
-                known[member]?.nextSearch =
-                    absence < Self.longAbsence
-                    ? now : now + min(absence / 10, Self.longestSearchPause)
+                known[member]?.nextSearch = now + searchPause(for: found, at: now)
                 context.emit(.memberMissing(member))
                 guard found.isPresent, found.endpoint != nil else { continue }
                 watchTunnel(to: member, silentSince: now, context)
                 if found.suites != nil { requestSession(with: member, &context) }
             }
         }
+    }
+
+    /// Whether a member has been gone for so long that it can be left to make contact when it returns.
+    /// A node without any connection may be the one that is gone.
+    func isAbsent(_ member: Member, at now: BootInstant) -> Bool {
+        !member.isPresent && !connected.isEmpty
+            && now - member.lastPresent >= Self.absenceTime + swim.lag.grace
+    }
+
+    private func searchPause(for member: Member, at now: BootInstant) -> Duration {
+        let absence = now - member.lastPresent
+        if isAbsent(member, at: now), !links.local.contains(member.certificate.nodeID) {
+            return min(absence / 2, Self.longestSearchPause)
+        }
+        return absence < Self.longAbsence ? .zero : min(absence / 10, Self.longestSearchPause)
     }
 
     /// Notices the data that the packet threads have sent, once per second while a session exists.

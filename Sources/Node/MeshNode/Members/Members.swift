@@ -43,8 +43,9 @@ struct Members: Sendable {
     var hasUnsavedPeers = false
     /// Whether local discovery has found a large mesh, which the ledger may not list yet.
     var isLinkCrowded = false
-    /// The only neighbor of a metered node; see Members+HomeRelay.
+    /// A metered node's neighbor across its uplink; see Members+HomeRelay.
     var homeRelay: NodeID?
+    var links: MemberLinks = MemberLinks()
     /// A lower bound on the deadlines of the members' path MTU searches.
     var pathMTUDeadline: BootInstant?
     /// A lower bound on the deadlines of the members' GSO checks.

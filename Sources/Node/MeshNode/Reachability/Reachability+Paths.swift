@@ -98,11 +98,15 @@ extension Reachability {
         _ context: inout StepContext
     ) {
         guard let found = members[member] else { return }
+        if !isForced, hint == nil, !found.hasQueuedTraffic, paths.isAbsent(member) {
+            paths.searchForAbsentMember(at: found.candidates, now: context.now.boot)
+            return context.emit(.pathTimersDue)
+        }
         let addresses = found.candidates + (hint.map { [$0] } ?? [])
         search(for: member, at: addresses, isForced: isForced || found.suites == nil, &context)
-        guard let id = found.facts.homeRelay, let relay = members[id], relay.isPresent else {
-            return
-        }
+        guard !paths.isAbsent(member), let id = found.facts.homeRelay, let relay = members[id],
+            relay.isPresent
+        else { return }
         search(for: id, at: relay.candidates, isForced: relay.suites == nil, &context)
     }
 
@@ -157,7 +161,13 @@ extension Reachability {
     /// Keeps the paths to the configured peers alive, because they may be the only relays that all
     /// members share. A metered node stops contacting them instead.
     mutating func maintainConfiguredPaths(at now: BootInstant) {
-        for address in configured.peers where isDiscoveryPaused { paths.pauseConfigured(address) }
+        for address in configured.peers.sorted() {
+            if isDiscoveryPaused {
+                paths.pauseConfigured(address)
+            } else {
+                paths.resumeConfigured(address, at: now)
+            }
+        }
         for member in paths.configuredMembers(at: now) {
             paths.keepAlive(member, candidates: [], at: now)
         }
@@ -168,7 +178,7 @@ extension Reachability {
         _ body: [UInt8], to member: NodeID, _ context: inout StepContext
     ) {
         var results: [PathAction] = []
-        paths.send(body, to: member, random: &context.random, into: &results)
+        paths.send(body, to: member, at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)
     }
 

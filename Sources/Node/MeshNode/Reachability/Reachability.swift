@@ -29,6 +29,8 @@ struct Reachability {
     var advertised: [SocketAddress] = []
     /// Whether no member is connected.
     var isIsolated = true
+    /// Whether a member that is not metered is connected.
+    var hasUnmeteredConnection: Bool = false
     /// See ``Members/isFullMesh``.
     var isFullMesh = true
     /// The most recently discovered on-link machine that belongs to another mesh.
@@ -38,8 +40,8 @@ struct Reachability {
     private(set) var isMetered = false
     var localContacts: LocalContacts = LocalContacts()
 
-    /// A metered node uses the DHT and its configured peers only to find its first connection.
-    var isDiscoveryPaused: Bool { isMetered && !isIsolated }
+    /// A metered node leaves the DHT and the configured peers to a member that is not metered.
+    var isDiscoveryPaused: Bool { isMetered && hasUnmeteredConnection }
 
     /// Draws this run's nonce from `random` first, then the values for each service.
     init(

@@ -43,6 +43,7 @@ struct DerivationInputs: Sendable {
     let contestedPriority: ClaimPriority?
     let isVoter: Bool
     let homeRelay: NodeID?
+    let links: MemberLinks
     let ephemeral: Set<NodeID>
     let guests: GuestTable
     let publishedServices: [MeshService]
@@ -72,6 +73,7 @@ struct DerivationInputs: Sendable {
             node.records.contestedClaims[node.records.node] == nil
             ? nil : node.records.address.priority
         homeRelay = node.membership.homeRelay
+        links = node.membership.links
         ephemeral = node.membership.ephemeral
         isVoter = node.configuration.certificate.roles.contains(.voter)
         guests = node.guests.book

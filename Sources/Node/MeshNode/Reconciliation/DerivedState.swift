@@ -6,7 +6,7 @@ package enum DerivedState: Int, CaseIterable, Sendable {
     /// Requests `addresses` at a limited rate, because that examines every member.
     case memberScan
     case addresses, services, serviceRoutes, names, ownFacts, routes
-    case homeRelay, neighbors, probePlan, discovery
+    case links, homeRelay, neighbors, probePlan, discovery
     case clusterPeers, reachableVoters, bootstrapResult, datastoreResult, site
     /// Comes after the cluster, whose machines are never forgotten.
     case forgotten
@@ -36,7 +36,7 @@ struct StaleState: Sendable {
 extension StaleState {
     mutating func invalidate(after change: MemberChange, isFullMesh: Bool, guests: GuestTable) {
         if (change.before?.isConnected == true) != (change.after?.isConnected == true) {
-            insert(.probePlan, .discovery, .reachableVoters)
+            insert(.links, .probePlan, .discovery, .reachableVoters)
             insert(change.after?.isConnected == true ? .site : .homeRelay)
         }
         guard let old = change.before, let new = change.after, old.certificate == new.certificate
@@ -66,7 +66,7 @@ extension StaleState {
 
     mutating func invalidate(from old: DerivationInputs, to new: DerivationInputs) {
         if old.revisions.settings != new.revisions.settings {
-            insert(.memberScan, .ownFacts, .homeRelay, .probePlan, .site, .forwarding)
+            insert(.memberScan, .ownFacts, .links, .homeRelay, .probePlan, .site, .forwarding)
         }
         if old.revisions.rules != new.revisions.rules {
             insert(.ownFacts, .routes, .discovery, .forgotten, .forwarding)
@@ -102,9 +102,10 @@ extension StaleState {
         }
         if old.nextSearch != new.nextSearch {
             insert(
-                .ownFacts, .homeRelay, .neighbors, .probePlan, .discovery, .site, .forgotten,
-                .serviceRoutes)
+                .ownFacts, .links, .homeRelay, .neighbors, .probePlan, .discovery, .site,
+                .forgotten, .serviceRoutes)
         }
+        if old.links != new.links || old.homeRelay != new.homeRelay { insert(.probePlan) }
         if old.ipv4 != new.ipv4 || old.range != new.range { insert(.addressRange, .forwarding) }
         if old.isVoter != new.isVoter || old.listedClaims != new.listedClaims
             || old.contestedPriority != new.contestedPriority

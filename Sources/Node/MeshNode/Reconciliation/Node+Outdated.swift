@@ -37,9 +37,12 @@ extension Node {
             return isPresent && keeps(state) { $0.services.usable }
                 && routed == Set(services.nextHops.keys)
         case .routes: return areRoutesCurrent()
+        case .links:
+            // They are sampled with each search, like the paths.
+            return true
         case .homeRelay:
             guard let relay = membership.homeRelay, !membership.isLeaving else { return true }
-            return settings.usesHomeRelay && membership.connected.contains(relay)
+            return settings.isMetered && membership.connected.contains(relay)
         case .neighbors: return context.now.boot >= membership.lastSearch
         case .probePlan: return keeps(state) { $0.connectedProbePlan }
         case .discovery:

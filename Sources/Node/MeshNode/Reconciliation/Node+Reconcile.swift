@@ -50,6 +50,7 @@ extension Node {
         relayLimitChanged(change)
         if member.isAway, change.before?.isPresent == true { endVisit(of: member.certificate) }
         if change.hasReturned { records.ledger.markSeenAlive(id) }
+        if member.isPresent { reachability.paths.setAbsent(false, id) }
         guard member.isConnected else { return }
         if !wasConnected || change.mayHaveAnotherLog { trust.connect(id, &context) }
         if !wasConnected { records.connected(id, pullsOwners: member.pullsOwners, &context) }
@@ -113,16 +114,21 @@ extension Node {
         case .names: records.updateNames(mesh, &context)
         case .ownFacts: publishFacts()
         case .routes: routes.reconsider(settings, at: now)
-        case .homeRelay:
-            membership.selectHomeRelay(settings, reachability, &context)
-            cluster.leases.isMetered = membership.homeRelay != nil
+        case .links: membership.updateLinks(settings, reachability.paths, cluster.coordinator)
+        case .homeRelay: membership.selectHomeRelay(settings, reachability, &context)
         case .neighbors:
+            for (id, member) in members {
+                reachability.paths.setAbsent(membership.isAbsent(member, at: now), id)
+            }
+            cluster.leases.isMetered = cluster.leases.voterCandidates.allSatisfy {
+                members[$0].map(membership.isLinkMetered) == true
+            }
             if membership.isMissingPeers { reachability.queryLocalLinks(&context) }
             membership.updateLeadingCandidates(cluster.founding)
             membership.searchMissingMembers(&context)
             for member in membership.pauseMeteredReplication() { updateReplication(with: member) }
             reachability.maintainConfiguredPaths(at: now)
-        case .probePlan: membership.updateProbePlan(runsDatastore: settings.runsDatastore, at: now)
+        case .probePlan: membership.updateProbePlan(settings, at: now)
         case .discovery:
             membership.isLinkCrowded = reachability.isLinkCrowded
             reachability.adaptDiscovery(to: membership, trust.log, &context)

@@ -147,6 +147,8 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let removesForgotten = protectsRunningCluster
     /// Neither searches for a visitor nor reports it as missing.
     package static let knowsVisitors = protectsRunningCluster
+    /// Stays connected to a machine of its LAN or its cluster that has a home relay.
+    package static let monitorsMeteredClusters = protectsRunningCluster
 
     /// The version of this build.
     package static let current = protectsRunningCluster

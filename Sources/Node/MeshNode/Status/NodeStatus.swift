@@ -30,6 +30,10 @@ package struct NodeStatus: Sendable {
     package var sentBytes: [String: UInt64]
     /// The estimated control traffic per day, in both directions; `nil` just after the start.
     package var overheadBytesPerDay: UInt64?
+    /// The part of ``overheadBytesPerDay`` that leaves the LAN.
+    package var uplinkBytesPerDay: UInt64?
+    /// Control traffic since startup, in both directions and with headers.
+    package var overheadBytes: (uplink: UInt64, lan: UInt64)
     package var isMetered: Bool
     package var transport: TransportMode
     /// The behavior of the NAT in front of this node. `observed` has its public addresses.
@@ -133,7 +137,10 @@ extension Node {
             leaseVoters: cluster.leases.voters, leaseEpoch: cluster.leases.voterEpoch,
             meshID: configuration.token.meshID, names: names, drops: drops,
             sentBytes: context.sentBytes.merging(paths.sentBytes, uniquingKeysWith: +),
-            overheadBytesPerDay: overhead.bytesPerDay(at: now), isMetered: settings.isMetered,
+            overheadBytesPerDay: overhead.bytesPerDay(at: now),
+            uplinkBytesPerDay: overhead.uplink.bytesPerDay(at: now),
+            overheadBytes: (overhead.uplink.total, overhead.lan.total),
+            isMetered: settings.isMetered,
             transport: settings.transport,
             natBehavior: paths.natBehavior, observed: paths.observedAddresses,
             mapped: reachability.portMapper?.mapped,

@@ -1,11 +1,64 @@
 import MeshBase
 import NetAddress
+import PathDiscovery
 
-/// Estimates the daily traffic that the node causes by itself, from the last half hour to hour.
+/// The traffic that a node causes by itself, on the uplink and on the LAN.
 ///
 /// It counts both directions, with IP and UDP headers, as a carrier does. Tunneled and relayed
 /// packets and multicast are not overhead.
 struct OverheadMeter: Sendable {
+    private(set) var uplink: TrafficRate
+    private(set) var lan: TrafficRate
+
+    /// The tunnel's header and tag.
+    private static let tunnelBytes = 32
+
+    init(at now: BootInstant) {
+        uplink = TrafficRate(at: now)
+        lan = uplink
+    }
+
+    /// Returns `nil` during the first three minutes.
+    func bytesPerDay(at now: BootInstant) -> UInt64? {
+        uplink.bytesPerDay(at: now).map { $0 + (lan.bytesPerDay(at: now) ?? 0) }
+    }
+
+    mutating func count(_ input: NodeInput, _ paths: PathFinder, at now: BootInstant) {
+        switch input {
+        case .datagram(let bytes, let source):
+            add(bytes.count, on: source, paths, at: now)
+        case .controlFrame(let payload, _, let source):
+            add(payload.count + Self.tunnelBytes, on: source, paths, at: now)
+        default: break
+        }
+    }
+
+    mutating func count(_ action: NodeAction, _ paths: PathFinder, at now: BootInstant) {
+        switch action {
+        case .send(let bytes, let target), .sendUnfragmented(let bytes, let target),
+            .sendWithTTL(let bytes, let target, _):
+            add(bytes.count, on: target, paths, at: now)
+        default: break
+        }
+    }
+
+    private mutating func add(
+        _ payload: Int, on path: SocketAddress?, _ paths: PathFinder, at now: BootInstant
+    ) {
+        let hasIPv6Header = path.map { !$0.isVirtual && !$0.ip.isIPv4 } == true
+        let bytes = payload + (hasIPv6Header ? 48 : 28)
+        if path.map(paths.isLocal) == true {
+            lan.add(bytes, at: now)
+        } else {
+            uplink.add(bytes, at: now)
+        }
+    }
+}
+
+/// Counts bytes, and estimates their daily amount from the last half hour to hour.
+struct TrafficRate: Sendable {
+    /// All bytes since the start.
+    private(set) var total: UInt64 = 0
     private var previous: Period
     private var current: Period
 
@@ -18,8 +71,6 @@ struct OverheadMeter: Sendable {
     private static let warmUp = Duration.seconds(120)
     private static let shortestSample = Duration.seconds(60)
     private static let period = Duration.seconds(1_800)
-    /// The tunnel's header and tag.
-    private static let tunnelBytes = 32
 
     init(at now: BootInstant) {
         current = Period(start: now + Self.warmUp)
@@ -33,28 +84,8 @@ struct OverheadMeter: Sendable {
         return UInt64(Double(previous.bytes + current.bytes) * (Duration.seconds(86_400) / elapsed))
     }
 
-    mutating func count(_ input: NodeInput, at now: BootInstant) {
-        switch input {
-        case .datagram(let bytes, let source):
-            add(bytes.count + Self.headers(source.ip), at: now)
-        case .controlFrame(let payload, _, _):
-            add(payload.count + Self.tunnelBytes + Self.headers(.v4(0)), at: now)
-        default: break
-        }
-    }
-
-    mutating func count(_ action: NodeAction, at now: BootInstant) {
-        switch action {
-        case .send(let bytes, let target), .sendUnfragmented(let bytes, let target),
-            .sendWithTTL(let bytes, let target, _):
-            add(bytes.count + Self.headers(target.ip), at: now)
-        default: break
-        }
-    }
-
-    private static func headers(_ address: IPAddress) -> Int { address.isIPv4 ? 28 : 48 }
-
-    private mutating func add(_ bytes: Int, at now: BootInstant) {
+    mutating func add(_ bytes: Int, at now: BootInstant) {
+        total &+= UInt64(bytes)
         guard now >= current.start else { return }
         if now - current.start >= Self.period {
             (previous, current) = (current, Period(start: now))

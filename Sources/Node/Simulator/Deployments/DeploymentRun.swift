@@ -9,7 +9,7 @@ import RecoveryPlanning
 package struct DeploymentFailure: Error, Hashable, Sendable {
     package enum Invariant: String, Sendable {
         case safety, mesh, cluster, doctor, reachability, dns, outage, stability, command, leases,
-            remedy, connections
+            remedy, connections, uplink
     }
 
     package let invariant: Invariant
@@ -32,6 +32,8 @@ package final class DeploymentRun {
         case calm
         /// Idle pairs ping and resolve each other.
         case reachability
+        /// The pings stop and a machine dies. Each metered site keeps its byte budget.
+        case idle
     }
 
     package let deployment: Deployment
@@ -72,7 +74,7 @@ package final class DeploymentRun {
 
     /// - Parameter configure: turns on logs or hashes.
     package init(
-        _ deployment: Deployment, through last: Stage = .reachability,
+        _ deployment: Deployment, through last: Stage = .idle,
         configure: (inout SimulationOptions) -> Void = { _ in },
         editRemedy: @escaping (Remedy) -> Remedy = { $0 }
     ) {
@@ -110,6 +112,7 @@ package final class DeploymentRun {
             try checkReachability()
             try checkServices()
             try checkCalls()
+        case .idle: try checkUplinks()
         }
     }
 

@@ -31,9 +31,12 @@ struct HelloScheduler {
     var grace: Duration = .zero
     /// Lifts the limit on hellos to LAN addresses; see ``PathFinder/isJoining``.
     var isJoining = false
+    var isMetered: Bool = false
 
     /// More addresses than any site announces.
     private static let targetLimit = 512
+    /// After ten minutes of hellos, a metered node sends only enough to keep its NAT mapping open.
+    private static let meteredBackoff: (hellos: Int, pause: Duration) = (120, .seconds(25))
     private static let maximumWelcomeLatency = Duration.seconds(2)
 
     /// How long to wait for a response that nothing urgent depends on.
@@ -70,7 +73,7 @@ struct HelloScheduler {
     mutating func add(
         _ address: SocketAddress, source: CandidateSource, at now: BootInstant
     ) -> Bool {
-        if let known = targets[address] {
+        if let known = targets[address], known.source > .absentMember || source == .absentMember {
             targets[address]?.source = max(known.source, source)
             return false
         }
@@ -154,7 +157,10 @@ struct HelloScheduler {
         target.hellos += 1
         target.firstHello = target.firstHello ?? now
         // If responses are slow, more hellos would only slow them further.
-        let pause = max(target.source.pause(afterHello: target.hellos), helloTimeout(grace: grace))
+        var pause = max(target.source.pause(afterHello: target.hellos), helloTimeout(grace: grace))
+        if isMetered, target.hellos > Self.meteredBackoff.hellos {
+            pause = max(pause, Self.meteredBackoff.pause)
+        }
         target.nextHello = now + pause + random.duration(in: .zero...(pause / 8))
         targets[address] = target
         return target.transaction

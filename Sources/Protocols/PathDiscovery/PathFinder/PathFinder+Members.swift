@@ -45,6 +45,7 @@ extension PathFinder {
         extraSockets.close(of: node, into: &actions)
         unadmittedPeers.removeAll { $0 == node }
         peers[node] = nil
+        absent.remove(node)
         messages.remove(node)
         punching.remove(node)
         guessing.remove(node)
@@ -127,6 +128,11 @@ extension PathFinder {
         firstContact.demote(address)
     }
 
+    /// Contacts a configured address again, if it is paused.
+    package mutating func resumeConfigured(_ address: SocketAddress, at now: BootInstant) {
+        if paused.remove(address) != nil { addCandidate(address, source: .configured, at: now) }
+    }
+
     /// The members at the configured addresses. They may be the only relays that all members share.
     package func configuredMembers(at now: BootInstant) -> [NodeID] {
         members(at: configured, now: now)
@@ -177,6 +183,7 @@ extension PathFinder {
         to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
+        firstContact.isMetered = configuration.capabilities & PathCapability.isMetered != 0
         guard
             let transaction = firstContact.nextHello(to: address, at: now, random: &random)
         else { return }

@@ -5,6 +5,11 @@ import NetAddress
 extension PathFinder {
     package func isOnLink(_ address: SocketAddress) -> Bool { localEndpoints.isOnLink(address) }
 
+    /// Whether traffic on a path stays off the uplink.
+    package func isLocal(_ address: SocketAddress) -> Bool {
+        !address.isVirtual && (address.ip.isLoopback || isOnLink(address))
+    }
+
     /// Sets the subnets of this machine's interfaces.
     package mutating func setOnLinkPrefixes(_ prefixes: [IPPrefix]) {
         localEndpoints.prefixes = prefixes

@@ -31,7 +31,8 @@ extension PathFinder {
             probe(node, at: address, now: now, random: &random, into: &actions)
         }
         sendProofs(to: node, at: now, random: &random, into: &actions)
-        if peers[node]?.isProbingStalePath(at: now) == false, !expectsOnLinkPath(to: node, at: now)
+        if peers[node]?.isProbingStalePath(at: now) == false, !expectsOnLinkPath(to: node, at: now),
+            !isAbsent(node) || peers[node]?.hasUsablePath(at: now) == true
         {
             requestRelays(to: node, at: now, random: &random, into: &actions)
             beginGuessing(with: node, at: now)
@@ -321,10 +322,12 @@ extension PathFinder {
         }
     }
 
-    /// Probes a member's on-link paths now, because a message to it was lost. Each would otherwise
-    /// take up to a minute to reveal a failure while it is idle.
-    package mutating func verifyOnLinkPaths(to node: NodeID, at now: BootInstant) {
-        for address in peers[node]?.provenAddresses ?? [] where isOnLink(address) {
+    /// Probes a member's selected and on-link paths now, because a message to it was lost. The member's
+    /// own messages would otherwise postpone those probes.
+    package mutating func verifyIdlePaths(to node: NodeID, at now: BootInstant) {
+        guard let peer = peers[node] else { return }
+        for address in peer.paths.keys
+        where isOnLink(address) || address == peer.selected && address.isDirect {
             guard peers[node]?.requestProbe(of: address, at: now) == true else { continue }
             keepAlive(node, candidates: [], for: Self.validationWindow, at: now)
         }
@@ -354,6 +357,10 @@ extension PathFinder {
 
     package func isRelay(_ node: NodeID) -> Bool {
         (peers[node]?.capabilities ?? 0) & PathCapability.relays != 0
+    }
+
+    package func isMetered(_ node: NodeID) -> Bool {
+        (peers[node]?.capabilities ?? 0) & PathCapability.isMetered != 0
     }
 
     /// The members that relay for others and are reachable without a relay, lowest RTT first.

@@ -216,8 +216,8 @@ extension PathFinder {
         if let message {
             handle(message, of: node, from: source, at: now, random: &random, into: &actions)
         } else {
-            // The failure detector's messages show that a neighbor on a local link is still there.
-            if isNewest, peers[node]?.selected == source, localEndpoints.isOnLink(source) {
+            // The failure detector's messages show that a neighbor is still there.
+            if isNewest, peers[node]?.selected == source, source.isDirect {
                 peers[node]?.paths[source]?.postponeProbe(at: now)
             }
             actions.append(.message(from: node, opened.body))

@@ -102,7 +102,12 @@ extension PathFinder {
         }
         removeChannelPaths(ended, into: &actions)
         peers[node]?.addPath(address, at: now)
-        if isNew || returnsKeepalives(to: node) { keepAlive(node, candidates: [], at: now) }
+        // The response to this node's own request would prolong the search for a dead member forever.
+        let isSearching =
+            peers[node].map { $0.keepAliveUntil > now && !$0.hasRespondedRecently(at: now) } == true
+        if !isSearching, isNew || returnsKeepalives(to: node) {
+            keepAlive(node, candidates: [], at: now)
+        }
         guard let peer = peers[node], isNew || !peer.isUsable(address, at: now) else { return }
         if isNew { actions.append(.channelsChanged) }
         // The peer may not know this node yet.

@@ -24,6 +24,8 @@ package struct PathFinder {
     var peers = PeerTable<PeerPaths>()
     /// The ``peers`` that the node has not admitted, oldest first.
     var unadmittedPeers: [NodeID] = []
+    /// See PathFinder+Absence.
+    var absent: Set<NodeID> = []
     var messages = MemberMessages()
     var replayLimits = ReplayLimits()
     var firstContact = HelloScheduler()
@@ -122,13 +124,14 @@ package struct PathFinder {
     ///
     /// - Parameter body: at most ``messageLimit`` bytes.
     package mutating func send(
-        _ body: [UInt8], to node: NodeID, random: inout SeededGenerator,
+        _ body: [UInt8], to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
         precondition(body.count <= Self.messageLimit, "a message must fit in one datagram")
         guard let address = peers[node]?.selected,
             let datagram = seal(body, for: node, random: &random)
         else { return }
+        peers[node]?.paths[address]?.lastMessageSent = now
         actions.append(.send(datagram, to: address))
     }
 

@@ -48,6 +48,8 @@ struct Path {
     private var usableSince: BootInstant = .zero
     private(set) var lastResponse: BootInstant?
     private(set) var lastProbe: BootInstant?
+    /// When the failure detector last sent a message on this path.
+    var lastMessageSent: BootInstant = .zero
     /// When an authenticated packet from the peer was last reported on this path.
     private(set) var lastReceived: BootInstant?
     /// Set while the path is not used, because it has yet to carry a packet of the tunnel.

@@ -59,6 +59,8 @@ package struct PathConfiguration: Sendable {
 /// The origin of a candidate address, lowest priority first. It determines how many hellos are
 /// sent.
 package enum CandidateSource: Int, Comparable, Sendable {
+    /// An address of a member that has been dead for a while.
+    case absentMember
     /// Reported by another member.
     case member
     /// Cached from a previous run.
@@ -75,6 +77,7 @@ package enum CandidateSource: Int, Comparable, Sendable {
     /// The number of hellos before the address is dropped; `nil` means unlimited.
     var helloLimit: Int? {
         switch self {
+        case .absentMember: 1
         case .member, .lan: 8
         case .cache: 12
         case .configured: nil
@@ -83,6 +86,8 @@ package enum CandidateSource: Int, Comparable, Sendable {
 
     /// 0.2 s, doubled after every hello, at most 10 s.
     func pause(afterHello count: Int) -> Duration {
+        // The welcome is accepted only until the next hello would be due.
+        if self == .absentMember { return .seconds(3) }
         // A configured peer that starts late must learn of the cluster before it may bootstrap one.
         let limit = self == .configured ? 5_000 : 10_000
         return .milliseconds(min(limit, 200 << min(count - 1, 10)))

@@ -40,10 +40,15 @@ extension PeerPaths {
             }
             guard let interval = probeInterval(of: path, at: address, use, now) else { return nil }
             guard let lastProbe = path.lastProbe else { return (address, now) }
-            if address == selected, use.isDirect, !use.isActive, isOnLink(address) {
-                return (address, max(lastProbe, path.lastResponse ?? .zero) + Self.onLinkInterval)
+            guard address == selected, use.isDirect, !use.isActive else {
+                return (address, lastProbe + interval)
             }
-            return (address, lastProbe + interval)
+            let lastHeard = path.lastResponse ?? .zero
+            if isOnLink(address) {
+                return (address, max(lastProbe, lastHeard) + Self.onLinkInterval)
+            }
+            // Some NATs keep a mapping only for outbound packets.
+            return (address, max(lastProbe, min(lastHeard, path.lastMessageSent)) + interval)
         }
     }
 

@@ -38,9 +38,14 @@ package enum StatusText {
     }
 
     private static func overhead(_ node: NodeModel) -> String? {
-        let amount = node.overheadBytesPerDay.map { bytes in
-            let tenths = (bytes + 50_000) / 100_000
-            return "\(tenths / 10).\(tenths % 10) MB a day"
+        func megabytes(_ bytes: UInt64) -> String {
+            let tenths = (bytes / 50_000 + 1) / 2
+            return "\(tenths / 10).\(tenths % 10) MB"
+        }
+        let amount = node.overheadBytesPerDay.map { total in
+            guard let uplink = node.uplinkBytesPerDay else { return "\(megabytes(total)) a day" }
+            let lan = total - min(uplink, total)
+            return "\(megabytes(uplink)) a day on the uplink, \(megabytes(lan)) on the LAN"
         }
         guard node.metered == true else { return amount }
         return (amount ?? "not measured yet") + " (metered)"

@@ -1,0 +1,105 @@
+import Membership
+import MeshBase
+import MeshNode
+import Prerequisites
+import Simulator
+import Testing
+
+@Suite("A site behind an uplink", .needsReleaseBuild)
+struct QuietSiteTests {
+    private let (hub, laptop, servers) = (0, 1, [2, 3, 4])
+    private let site = 2
+
+    /// A public hub, a laptop behind a NAT, and three servers behind another.
+    private func deploy(isMetered: Bool, laptopNAT: SimulatedNAT = .portRestricted) throws
+        -> Simulation
+    {
+        let machines =
+            [
+                Deployment.Machine(hub, role: .none, [.hub]),
+                Deployment.Machine(laptop, site: 1, role: .none),
+            ] + servers.map { Deployment.Machine($0, site: site, isMetered ? [.metered] : []) }
+        let sites = [nil, laptopNAT, .portRestricted].map { Deployment.Site(nat: $0, latency: 20) }
+        let run = DeploymentRun(
+            Deployment(seed: 1, token: .counted, sites: sites, machines: machines), through: .boot)
+        try #require(run.failure == nil, "\(run.report)")
+        run.simulation.run(until: run.simulation.now + .seconds(300))
+        return run.simulation
+    }
+
+    private func megabytesPerDay(_ world: Simulation, _ condition: String) -> Double {
+        func sentBytes() -> [[String: UInt64]] {
+            (0..<5).map { world.status(of: $0)?.sentBytes ?? [:] }
+        }
+        let (before, kinds) = (world.uplinkBytes(ofSite: site), sentBytes())
+        world.run(until: world.now + .seconds(600))
+        let amount = Double(world.uplinkBytes(ofSite: site) - before) * 144 / 1_000_000
+        print("measured: \(condition), the site uses \(amount) MB a day")
+        for (now, former) in zip(sentBytes(), kinds) {
+            print(
+                "DEBUG",
+                now.merging(former) { $0 - $1 }.filter { $0.value > 0 }.sorted { $0.key < $1.key })
+        }
+        return amount
+    }
+
+    private func reaches(_ target: Int, from source: Int, in world: Simulation) throws -> Bool {
+        let pongs = world.pongs(of: source)
+        world.inject(.command(.ping(id: 1, try #require(world.nodeID(of: target)))), into: source)
+        return world.run(until: world.now + .seconds(5)) { $0.pongs(of: source) > pongs }
+    }
+
+    private func state(of target: Int, on observer: Int, in world: Simulation) -> MemberState? {
+        world.nodeID(of: target).flatMap { world.node(of: observer)?.members[$0]?.state }
+    }
+
+    @Test(
+        "An idle site keeps its budget, also after the laptop and a server have failed",
+        arguments: [(true, 10.0), (false, 30.0)])
+    func budget(isMetered: Bool, limit: Double) throws {
+        let world = try deploy(isMetered: isMetered)
+        let online = megabytesPerDay(world, "metered: \(isMetered)")
+        #expect(online < limit)
+        for machine in [laptop, servers[2]] {
+            world.crash(machine, downTime: .seconds(86_400))
+            world.run(until: world.now + .seconds(120))
+            let amount = megabytesPerDay(world, "metered: \(isMetered), without n\(machine)")
+            #expect(amount < (isMetered ? limit : online))
+        }
+    }
+
+    @Test(
+        "A laptop reaches a metered site within 5 s, also after the site's address has changed",
+        arguments: [SimulatedNAT.portRestricted, .symmetric])
+    func reachable(laptopNAT: SimulatedNAT) throws {
+        let world = try deploy(isMetered: true, laptopNAT: laptopNAT)
+        #expect(try reaches(servers[0], from: laptop, in: world))
+        world.rebootRouter(of: servers[0], renumbering: true)
+        // The next keepalive opens the new mapping.
+        world.run(until: world.now + .seconds(30))
+        #expect(try reaches(servers[1], from: laptop, in: world))
+    }
+
+    @Test("The servers of a metered site detect each other's failure within 10 s")
+    func failover() throws {
+        let world = try deploy(isMetered: true)
+        let failed = try #require(world.nodeID(of: servers[2]))
+        #expect(world.node(of: servers[0])?.machines.facts(of: failed).homeRelay != nil)
+        world.crash(servers[2], downTime: .seconds(86_400))
+        world.run(until: world.now + .seconds(10))
+        #expect(world.node(of: servers[0])?.members[failed]?.isConnected == false)
+    }
+
+    @Test(
+        "A site finds a member within 30 s of the end of a long outage", arguments: [true, false])
+    func memberReturns(isMetered: Bool) throws {
+        let world = try deploy(isMetered: isMetered)
+        world.split([laptop])
+        world.run(until: world.now + .seconds(1_500))
+        #expect(state(of: laptop, on: servers[0], in: world) == .dead)
+        world.rejoin()
+        world.run(until: world.now + .seconds(30))
+        #expect(state(of: laptop, on: servers[0], in: world) == .alive)
+        #expect(try reaches(laptop, from: servers[0], in: world))
+    }
+}
