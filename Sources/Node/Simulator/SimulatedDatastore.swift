@@ -13,6 +13,8 @@ package struct SimulatedDatastores {
         var members: [DatastoreMember] = []
         var agents: [ClusterAgent] = []
         var isReleased = false
+        /// The leader's member ID.
+        var leader: UInt64?
         /// The servers whose data predates a restore. They are cut off from the others.
         var outdated: [DatastoreMember] = []
     }
@@ -45,6 +47,7 @@ package struct SimulatedDatastores {
     /// Grants are padded to this size with filler that represents their secrets.
     var grantBytes = 0
     var needsQuorum: Bool = false
+    var rejectsLeaderMoves: Bool = false
     private(set) var clusters: [ClusterIdentity: Cluster] = [:]
     /// Every node that has bootstrapped a datastore or been admitted to one.
     private(set) var known: Set<NodeID> = []
@@ -152,7 +155,12 @@ package struct SimulatedDatastores {
                 random: &random)
         case .extendDeadline, .shareSecret, .acceptSecret:
             return nil
-        case .moveLeader:
+        case .moveLeader(let move):
+            if case .server(let cluster) = data, !rejectsLeaderMoves, !isOutdated(node),
+                let address = leader(of: cluster)?.ipv4, move.from.contains(address)
+            {
+                setLeader(move.to, of: cluster)
+            }
             return .leaderMoved
         case .release(let cluster):
             guard case .founding(cluster) = data else { return nil }
@@ -200,6 +208,7 @@ package struct SimulatedDatastores {
             guard case .observed(var found) = report else { return report }
             self[node].servers = found.members.filter(\.isStarted).compactMap(\.ipv4)
             found.rejectsServerToken = self[node].hasOutdatedToken
+            if case .server(let cluster) = data { found.leader = leader(of: cluster)?.ipv4 }
             return .observed(found)
         case .evict(let memberID):
             for cluster in clusters.keys {
@@ -221,6 +230,14 @@ package struct SimulatedDatastores {
             isRunning = false
             return .retired
         }
+    }
+
+    func leader(of cluster: ClusterIdentity) -> DatastoreMember? {
+        clusters[cluster]?.members.first { $0.id == clusters[cluster]?.leader && $0.isStarted }
+    }
+
+    mutating func setLeader(_ memberID: UInt64, of cluster: ClusterIdentity) {
+        clusters[cluster]?.leader = memberID
     }
 
     /// Without a quorum, a server still learns of voters that no probe has listed.

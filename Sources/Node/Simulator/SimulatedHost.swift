@@ -144,6 +144,7 @@ extension Simulation {
         switch command {
         case .probe where lacksQuorum:
             return datastores.probeWithoutQuorum(on: node, data: machine.disk.datastore)
+        case .probe: electLeaderIfLost(machine)
         case .admit where lacksQuorum, .expel where lacksQuorum: return .failed(reason: "no quorum")
         case .found(let identity, _, _, _): machine.disk.clusterAddress = identity.ipv4
         case .startJoined(let delivery), .startAgent(let delivery):

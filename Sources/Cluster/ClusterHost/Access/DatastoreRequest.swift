@@ -84,10 +84,16 @@ extension HostCommand {
         case .admit(let admission): admission.joiner.isValid
         case .startJoined(let grant), .startAgent(let grant): grant.identity.isValid
         case .probe(_, let site, _): site.map(SiteFact.isValidName) ?? true
+        case .moveLeader(let move):
+            if case .placement(_, let site) = move.cause {
+                SiteFact.isValidName(site)
+            } else {
+                true
+            }
         // Another program may have added the member, under any name.
         case .expel(let identity, _, _): isSafeArgument(identity.name)
         case .inspect, .extendDeadline, .release, .stop, .setAside, .adopt, .restartExisting,
-            .evict, .retire, .moveLeader, .shareSecret, .acceptSecret:
+            .evict, .retire, .shareSecret, .acceptSecret:
             true
         }
     }

@@ -19,6 +19,9 @@ package struct LocalEtcd: Sendable {
     /// Three round trips of 400 ms, with a margin. A node that is stopping waits for this.
     private static let statusLimit: Duration = .seconds(2)
 
+    /// Log entries. A healthy follower trails a busy leader by the writes of one round trip.
+    private static let lagLimit: UInt64 = 256
+
     var client: EtcdClient { EtcdClient(clientFiles, interrupt: interrupt) }
 
     func clientAddress(_ own: IPAddress) -> IPAddress {
@@ -111,6 +114,33 @@ package struct LocalEtcd: Sendable {
         guard let successor else { return nil }
         try client.moveLeader(from: clientAddress(leaving), to: successor.id)
         return successor
+    }
+
+    /// Moves the leadership from a working leader to a voter that has caught up.
+    ///
+    /// - Returns: the new leader.
+    func moveLeadership(from leader: IPAddress, to successor: IPAddress, own: IPAddress)
+        throws(HostFailure) -> DatastoreMember
+    {
+        guard servesMesh || leader == own else {
+            throw HostFailure("with this datastore, only the leader can move it")
+        }
+        let voters = try members(at: own).filter(\.isVoter)
+        guard voters.contains(where: { $0.ipv4 == leader }),
+            let voter = voters.first(where: { $0.ipv4 == successor })
+        else { throw HostFailure("the voting members have changed") }
+        let status = try client.status(of: clientAddress(leader), limit: Self.statusLimit)
+        guard status.leader == status.member else {
+            throw HostFailure("\(leader) is no longer the leader")
+        }
+        guard let index = committedIndex(of: voter, leader: status) else {
+            throw HostFailure("\(voter.name) does not respond")
+        }
+        guard status.committedIndex - min(index, status.committedIndex) <= Self.lagLimit else {
+            throw HostFailure("\(voter.name) has not caught up with the leader")
+        }
+        try client.moveLeader(from: clientAddress(leader), to: voter.id)
+        return voter
     }
 
     /// Returns the first voter that responds with a complete log, or else the most complete one.

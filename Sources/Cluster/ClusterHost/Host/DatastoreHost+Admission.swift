@@ -127,13 +127,28 @@ extension DatastoreHost {
         }
     }
 
-    /// Tries to transfer the leadership to this server.
+    /// Tries once to transfer the leadership.
     func moveLeader(_ move: LeaderMove) {
-        guard let client = driver.etcd?.client else { return }
-        // Every member but the leader rejects the request.
-        for address in move.from where (try? client.moveLeader(from: address, to: move.to)) != nil {
-            return settings.inform(
-                "took over etcd's leadership from \(address), which is about to be revoked")
+        guard let etcd = driver.etcd else { return }
+        switch move.cause {
+        case .revocation:
+            // Every member but the leader rejects the request.
+            for address in move.from
+            where (try? etcd.client.moveLeader(from: address, to: move.to)) != nil {
+                return settings.inform(
+                    "took over etcd's leadership from \(address), which is about to be revoked")
+            }
+        case .placement(let successor, let site):
+            guard let leader = move.from.first else { return }
+            do throws(HostFailure) {
+                let own = try loadRecord().address
+                let name = try etcd.moveLeadership(from: leader, to: successor, own: own).name
+                settings.inform(
+                    "moved etcd's leadership from \(leader) to \(name), because the site \(site) "
+                        + "has the most servers")
+            } catch {
+                log("cannot move etcd's leadership to the site \(site): \(error)")
+            }
         }
     }
 }

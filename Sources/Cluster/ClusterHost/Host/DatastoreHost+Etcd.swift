@@ -8,13 +8,17 @@ extension DatastoreHost {
 
     private static let statusLimit: Duration = .seconds(2)
 
+    /// - Returns: `nil` if this machine has no etcd, or its etcd does not respond.
+    func etcdStatus(_ record: HostRecord) -> EtcdClient.Status? {
+        guard record.phase == .server, let etcd = driver.etcd else { return nil }
+        return try? etcd.client.status(
+            of: etcd.clientAddress(record.address), limit: Self.statusLimit)
+    }
+
     /// Examines this server's etcd. Only the leader frees space, so members are defragmented one at a time.
-    func maintainEtcd(_ record: HostRecord) -> EtcdCondition {
+    func maintainEtcd(_ record: HostRecord, status: EtcdClient.Status?) -> EtcdCondition {
         guard record.phase == .server, let etcd = driver.etcd else { return .usable }
-        guard
-            let status = try? etcd.client.status(
-                of: etcd.clientAddress(record.address), limit: Self.statusLimit)
-        else {
+        guard let status else {
             // The client port stays closed until a member has had a quorum.
             guard (try? etcd.members(at: record.address)) == nil else {
                 etcdRepairs.noteStart()

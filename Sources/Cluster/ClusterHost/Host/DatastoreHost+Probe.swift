@@ -30,7 +30,8 @@ extension DatastoreHost {
         attend(to: .logRotation, service.rotateLog)
         // The next start detects the removal and rejoins.
         if let loss = driver.removal(record) { return end(because: loss) }
-        let etcd = maintainEtcd(record)
+        let status = etcdStatus(record)
+        let etcd = maintainEtcd(record, status: status)
 
         let nodes: [DatastoreNode]
         do throws(HostFailure) {
@@ -63,6 +64,9 @@ extension DatastoreHost {
         var observation = Observation(of: nodes, isHealthy: true)
         observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
         observation.isFull = etcd == .full
+        if let leader = status?.leader {
+            observation.leader = nodes.first { $0.isServer && $0.memberID ?? $0.id == leader }?.ipv4
+        }
         report(.observed(observation))
     }
 

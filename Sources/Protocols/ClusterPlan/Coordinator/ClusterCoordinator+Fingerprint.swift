@@ -38,6 +38,7 @@ extension ClusterCoordinator {
             print.mix(move.deadline)
             print.mix(move.steps.count)
         }
+        lifecycle.leaderPlacement.fingerprint(into: &print)
         lifecycle.receivedSecrets.fingerprint(into: &print)
         lifecycle.admissions.fingerprint(into: &print)
         lifecycle.observed.fingerprint(into: &print)
@@ -177,7 +178,9 @@ extension AdmissionQueue {
             print.mix(leaver.nonce)
         }
         removals.fingerprint(into: &print)
-        print.mix(handover?.nonce ?? [])
+        let nonce: [UInt8] =
+            if case .revocation(_, let nonce) = handover?.cause { nonce } else { [] }
+        print.mix(nonce)
         handovers.fingerprint(into: &print)
         for visit in requestHistories + completedRemovals {
             print.mix(visit.joiner)

@@ -253,12 +253,13 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         if case .startFailed(let failure, _) = report { health.noteStartFailure(failure) }
-        if case .moveLeader(let move) = lifecycle.pending?.command {
-            if move.requester == configuration.node {
-                _ = handover.finish(move.nonce, from: move.requester, at: now.boot)
+        if case .moveLeader(let move) = lifecycle.pending?.command,
+            case .revocation(let requester, let nonce) = move.cause
+        {
+            if requester == configuration.node {
+                _ = handover.finish(nonce, from: requester, at: now.boot)
             } else {
-                lifecycle.admissions.answer(
-                    move.requester, .handedOver(nonce: move.nonce), into: &actions)
+                lifecycle.admissions.answer(requester, .handedOver(nonce: nonce), into: &actions)
             }
         }
         if case .adopt = lifecycle.pending?.command, report == .dataSetAside {
@@ -271,6 +272,7 @@ package struct ClusterCoordinator: Sendable {
         if isProbed {
             applyAdminLog(at: now.boot)
             publisher.publishProbeResult(members, into: &actions)
+            lifecycle.placeLeader(mesh: mesh, at: now.boot)
         }
         guard case .inspected(let local) = report else { return }
         if case .leaving = lifecycle.stage { return }
@@ -286,6 +288,11 @@ package struct ClusterCoordinator: Sendable {
     private mutating func noteMaintenance(
         by server: NodeID, key: String, value: [UInt8]?, at now: BootInstant
     ) {
+        if key == ClusterUpgradeRequest.key {
+            let request = value.flatMap { try? ClusterUpgradeRequest(decoding: $0) }
+            mesh.upgraders.remove(server)
+            if let request, request.phase != .over { mesh.upgraders.insert(server) }
+        }
         guard let value else { return }
         let role = key == ClusterFactKey.role ? try? RoleFact(decoding: value) : nil
         let isRestart = role.map { $0.rejectsServerToken && !$0.isReady } ?? false

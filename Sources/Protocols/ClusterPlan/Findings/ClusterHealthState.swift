@@ -111,6 +111,8 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var siteFacts: [NodeID: SiteFact] = [:]
     /// The server whose maintenance has made progress recently.
     package var maintainer: NodeID?
+    /// See ``LeaderPlacement/overdue(at:)``.
+    package var misplacedLeader: LeaderPlacement.Misplacement?
     /// The cluster's value of `--cluster`.
     package var datastore: String = ""
     /// The lease voters, as far as this node knows them.

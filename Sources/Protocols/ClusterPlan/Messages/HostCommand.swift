@@ -97,14 +97,20 @@ package struct SecretRecipient: Codable, Hashable, Sendable {
     }
 }
 
-/// A transfer of the datastore's leadership to this server.
+/// A transfer of the datastore's leadership.
 package struct LeaderMove: Codable, Hashable, Sendable {
+    package enum Cause: Codable, Hashable, Sendable {
+        /// The members are about to be revoked, and this server is the successor.
+        case revocation(requester: NodeID, nonce: [UInt8])
+        /// The successor's site has the most servers.
+        case placement(successor: IPAddress, site: String)
+    }
+
     /// The members that must not remain the leader.
     package var from: [IPAddress]
-    /// This server's member ID.
+    /// The successor's ``DatastoreMember/id``.
     package var to: UInt64
-    var requester: NodeID
-    var nonce: [UInt8]
+    package var cause: Cause
 }
 
 /// An operation on this machine. Commands run sequentially, and `stop` also interrupts the running
@@ -202,6 +208,8 @@ package struct Observation: Codable, Hashable, Sendable {
     package var rejectsServerToken: Bool = false
     /// Whether etcd rejects writes, because it has reached its quota.
     package var isFull: Bool = false
+    /// The address of the leader. Only a server knows it.
+    package var leader: IPAddress?
     /// For each adopted Node, its name in ``members`` or ``clients``.
     package var adoptedNames: [String: String] = [:]
 

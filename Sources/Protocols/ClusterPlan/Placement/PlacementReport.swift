@@ -9,6 +9,8 @@ package struct PlacementReport: Hashable, Sendable {
         case criticalRelay(NodeID)
         /// A move has added a server and has not removed one.
         case extraServer
+        /// The attempts to move the leadership to the site with the most servers have failed.
+        case remoteLeader(LeaderPlacement.Misplacement)
 
         var code: String {
             switch self {
@@ -23,6 +25,10 @@ package struct PlacementReport: Hashable, Sendable {
             // A server move is in progress or was interrupted. Wait, or run the `cluster move`
             // command that `doctor` prints. (note)
             case .extraServer: "extra-server"
+            // Writes are slow, because etcd's leadership has not
+            // [moved](docs/reference/sites.md#the-leader) to the site with the most servers for five
+            // minutes. The servers log the cause and keep trying. Only servers report it. (note)
+            case .remoteLeader: "remote-leader"
             }
         }
     }
@@ -42,12 +48,15 @@ extension ClusterHealthState {
         let (map, servers) = (siteMap, voters.compactMap(\.node))
         var report = PlacementReport()
         report.sites = map.sites
-        guard founding == .ready, servers.count == members.count, servers.count >= serverLimit
-        else { return report }
-        let hasExtra = servers.count > serverLimit
-        report.issues = hasExtra ? [.extraServer] : risks(of: servers, map)
-        guard !report.issues.isEmpty else { return report }
-        report.moves = hasExtra ? removal(from: servers, map) : moves(from: servers, map)
+        guard founding == .ready, servers.count == members.count else { return report }
+        if servers.count > serverLimit {
+            report.issues = [.extraServer]
+            report.moves = removal(from: servers, map)
+        } else if servers.count == serverLimit {
+            report.issues = risks(of: servers, map)
+            if !report.issues.isEmpty { report.moves = moves(from: servers, map) }
+        }
+        if let misplacedLeader { report.issues.append(.remoteLeader(misplacedLeader)) }
         report.findings = report.issues.map { issue in
             Diagnostic(
                 code: issue.code, level: .note, text: text(issue, servers, map),
@@ -143,6 +152,10 @@ extension ClusterHealthState {
                 + "has no other path to each other"
         case .extraServer:
             return "the cluster has \(servers.count) servers instead of \(serverLimit)"
+        case .remoteLeader(let misplacement):
+            return "writes are slow: etcd's leadership has not moved from "
+                + "\(hostname(misplacement.leader)) to the site \(misplacement.preferredSite), "
+                + "which has the most servers"
         }
     }
 
@@ -155,7 +168,11 @@ extension ClusterHealthState {
             case .criticalRelay:
                 "add another machine with a public address, or forward a UDP port to each server"
             case .extraServer: "run `edgevpn-swift cluster leave` on one server"
+            case .remoteLeader:
+                "search the servers' logs for \"cannot move etcd's leadership\"; if the sites "
+                    + "are wrong, set --site"
             }
+        if case .remoteLeader = issue { return Remedy(.manual(withoutMoves)) }
         let move = Remedy.Command.clusterMove(
             from: moves.map { named($0.from) }, to: moves.map { named($0.to) })
         return Remedy(

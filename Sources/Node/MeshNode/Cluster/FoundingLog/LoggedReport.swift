@@ -1,5 +1,6 @@
 import ClusterPlan
 import MeshBase
+import NetAddress
 
 /// Formats and parses host reports for the bootstrap log.
 extension HostReport {
@@ -127,9 +128,11 @@ extension Observation {
         }
         let agents = words(agents) { "\(quoted($0.name)) \($0.node)" }
         let clients = words(clients) { "\(quoted($0.name)) \(word($0.ipv4))" }
-        return "\(word(isHealthy)) \(members) \(agents) \(clients)"
-            + (rejectsServerToken || isFull ? " \(word(rejectsServerToken))" : "")
-            + (isFull ? " \(word(true))" : "")
+        // Each trailing field is written only if it, or a later one, is set.
+        let trailing = [word(rejectsServerToken), word(isFull), word(leader?.bytes ?? [])]
+        let count = leader != nil ? 3 : isFull ? 2 : rejectsServerToken ? 1 : 0
+        return ([word(isHealthy), members, agents, clients] + trailing.prefix(count))
+            .joined(separator: " ")
     }
 
     fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
@@ -151,5 +154,6 @@ extension Observation {
             })
         rejectsServerToken = try words.lastFlag()
         isFull = try words.lastFlag()
+        leader = IPAddress(bytes: try words.lastBytes())
     }
 }

@@ -69,7 +69,8 @@ extension AdmissionQueue {
             voter.id != own.id && members.machine(behind: voter).map(nodes.contains) == true
         }
         handover = LeaderMove(
-            from: leaders.compactMap(\.ipv4), to: own.id, requester: requester, nonce: nonce)
+            from: leaders.compactMap(\.ipv4), to: own.id,
+            cause: .revocation(requester: requester, nonce: nonce))
         return nil
     }
 }

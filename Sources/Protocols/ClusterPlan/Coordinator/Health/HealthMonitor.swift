@@ -148,9 +148,9 @@ struct HealthMonitor: Sendable {
         evidence.isAdopted = mesh.founding.facts.isAdopted
         evidence.isFull = lifecycle.stage.joinedRole == .server && observed.last?.isFull == true
         evidence.areAgentsSelfReported = !view.canListMembers || observed.last == nil
-        evidence.maintainer = mesh.maintenance.flatMap {
-            now - $0.at < ClusterTiming.bootLimit ? $0.server : nil
-        }
+        evidence.maintainer = mesh.maintainer(at: now)
+        evidence.misplacedLeader =
+            view.isReadyServer ? lifecycle.leaderPlacement.overdue(at: now) : nil
         evidence.siteFacts = mesh.siteFacts
         evidence.isCrashLooping = outage?.isCrashLoop ?? false
         evidence.isOutageLong = outage?.isLong(at: now) ?? false

@@ -23,6 +23,7 @@ struct Lifecycle: Sendable {
     var move: ServerMoveRun?
     /// The server that has an extra slot for this machine.
     var sponsor: NodeID?
+    var leaderPlacement = LeaderPlacement()
     // These two last for one stage.
     var observed = ObservedDatastore()
     var admissions = AdmissionQueue()
@@ -280,5 +281,6 @@ struct Lifecycle: Sendable {
         notBefore = nil
         observed = ObservedDatastore(probeAt: now.boot)
         admissions = AdmissionQueue()
+        leaderPlacement.restartWait()
     }
 }

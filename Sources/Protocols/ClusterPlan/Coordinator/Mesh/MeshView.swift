@@ -27,8 +27,15 @@ struct MeshView: Sendable {
     private(set) var conflicts: [NodeID: Bytes32] = [:]
     /// When this run started. Peers may be undiscovered shortly afterward.
     var startedAt: BootInstant?
-    /// The last step of planned maintenance. It affects only findings.
+    /// The last step of planned maintenance.
     var maintenance: (server: NodeID, at: BootInstant)?
+    /// The nodes that have published an upgrade that is not over; the ledger bounds the count.
+    var upgraders: Set<NodeID> = []
+
+    /// The server whose maintenance has made progress recently.
+    func maintainer(at now: BootInstant) -> NodeID? {
+        maintenance.flatMap { now - $0.at < ClusterTiming.bootLimit ? $0.server : nil }
+    }
 
     mutating func replacePeers(with list: [ClusterPeer], at now: BootInstant) {
         peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })
