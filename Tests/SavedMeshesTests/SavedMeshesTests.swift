@@ -85,6 +85,16 @@ import Testing
         #expect(trust.reachesSite)
     }
 
+    @Test("A machine counts as removed only if neither its hostname nor its ID matches a member")
+    func membersByAnyName() {
+        var trust = TrustModel(meshID: "", node: "laptop", root: "", owner: "")
+        trust.members = [("a", "till"), ("b", "twin"), ("c", "twin")].map { digit, hostname in
+            TrustMemberModel(id: String(repeating: digit, count: 64), hostname: hostname)
+        }
+        #expect(["till", "twin", "aaaaaaaa"].filter { !trust.hasMember($0) } == [])
+        #expect(["stolen", "dddddddd"].filter(trust.hasMember) == [])
+    }
+
     @Test("A summary merges lines that differ only in IDs")
     func summary() {
         var results = [MeshResult("a"), MeshResult("b")]

@@ -90,7 +90,7 @@ package struct MeshChange: Sendable {
         if traits.hasDryRun {
             let run = try await visit.capture(command.arguments(adding: ["--dry-run"]))
             plan = MeshResult(visit.mesh.name, of: run)
-            if plan.isUsageError, try hasRemovedMachines(visit) {
+            if plan.isUsageError, try visit.hasRemoved(traits.removes, digest: digest) {
                 plan = MeshResult(visit.mesh.name)
                 plan.output = Self.submittedPlan
             } else if !plan.output.isEmpty {
@@ -110,16 +110,6 @@ package struct MeshChange: Sendable {
             plan.problems = [errorSummary(visit.onlyHubResponds.description)]
         }
         return plan
-    }
-
-    /// A machine's name no longer resolves after an earlier run has revoked or forgotten it.
-    private func hasRemovedMachines(_ visit: Visit) throws -> Bool {
-        let names = visit.trust.members.flatMap { [$0.hostname, $0.requestedHostname] }
-        let removed = traits.removes.map { canonicalMachineName($0, zone: visit.trust.zone) }
-        guard !removed.isEmpty, !removed.contains(where: { names.contains($0) }) else {
-            return false
-        }
-        return try visit.mesh.record().submitted.contains(digest)
     }
 
     /// The first mesh tests the change, so it should be one that is fully online and still needs it.

@@ -1,3 +1,6 @@
+import Administration
+import MeshBase
+import MeshNode
 import Operations
 
 extension TrustModel {
@@ -12,4 +15,11 @@ extension TrustModel {
     }
 
     package var reachesSite: Bool { siteMachines.contains(where: \.online) }
+
+    /// Whether a hostname, an address or an ID matches a member, or a hostname matches several.
+    package func hasMember(_ machine: String) -> Bool {
+        let name = canonicalMachineName(machine, zone: zone)
+        return members.contains { $0.hostname == name || $0.requestedHostname == name }
+            || (try? members([machine], "")) != nil
+    }
 }
