@@ -73,7 +73,8 @@ extension Members {
                 guard homeRelay(of: found) == nil || !isLinkMetered(to: found) else { continue }
                 context.emit(.pathNeeded(to: member, candidates: found.record?.endpoints ?? []))
             } else if found.isPresent || found.nextSearch <= now {
-                known[member]?.nextSearch = now + searchPause(for: found, at: now)
+                let pause = searchPause(for: found, at: now)
+                known[member]?.nextSearch = now + pause
                 context.emit(.memberMissing(member))
                 guard found.isPresent, found.endpoint != nil else { continue }
                 watchTunnel(to: member, silentSince: now, context)
