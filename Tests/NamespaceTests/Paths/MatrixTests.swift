@@ -4,7 +4,7 @@
 //                                   +--- core --- rosa, public
 //     bert --- site of some kind ---+
 //
-// The test suite tries each pair once. To try all pairs 20 times:
+// The long tier tries each pair once. To try all pairs 20 times:
 //
 //     .scripts/matrix all 20
 
