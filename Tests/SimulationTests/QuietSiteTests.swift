@@ -7,7 +7,9 @@ import Testing
 
 @Suite("A site behind an uplink", .needsReleaseBuild)
 struct QuietSiteTests {
-    private let (hub, laptop, servers) = (0, 1, [2, 3, 4])
+    private let hub = 0
+    private let laptop = 1
+    private let servers = [2, 3, 4]
     private let site = 2
 
     /// A public hub, a laptop behind a NAT, and three servers behind another.
