@@ -86,6 +86,41 @@ extension PlaneTests {
         tunnel.b.plane.stop()
     }
 
+    @Test("A tunnel update sends the queued packet, and keeps the other peers' routes")
+    func tunnelUpdate() throws {
+        let tunnel = try Tunnel()
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        let idle = ForwardingPeer(key: Tunnel.keyB, prefixes: tunnel.peerOfA.prefixes)
+        let other = ForwardingPeer(key: Tunnel.keyA, prefixes: prefixes("10.0.0.3/32"))
+        tunnel.a.plane.publish(ForwardingSnapshot(peers: [other, idle]))
+        let packet = PacketTemplate(isTCP: false).packet(pattern(64))
+        tunnel.a.submit(packet)
+        run(&a, &b) { tunnel.a.events().contains(.sessionWanted(peer: Tunnel.keyB)) }
+        #expect(tunnel.a.plane.updateTunnels(from: ForwardingSnapshot(peers: [tunnel.peerOfA])))
+        run(&a, &b) { tunnel.b.take()?.packet == packet }
+
+        var toOther = packet
+        toOther[19] = 3
+        tunnel.a.submit(toOther)
+        run(&a, &b) { tunnel.a.events().contains(.sessionWanted(peer: Tunnel.keyA)) }
+    }
+
+    @Test("A tunnel update is rejected if it has a new peer, other routes or other relay channels")
+    func tunnelUpdateWithOtherChanges() throws {
+        let tunnel = try Tunnel()
+        var rerouted = tunnel.peerOfA
+        rerouted.prefixes = prefixes("10.0.0.9/32")
+        var channels = ForwardingChannels()
+        channels.carried = [.init(channel: 7, first: tunnel.a.address, second: tunnel.b.address)]
+        for changes in [
+            ForwardingSnapshot(peers: [tunnel.peerOfB]), ForwardingSnapshot(peers: [rerouted]),
+            ForwardingSnapshot(peers: [tunnel.peerOfA], channels: channels),
+        ] {
+            #expect(!tunnel.a.plane.updateTunnels(from: changes))
+        }
+    }
+
     @Test("Several workers share one port and one peer table")
     func shards() throws {
         let tunnel = try Tunnel()

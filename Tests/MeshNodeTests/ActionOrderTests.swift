@@ -74,6 +74,19 @@ struct ActionOrderTests {
         }
     }
 
+    @Test("Responding to a handshake changes only that member's tunnel")
+    func tunnelOnly() throws {
+        var pair = try Pair()
+        pair.meet()
+        let list = try #require(
+            pair.lists.first { list in list.contains { $0.isSend(of: [2, 6]) } })
+        let changes = list.compactMap { action -> ForwardingChange? in
+            if case .forwardingChanged(let change) = action { change } else { nil }
+        }
+        let ids = pair.nodes.map(\.configuration.identity.node)
+        #expect(ids.contains { changes == [.tunnels([$0])] })
+    }
+
     @Test("A ledger entry is persisted before it is sent to any member")
     func entry() throws {
         let world = Simulation(options: SimulationOptions(seed: 22, machines: 3))

@@ -1,20 +1,23 @@
+import AccessPolicy
 import DataPlane
 import Logging
 import MeshNode
-import NetAddress
-import WireGuard
 
 extension ForwardingSnapshot {
-    /// Converts a node's peers and relay channels for the packet threads.
-    init(_ peers: [ForwardingPeer], relaying: ForwardingChannels, budget: RelayBudget) {
-        var channels = relaying
+    /// Converts a node's relay channels, anycast routes and filter for the packet threads.
+    ///
+    /// - Parameter node: not modified. Passing it by value would copy it.
+    init(withoutPeers node: inout Node, reusing filter: PacketFilter?) {
+        var channels = node.relaying
         channels.bytesPerSecond =
-            switch budget {
+            switch node.configuration.settings.relayBudget {
             case .off: 0
             case .limited(let bytesPerSecond): bytesPerSecond
             case .unlimited: nil
             }
-        self.init(peers: peers, channels: channels)
+        self.init(
+            channels: channels, filter: node.packetFilter(reusing: filter),
+            anycastRoutes: node.anycastRoutes)
     }
 }
 

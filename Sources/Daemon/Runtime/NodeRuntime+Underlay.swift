@@ -30,7 +30,7 @@ extension NodeRuntime {
         socketBridge.underlay.reset(
             to: Underlay(standbyUplinks: network?.networks.standbyUplinks ?? [], nat64: prefix),
             firewallMark: underlay.firewallMark ?? options.firewallMark)
-        forwardingIsDirty = true
+        forwardingChange = .all
     }
 
     /// Looks for other addresses of the configured peers, because one does not respond.

@@ -63,7 +63,8 @@ package actor NodeRuntime {
     package nonisolated let missingParts: MissingParts
     private var foundingLog: FoundingLogFile
     var underlay: UnderlayState = UnderlayState()
-    var forwardingIsDirty = true
+    /// What the packet threads do not know yet.
+    var forwardingChange: ForwardingChange? = .all
     /// The published filter; `nil` without an access policy.
     private var filter: PacketFilter?
     /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
@@ -307,7 +308,7 @@ package actor NodeRuntime {
             switch action {
             case .send, .sendUnfragmented, .sendSegmented, .sendWithTTL:
                 let mustWait =
-                    forwardingIsDirty || !unsavedEntries.isEmpty || !deferredSends.isEmpty
+                    forwardingChange != nil || !unsavedEntries.isEmpty || !deferredSends.isEmpty
                 if mustWait { deferredSends.append(action) } else { transmit(action) }
             case .socket(let command):
                 socketBridge.execute(command)
@@ -323,8 +324,8 @@ package actor NodeRuntime {
             case .persist(let record):
                 if case .ledgerShrank = record { ledgerRevision &+= 1 }
                 persist(record)
-            case .forwardingChanged:
-                forwardingIsDirty = true
+            case .forwardingChanged(let change):
+                forwardingChange = change.merged(with: forwardingChange)
             case .addressesChanged(let ipv4, let ipv6):
                 setAddresses(ipv4: ipv4, ipv6: ipv6)
             case .namesChanged:
@@ -383,7 +384,7 @@ package actor NodeRuntime {
 
     private func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
         namesAreDirty = true
-        forwardingIsDirty = true
+        forwardingChange = .all
         host?.update { $0.addresses = interfaceAddresses(of: node) }
         proxy?.setAddresses(ipv4: ipv4, ipv6: ipv6)
         listenForQueries(ipv4: ipv4, ipv6: ipv6)
@@ -393,28 +394,38 @@ package actor NodeRuntime {
 
     func publish() {
         saveEntries()
-        if forwardingIsDirty {
-            forwardingIsDirty = false
-            var snapshot = ForwardingSnapshot(
-                node.forwarding, relaying: node.relaying,
-                budget: node.configuration.settings.relayBudget)
-            snapshot.anycastRoutes = node.anycastRoutes
-            snapshot.filter = node.packetFilter(reusing: filter)
-            meshChanges.continuation.yield()
-            if snapshot.filter !== filter {
-                (filter, namesAreDirty) = (snapshot.filter, true)
-            }
-            dataPlane.publish(snapshot)
-            updateHost()
-        }
+        let change = forwardingChange.take()
+        if let change { publishForwarding(change) }
         for held in deferredSends { transmit(held) }
         deferredSends = []
+        if change != nil {
+            meshChanges.continuation.yield()
+            updateHost()
+        }
         if namesAreDirty {
             namesAreDirty = false
             nameServer?.publish(visibleNames)
             proxy?.publish(visibleNames)
             if nameServer?.setAdvertisedRoutes(node.nameRoutes) == true { updateSystemResolver() }
         }
+    }
+
+    /// A first packet waits for five changes of a tunnel, so those must not take longer with every
+    /// member.
+    private func publishForwarding(_ change: ForwardingChange) {
+        var snapshot = node.peek { [filter] in
+            ForwardingSnapshot(withoutPeers: &$0, reusing: filter)
+        }
+        if snapshot.filter !== filter {
+            filter = snapshot.filter
+            namesAreDirty = true
+        }
+        if case .tunnels(let members) = change {
+            snapshot.peers = node.peek { $0.forwarding(to: members) }
+            if dataPlane.updateTunnels(from: snapshot) { return }
+        }
+        snapshot.peers = node.peek { $0.forwarding }
+        dataPlane.publish(snapshot)
     }
 
     var visibleNames: NameTable { node.names.filtered(by: filter, at: node.ipv6) }

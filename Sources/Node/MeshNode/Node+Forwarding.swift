@@ -6,12 +6,34 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
+/// The part of ``Node/forwarding`` that has changed.
+package enum ForwardingChange: Equatable, Sendable {
+    /// Only the endpoints and sessions of these members.
+    case tunnels(Set<NodeID>)
+    case all
+
+    /// Combines this change with one that is not published yet.
+    package func merged(with earlier: ForwardingChange?) -> ForwardingChange {
+        switch (self, earlier) {
+        case (_, nil): self
+        case (.tunnels(let members), .tunnels(let others)?): .tunnels(members.union(others))
+        case (.all, _), (_, .all?): .all
+        }
+    }
+}
+
 /// The routes, packet filter and relay channels that the node provides to the data plane.
 extension Node {
     /// The forwarding entries for all members and for the guests served here.
     package var forwarding: [ForwardingPeer] {
         let machines = machines
         return members.keys.sorted().compactMap { forwarding(to: $0, machines) } + otherForwarding
+    }
+
+    /// Returns the ``forwarding`` entries of some members.
+    package func forwarding(to some: Set<NodeID>) -> [ForwardingPeer] {
+        let machines = machines
+        return some.sorted().compactMap { forwarding(to: $0, machines) }
     }
 
     /// The destinations whose flows stay with their machine; publish them with ``forwarding``.

@@ -141,7 +141,7 @@ package enum NodeAction: Sendable {
     /// should be, but a failing disk may save them later or never.
     case persist(DurableRecord)
     /// The forwarding snapshot changed: publish ``Node/forwarding`` after this step.
-    case forwardingChanged
+    case forwardingChanged(ForwardingChange)
     /// The addresses of the interface changed to these.
     case addressesChanged(ipv4: IPAddress?, ipv6: IPAddress)
     /// The zone changed: publish ``Node/names``.

@@ -42,10 +42,16 @@ extension Simulation {
             report("\(machine.name) has outdated derived state: \(state)")
         }
         let current = ForwardingSample(
-            snapshot: machine.snapshots, peers: node.forwarding, relaying: node.relaying,
+            snapshot: machine.snapshots, fullSnapshot: machine.fullSnapshots,
+            peers: node.forwarding, relaying: node.relaying,
             internet: node.internetPath, anycastRoutes: node.anycastRoutes)
         if let last = machine.forwardingSample, last.snapshot == current.snapshot, last != current {
             report("\(machine.name) has changed its forwarding without publishing it")
+        }
+        if let last = machine.forwardingSample, last.fullSnapshot == current.fullSnapshot,
+            !last.isRouted(like: current)
+        {
+            report("\(machine.name) has changed its routes, and published only tunnels")
         }
         machine.forwardingSample = current
     }
@@ -308,8 +314,13 @@ extension Simulation {
 /// What a node would pass to its packet threads.
 struct ForwardingSample: Equatable {
     let snapshot: Int
+    let fullSnapshot: Int
     let peers: [ForwardingPeer]
     let relaying: ForwardingChannels
     let internet: InternetPath
     let anycastRoutes: [AnycastRoute]
+
+    func isRouted(like other: ForwardingSample) -> Bool {
+        peers.elementsEqual(other.peers) { $0.isRouted(like: $1) }
+    }
 }

@@ -72,6 +72,8 @@ final class SimulatedMachine {
     var identityOrigin = IdentityOrigin.generated
     /// Counts the snapshots that the node published for packet threads.
     var snapshots = 0
+    /// Counts those in which more than tunnels changed.
+    var fullSnapshots = 0
     var forwardingSample: ForwardingSample?
     /// A cache of the snapshot's peers, by session index.
     private var routes: [UInt32: (snapshot: Int, route: ForwardingPeer)] = [:]

@@ -282,8 +282,9 @@ package final class Simulation {
             case .pong:
                 machine.pongs += 1
             case .call(let output): execute(output, of: machine)
-            case .forwardingChanged:
+            case .forwardingChanged(let change):
                 forwardingChanged = true
+                if change == .all { machine.fullSnapshots += 1 }
             case .socket(let command):
                 execute(command, of: machine)
             case .record(let lines):

@@ -1,4 +1,3 @@
-import AccessPolicy
 import CLinux
 import Cryptography
 import LinuxIO
@@ -10,38 +9,26 @@ final class ForwardingTable: @unchecked Sendable {
     let view: ForwardingView
     let epoch: UInt64
     /// Retains the sessions that the handles in `view` point to.
-    private let sessions: [TransportSession]
-    /// Retains what `view.access` points to.
-    private let filter: (compiled: PacketFilter, flows: UDPFlowMemory)?
-    /// Retains what `view.anycast` points to.
-    private let pins: PinnedFlowMemory?
+    let snapshot: ForwardingSnapshot
+    /// The slot and generation of each peer in the snapshot.
+    let slots: [PeerSlot]
+    /// Owns the routes and the filter that `view` points to.
+    let routing: CompiledRouting
 
-    /// - Parameters:
-    ///   - slots: The slot and generation of each peer in the snapshot.
-    ///   - slotCount: Greater than the highest slot index.
-    ///   - underlay: `nil` if the sockets do not report local addresses.
-    ///   - flows: Evaluated only if the snapshot has a filter.
-    ///   - pins: Evaluated only if the snapshot has anycast routes.
+    /// - Parameter underlay: `nil` if the sockets do not report local addresses.
     init(
-        _ snapshot: ForwardingSnapshot, slots: [PeerSlot], slotCount: Int, epoch: UInt64,
-        mtu: Int, underlay: UnderlayRoutes? = nil, flows: @autoclosure () -> UDPFlowMemory,
-        pins: @autoclosure () -> PinnedFlowMemory
+        _ snapshot: ForwardingSnapshot, slots: [PeerSlot], routing: CompiledRouting, epoch: UInt64,
+        mtu: Int, underlay: UnderlayRoutes? = nil
     ) {
+        self.snapshot = snapshot
+        self.slots = slots
+        self.routing = routing
         self.epoch = epoch
         let ends = { (path: SocketAddress) in underlay?.ends(of: path) ?? clinux_address(path) }
-        filter = snapshot.filter.map { ($0, flows()) }
-        let access = filter.map { compiled, flows in
-            PacketMemory.prefaulted(
-                1, of: AccessView(classifier: compiled.classifier, flows: flows.table))
-        }
-        let peers = UnsafeMutablePointer<PeerEntry>.allocate(capacity: max(slotCount, 1))
-        peers.initialize(repeating: PeerEntry(), count: max(slotCount, 1))
-        var routes: [(IPPrefix, Int32)] = []
-        var exits: [(IPPrefix, Int32)] = []
-        var standbys: [(IPPrefix, Int32)] = []
-        var guests: [([IPPrefix], Int32)] = []
+        let capacity = max(routing.slotCount, 1)
+        let peers = UnsafeMutablePointer<PeerEntry>.allocate(capacity: capacity)
+        peers.initialize(repeating: PeerEntry(), count: capacity)
         var entries: [SessionEntry] = []
-        var retained: [TransportSession] = []
         let isRelay = !snapshot.channels.carried.isEmpty
         var slotsByAddress: [SocketAddress: Int32] = [:]
         for (peer, slot) in zip(snapshot.peers, slots) {
@@ -50,42 +37,24 @@ final class ForwardingTable: @unchecked Sendable {
             if isRelay, let endpoint = peer.endpoint, peer.channel == 0 {
                 slotsByAddress[endpoint] = slot.index
             }
-            routes += peer.prefixes.map { ($0, slot.index) }
-            exits += peer.exitPrefixes.map { ($0, slot.index) }
-            standbys += peer.standbyPrefixes.map { ($0, slot.index) }
-            if peer.isGuest { guests.append((peer.guestDestinations, slot.index)) }
-            let all = peer.receiving + (peer.sending.map { [$0] } ?? [])
-            retained += all
-            entries += all.map { SessionEntry($0, of: peer, slot: slot.index) }
+            for session in peer.receiving {
+                entries.append(SessionEntry(session, of: peer, slot: slot.index))
+            }
+            if let session = peer.sending {
+                entries.append(SessionEntry(session, of: peer, slot: slot.index))
+            }
         }
-        sessions = retained
-        let hasGuests = !guests.isEmpty
-        // Of two equal prefixes the later one wins, so subnet routes take precedence over exit
-        // routes.
-        let all = exits + routes
-        let memory = snapshot.anycastRoutes.isEmpty ? nil : pins()
-        self.pins = memory
-        let anycast = memory.map { AnycastTable(snapshot, slots: slots, ordinary: all, memory: $0) }
-        let ordinary = RouteTable(all)
         view = ForwardingView(
-            matches: anycast?.matches ?? ordinary, routes: ordinary,
-            anycast: anycast.map { PacketMemory.prefaulted(1, of: $0) },
-            routesWithoutExit: hasGuests && !exits.isEmpty ? RouteTable(routes) : nil,
-            standbys: StandbyTable(standbys, routed: routes.map(\.0), slotCount: slotCount),
-            peers: peers, peerCount: slotCount, sessions: SessionTable(entries),
+            matches: routing.anycast?.pointee.matches ?? routing.routes, routes: routing.routes,
+            anycast: routing.anycast, routesWithoutExit: routing.routesWithoutExit,
+            standbys: routing.standbys, peers: peers, peerCount: routing.slotCount,
+            sessions: SessionTable(entries),
             channels: ChannelTable(snapshot.channels, peersAt: slotsByAddress, ends: ends),
-            hasGuests: hasGuests,
-            guestDestinations: GuestDestinationTable(guests, slotCount: slotCount), access: access)
+            hasGuests: routing.hasGuests, guestDestinations: routing.guestDestinations,
+            access: routing.access)
     }
 
     deinit {
-        view.routes.deallocate()
-        view.anycast?.pointee.deallocate()
-        view.anycast?.deallocate()
-        view.routesWithoutExit?.deallocate()
-        view.standbys?.deallocate()
-        view.guestDestinations?.deallocate()
-        view.access?.deallocate()
         view.peers.deallocate()
         view.sessions.deallocate()
         view.channels.deallocate()

@@ -110,9 +110,11 @@ package final class PacketPlane: Sendable {
         self.configuration = configuration
         let bell = try Doorbell()
         self.bell = bell
+        let routing = CompiledRouting(
+            ForwardingSnapshot(), slots: [], slotCount: 0, flows: UDPFlowMemory(),
+            pins: PinnedFlowMemory(file: nil))
         let empty = ForwardingTable(
-            ForwardingSnapshot(), slots: [], slotCount: 0, epoch: 1, mtu: configuration.mtu,
-            flows: UDPFlowMemory(), pins: PinnedFlowMemory(file: nil))
+            ForwardingSnapshot(), slots: [], routing: routing, epoch: 1, mtu: configuration.mtu)
         var made: [WorkerShared] = []
         for (index, socket) in configuration.sockets.enumerated() {
             if configuration.underlay != nil { socket.reportLocalEnds() }
@@ -193,16 +195,47 @@ package final class PacketPlane: Sendable {
                     refused.append(peer.key)
                 }
             }
-            let epoch = (control.tables.last?.epoch ?? 0) + 1
-            let table = ForwardingTable(
-                accepted, slots: slots, slotCount: control.slots.count, epoch: epoch,
-                mtu: configuration.mtu, underlay: configuration.underlay, flows: control.flows,
+            let routing = CompiledRouting(
+                accepted, slots: slots, slotCount: control.slots.count, flows: control.flows,
                 pins: control.pinnedFlows(configuration.openFlowFile))
-            control.tables.append(table)
-            for worker in workers { worker.publish(table) }
-            release(&control)
+            install(accepted, slots: slots, routing: routing, &control)
             return refused
         }
+    }
+
+    /// Replaces the endpoints and sessions of some peers, without compiling the routes again.
+    ///
+    /// - Parameter changes: Like the last snapshot, but with only the peers to replace.
+    /// - Returns: `false` if it differs in anything else. Nothing is published then.
+    package func updateTunnels(from changes: ForwardingSnapshot) -> Bool {
+        control.withLock { control in
+            guard let last = control.tables.last, changes.filter === last.snapshot.filter,
+                changes.channels == last.snapshot.channels,
+                changes.anycastRoutes == last.snapshot.anycastRoutes
+            else { return false }
+            var snapshot = last.snapshot
+            for peer in changes.peers {
+                guard let slot = control.slots.slot(of: peer.key),
+                    let index = last.slots.firstIndex(of: slot),
+                    peer.isRouted(like: snapshot.peers[index])
+                else { return false }
+                snapshot.peers[index] = peer
+            }
+            install(snapshot, slots: last.slots, routing: last.routing, &control)
+            return true
+        }
+    }
+
+    private func install(
+        _ snapshot: ForwardingSnapshot, slots: [PeerSlot], routing: CompiledRouting,
+        _ control: inout Control
+    ) {
+        let table = ForwardingTable(
+            snapshot, slots: slots, routing: routing, epoch: (control.tables.last?.epoch ?? 0) + 1,
+            mtu: configuration.mtu, underlay: configuration.underlay)
+        control.tables.append(table)
+        for worker in workers { worker.publish(table) }
+        release(&control)
     }
 
     /// Calls `body` for each pending event, authenticated events first, and drops stale datagrams.

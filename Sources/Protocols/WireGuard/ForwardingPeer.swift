@@ -65,4 +65,11 @@ package struct ForwardingPeer: Equatable, Sendable {
         self.guestDestinations = guestDestinations
         self.propagatesECN = propagatesECN
     }
+
+    /// Whether the peers differ at most in their endpoints, sessions and path properties.
+    package func isRouted(like other: ForwardingPeer) -> Bool {
+        key == other.key && prefixes == other.prefixes && exitPrefixes == other.exitPrefixes
+            && standbyPrefixes == other.standbyPrefixes && isGuest == other.isGuest
+            && guestDestinations == other.guestDestinations
+    }
 }

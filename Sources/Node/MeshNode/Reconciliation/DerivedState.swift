@@ -16,6 +16,7 @@ package enum DerivedState: Int, CaseIterable, Sendable {
 /// The derived state that must be computed again.
 struct StaleState: Sendable {
     private var bits: UInt32 = 0
+    private var forwardingChange: ForwardingChange?
 
     /// Everything is stale at the start, but the neighbors wait for the first search.
     init() {
@@ -24,7 +25,16 @@ struct StaleState: Sendable {
 
     mutating func insert(_ states: DerivedState...) {
         for state in states { bits |= 1 << UInt32(state.rawValue) }
+        if states.contains(.forwarding) { forwardingChange = .all }
     }
+
+    private mutating func insertTunnel(of member: NodeID) {
+        let change = ForwardingChange.tunnels([member]).merged(with: forwardingChange)
+        insert(.forwarding)
+        forwardingChange = change
+    }
+
+    mutating func takeForwardingChange() -> ForwardingChange { forwardingChange.take() ?? .all }
 
     mutating func popFirst() -> DerivedState? {
         defer { bits &= bits &- 1 }
@@ -61,7 +71,8 @@ extension StaleState {
             if old.facts.podNetworks != new.facts.podNetworks { insert(.memberScan, .forwarding) }
         }
         if old.record != new.record || old.routesPods != new.routesPods { insert(.memberScan) }
-        if !old.isForwarded(like: new) { insert(.forwarding) }
+        if old.ipv4 != new.ipv4 { insert(.forwarding) }
+        if !old.hasTunnel(like: new) { insertTunnel(of: change.id) }
     }
 
     mutating func invalidate(from old: DerivationInputs, to new: DerivationInputs) {
@@ -138,9 +149,9 @@ extension StaleState {
 }
 
 extension Member {
-    fileprivate func isForwarded(like other: Member) -> Bool {
+    fileprivate func hasTunnel(like other: Member) -> Bool {
         sending == other.sending && sessions == other.sessions && endpoint == other.endpoint
-            && endpointRevision == other.endpointRevision && ipv4 == other.ipv4
+            && endpointRevision == other.endpointRevision
             && pathMTU?.limit == other.pathMTU?.limit && propagatesECN == other.propagatesECN
             && reassemblesFragments == other.reassemblesFragments
             && segmentation.isUsable == other.segmentation.isUsable

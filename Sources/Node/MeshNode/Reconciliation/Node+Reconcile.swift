@@ -161,7 +161,7 @@ extension Node {
         case .forgotten:
             reportForgottenToCluster()
             forgetAbsentMembers()
-        case .forwarding: context.act(.forwardingChanged)
+        case .forwarding: context.act(.forwardingChanged(stale.takeForwardingChange()))
         }
     }
 
