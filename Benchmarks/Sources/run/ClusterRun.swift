@@ -23,37 +23,34 @@ struct ClusterRun {
             arguments,
             defaults: ["--nebula": "nebula", "--rounds": "5", "--seconds": "5", "--only": ""],
             flags: ["--without-vector-aes"])
-        let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
+        let seconds = try options.count("--seconds")
         try prepareRun(needing: [
-            "bridge", "etcd", "etcdctl", "ip", "iperf3", "nft", "nginx", "ping", "wrk",
+            "bridge", "etcd", "etcdctl", "ip", "iperf3", "nginx", "ping", "wrk",
             options["--nebula"],
         ])
         if options.has("--without-vector-aes") { Machine.hideVectorAES() }
         let programs = try BenchmarkBinaries(binary: options["--binary"])
-        let lab = try Lab(processor: nil, tools: programs.tools)
-        defer { lab.remove() }
-        let run = ClusterRun(site: try Site(lab, count: relayed + 1), seconds: seconds)
-        try run.prepare()
-        let candidates = [
-            try run.start("up", run.site.mesh(programs.binary)),
-            try run.start("Nebula", run.site.nebula(options["--nebula"])),
-            try run.start("No tunnel", nil),
+        let comparison = Comparison(processor: nil, tools: programs.tools)
+        defer { comparison.remove() }
+        let columns: [(title: String, vpn: (Site) throws -> SiteVPN?)] = [
+            ("up", { try $0.mesh(programs.binary) }),
+            ("Nebula", { try $0.nebula(options["--nebula"]) }), ("No tunnel", { _ in nil }),
         ]
-        let rows = try run.workloads.filter { $0.isSelected(by: options) }.map {
-            try $0.row(for: candidates, rounds: rounds)
+        for column in columns {
+            try comparison.add { lab in
+                let run = ClusterRun(site: try Site(lab, count: relayed + 1), seconds: seconds)
+                try run.prepare()
+                return (try run.start(column.title, column.vpn(run.site)), run.workloads)
+            }
         }
-        print("\n" + markdown([""] + candidates.map(\.name) + ["up / Nebula"], rows))
+        let rows = try comparison.rows(options)
+        print("\n" + markdown([""] + columns.map(\.title) + ["up / Nebula"], rows))
     }
 
     private func prepare() throws {
         for node in [Self.server, Self.relayed] {
             try execute(
                 lab.inside("lan", ["bridge", "link", "set", "dev", "v\(node)", "isolated", "on"]))
-            // Otherwise our nodes find a direct path through Nebula's tunnel.
-            let rules =
-                "table inet benchmark { chain input { type filter hook input priority 0; "
-                + "iifname nebula0 udp dport 7103 drop; }; }"
-            try execute(site.inside(node, ["nft", rules]))
         }
         try lab.startWebServer(in: "n\(Self.server)")
         for node in Array(Self.senders) + [Self.relayed] {

@@ -33,6 +33,11 @@ final class Lab {
 
     convenience init(processor: Int?, tools: String) throws {
         try self.init(suffix: "", processor: processor, tools: tools)
+        try addPair()
+    }
+
+    /// Adds the namespaces a and b, and their servers.
+    func addPair() throws {
         for side in Side.allCases { try addNamespace(side.rawValue) }
         try wire("a", Side.a.outer, "b", Side.b.outer)
         _ = try start(inside(.b, ["iperf3", "-s"]), log: "iperf3")

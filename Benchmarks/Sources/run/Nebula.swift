@@ -69,13 +69,9 @@ struct NebulaNetwork {
         case .lighthouse:
             "lighthouse: {am_lighthouse: true}\nrelay: {am_relay: true}"
         case .client(let inner, let outer):
-            // The allow list keeps Nebula out of our tunnel where both run.
             """
             \(discovery(for: .peer(of: inner, at: outer)))
-            lighthouse:
-              hosts: ["\(inner)"]
-              interval: 60
-              local_allow_list: {interfaces: {eth0: true}}
+            lighthouse: {hosts: ["\(inner)"], interval: 60}
             relay: {relays: ["\(inner)"]}
             """
         }

@@ -7,11 +7,12 @@ import Foundation
 ///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--wireguard-go wireguard-go]
 ///         [--rounds 5] [--seconds 5] [--only TEXT] [--without-vector-aes] [--unencrypted]
 ///
-/// `--only` selects the rows whose label contains the text. `--unencrypted` adds our engine with a null
-/// cipher, and a bare forwarder. iperf3 sends the UDP packets as fast as it can, so most are lost.
+/// `--only` selects the rows whose label contains the text. `--unencrypted` adds the link without a
+/// tunnel, our engine with a null cipher, and a bare forwarder. iperf3 sends the UDP packets as fast as it
+/// can, so most are lost.
 struct OverloadRun {
-    private let options: Options
-    private let binary: String
+    private typealias Column = (title: String, start: (Lab) throws -> Candidate)
+
     private let lab: Lab
     private let seconds: Int
 
@@ -22,67 +23,63 @@ struct OverloadRun {
                 "--nebula": "nebula", "--wireguard-go": "wireguard-go", "--rounds": "5",
                 "--seconds": "5", "--only": "",
             ], flags: ["--without-vector-aes", "--unencrypted"])
-        try prepareRun(
-            needing: [
-                "ethtool", "ip", "iperf3", "nginx", "ping", "taskset", "wg", "wrk",
-                options["--nebula"], options["--wireguard-go"],
-            ])
+        let (binary, nebula) = (options["--binary"], options["--nebula"])
+        let wireguardGo = options["--wireguard-go"]
+        try prepareRun(needing: [
+            "ethtool", "ip", "iperf3", "nginx", "ping", "taskset", "wg", "wrk", nebula, wireguardGo,
+        ])
         if options.has("--without-vector-aes") { Machine.hideVectorAES() }
         print(Machine.processor)
-        let unencrypted = options.has("--unencrypted") ? ["Null cipher", "Bare forwarder"] : []
-        try printTable(["AES-256-GCM", "up", "Nebula", "No tunnel"] + unencrypted, options) {
-            try $0.aesRows()
+        var aes: [Column] = [
+            ("up", { try $0.mesh(binary: binary, version: "") }),
+            ("Nebula", { try $0.nebula(binary: nebula) }),
+        ]
+        if options.has("--unencrypted") {
+            aes += [
+                ("No tunnel", { $0.bareVeth() }), ("Null cipher", { try $0.nullEngine() }),
+                ("Bare forwarder", { try $0.bareForwarder() }),
+            ]
         }
-        try printTable(["ChaCha20-Poly1305", "up", "Nebula", "tunnel", "wireguard-go"], options) {
-            try $0.chaChaRows()
+        try printTable(suite: "aes-256-gcm", aes, options) { run in
+            [run.tcp, run.withoutOffload(run.tcp), run.udp, run.withoutOffload(run.udp)]
+                + (run.lab.processor == nil ? run.http : [])
+        }
+        let keys = [Side.a: try KeyPair(), .b: try KeyPair()]
+        let chaCha: [Column] = [
+            ("up", { try $0.mesh(binary: binary, version: "", options: ["--aes", "off"]) }),
+            ("Nebula", { try $0.nebula(binary: nebula, usesAES: false) }),
+            ("tunnel", { try $0.tunnel(binary: binary, version: "", keys: keys) }),
+            ("wireguard-go", { try $0.wireguardGo(binary: wireguardGo, keys: keys) }),
+        ]
+        try printTable(suite: "chacha20-poly1305", chaCha, options) { run in
+            run.lab.processor == nil ? [run.tcp, run.udp] : [run.tcp]
         }
     }
 
     private static func printTable(
-        _ titles: [String], _ options: Options, rows: (OverloadRun) throws -> [[String]]
+        suite: String, _ columns: [Column], _ options: Options,
+        workloads: (OverloadRun) -> [Workload]
     ) throws {
-        let programs = try BenchmarkBinaries(binary: options["--binary"])
+        let tools = try BenchmarkBinaries(binary: options["--binary"]).tools
         let seconds = try options.count("--seconds")
-        let table = try [0, nil].flatMap { (processor: Int?) in
-            let lab = try Lab(processor: processor, tools: programs.tools)
-            defer { lab.remove() }
-            return try rows(
-                OverloadRun(options: options, binary: programs.binary, lab: lab, seconds: seconds))
+        let rows = try [0, nil].flatMap { (processor: Int?) in
+            let comparison = Comparison(processor: processor, tools: tools)
+            defer { comparison.remove() }
+            for column in columns {
+                try comparison.add { lab in
+                    try lab.addPair()
+                    try lab.startWebServer(in: "b")
+                    let candidate = try column.start(lab)
+                    guard column.title != "up" || candidate.suite == suite else {
+                        throw Failure("the mesh uses \(candidate.suite) instead of \(suite)")
+                    }
+                    try lab.waitUntilReachable(candidate)
+                    return (candidate, workloads(OverloadRun(lab: lab, seconds: seconds)))
+                }
+            }
+            return try comparison.rows(options)
         }
-        print("\n" + markdown(titles + ["up / Nebula"], table))
-    }
-
-    private func aesRows() throws -> [[String]] {
-        try lab.startWebServer(in: "b")
-        var candidates = [
-            try lab.mesh(binary: binary, version: ""), try lab.nebula(binary: options["--nebula"]),
-            lab.bareVeth(),
-        ]
-        if options.has("--unencrypted") {
-            candidates += [try lab.nullEngine(), try lab.bareForwarder()]
-        }
-        let workloads = [tcp, withoutOffload(tcp), udp, withoutOffload(udp)]
-        return try rows(workloads + (lab.processor == nil ? http : []), for: candidates)
-    }
-
-    private func chaChaRows() throws -> [[String]] {
-        let keys = [Side.a: try KeyPair(), .b: try KeyPair()]
-        let candidates = [
-            try lab.mesh(binary: binary, version: "", options: ["--aes", "off"]),
-            try lab.nebula(binary: options["--nebula"], usesAES: false),
-            try lab.tunnel(binary: binary, version: "", keys: keys),
-            try lab.wireguardGo(binary: options["--wireguard-go"], keys: keys),
-        ]
-        return try rows(lab.processor == nil ? [tcp, udp] : [tcp], for: candidates)
-    }
-
-    private func rows(_ workloads: [Workload], for candidates: [Candidate]) throws -> [[String]] {
-        guard candidates[0].suite == candidates[1].suite else {
-            throw Failure("the mesh uses \(candidates[0].suite), and Nebula \(candidates[1].suite)")
-        }
-        for candidate in candidates { try lab.waitUntilReachable(candidate) }
-        return try workloads.filter { $0.isSelected(by: options) }
-            .map { try $0.row(for: candidates, rounds: options.count("--rounds")) }
+        print("\n" + markdown([suite] + columns.map(\.title) + ["up / Nebula"], rows))
     }
 
     private var cores: String {

@@ -96,7 +96,9 @@ struct Site {
             commands: commands,
             address: { try lab.memberStatus(binary: binary, "n\($0)")?.node.ipv4 },
             isReady: { try peers($0).count { $0.state == "alive" } == count - 1 },
-            stranger: { try peers($0).first { $0.suite == nil && $0.endpoint == nil }?.ipv4 })
+            stranger: {
+                try peers($0).filter { $0.suite == nil && $0.endpoint == nil }.randomElement()?.ipv4
+            })
     }
 
     /// The first node is the lighthouse and the relay.

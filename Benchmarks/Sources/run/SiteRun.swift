@@ -32,8 +32,10 @@ enum SiteRun {
             let lab = try Lab(processor: nil, tools: programs.tools)
             defer { lab.remove() }
             let site = try Site(lab, count: count)
+            // Nebula is idle as soon as it is ready.
+            let ownRest = rest.map { subject.isOurs ? $0 : 5 }
             columns.append(
-                try measure(subject.configure(in: site), in: site, limit: limit, rest: rest))
+                try measure(subject.configure(in: site), in: site, limit: limit, rest: ownRest))
         }
         let labels = [
             "Ready after, s", "CPU time per node until then, s", "Members falsely logged as dead",
@@ -66,17 +68,21 @@ enum SiteRun {
             }
         }
         guard isReady, let rest else { return start + faults }
-        Thread.sleep(forTimeInterval: Double(rest))
+        try pause(seconds: Double(rest))
         let before = Usage(of: processes)
-        Thread.sleep(forTimeInterval: idleWindow)
+        try pause(seconds: idleWindow)
         let after = Usage(of: processes)
-        let pings = try site.sample.compactMap { node in
-            try vpn.stranger(node).map { address in
-                guard let time = try site.ping(address, from: node) else {
-                    throw Failure("the first ping from node \(node) to \(address) was lost")
-                }
-                return time
+        // Node 0 is Nebula's lighthouse, which has a session with every member.
+        let pairs = try stride(from: 1, to: site.count, by: max(1, site.count / 25)).compactMap {
+            node in
+            try vpn.stranger(node).map { (node, $0) }
+        }
+        let pings = try pairs.map { node, address in
+            try pause(seconds: 0.2)
+            guard let time = try site.ping(address, from: node) else {
+                throw Failure("the first ping from node \(node) to \(address) was lost")
             }
+            return time
         }
         return start + faults + [
             String(format: "%.0f", before.bytes / 1e3),

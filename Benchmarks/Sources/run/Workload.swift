@@ -7,10 +7,6 @@ struct Workload {
     /// Takes one sample, or returns `nil` if the row does not apply to the candidate.
     let sample: (Candidate) throws -> Double?
 
-    func isSelected(by options: Options) -> Bool {
-        !options.has("--only") || label.contains(options["--only"])
-    }
-
     /// Returns the label, each candidate's median, and the first median divided by the second, with
     /// the range of that ratio over the rounds. The candidates take turns within each round.
     func row(for candidates: [Candidate], rounds: Int) throws -> [String] {

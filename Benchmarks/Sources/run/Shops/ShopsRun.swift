@@ -3,23 +3,23 @@ import Foundation
 /// Measures `doctor --mesh` for a user without root, first with healthy shops and then with three faults.
 ///
 ///     sudo swift run -c release --package-path Benchmarks run shops [--binary FILE]
-///         [--shops 30] [--clusters 4] [--seconds 40]
+///         [--shops 30] [--clusters 4] [--seconds 40] [--settle 120]
 ///
 /// Each shop is a mesh with a node on the hub. The first ones have three etcd servers, and the others
 /// two machines without a cluster.
 struct ShopsRun {
     private let chain: Chain
+    /// Probes slow down once the membership has been stable for a while.
+    private let settlingTime: Double
     private var lab: Lab { chain.lab }
     private var home: String { "\(lab.directory)/laptop" }
     /// The laptop has its own copy, so that it shares no memory with the shops.
     private var laptopBinary: String { "\(home)/edgevpn-swift" }
 
-    /// Probes slow down once the membership has been stable for a while.
-    private static let settlingTime: Double = 120
-
     static func run(_ arguments: [String]) throws {
         let options = try Options(
-            arguments, defaults: ["--shops": "30", "--clusters": "4", "--seconds": "40"])
+            arguments,
+            defaults: ["--shops": "30", "--clusters": "4", "--seconds": "40", "--settle": "120"])
         let count = try options.count("--shops")
         let clusters = try options.count("--clusters")
         let seconds = Double(try options.count("--seconds"))
@@ -30,7 +30,8 @@ struct ShopsRun {
         let programs = try BenchmarkBinaries(binary: options["--binary"])
         let lab = try Lab(processor: nil, tools: programs.tools)
         defer { lab.remove() }
-        let run = ShopsRun(chain: try Chain(lab))
+        let run = ShopsRun(
+            chain: try Chain(lab), settlingTime: Double(try options.count("--settle")))
         try run.addLaptop(binary: programs.binary)
         let hubs = try (1...count).map {
             try run.addShop($0, hasCluster: $0 <= clusters, binary: programs.binary)
@@ -118,7 +119,7 @@ struct ShopsRun {
 
     private func measureIdle(_ title: String, hubs: [Int32], for seconds: Double) throws -> [String]
     {
-        Thread.sleep(forTimeInterval: Self.settlingTime)
+        try pause(seconds: settlingTime)
         let start = Date()
         let bytes = try meanUplinkBytes(1...hubs.count)
         let before = ProcessFamily(of: hubs)
