@@ -1,7 +1,25 @@
 import AccessPolicy
 import DataPlane
+import LinuxIO
 import Logging
+import MeshBase
 import MeshNode
+
+extension NodeRuntime {
+    /// Longer than a first contact on a LAN. Between distant nodes, the work fits into a round trip.
+    private static let followUpDelay: Duration = .milliseconds(50)
+
+    /// Notifies the host reconciler and the settings of a published change, or of an earlier one that
+    /// is due.
+    func followUp(on change: ForwardingChange?) {
+        let now = SystemClock.boot()
+        if change != nil, followUpDue == nil { followUpDue = now + Self.followUpDelay }
+        guard let due = followUpDue, due <= now || change == .all else { return }
+        followUpDue = nil
+        meshChanges.continuation.yield()
+        updateHost()
+    }
+}
 
 extension ForwardingSnapshot {
     /// Converts a node's relay channels, anycast routes and filter for the packet threads.

@@ -65,6 +65,9 @@ package actor NodeRuntime {
     var underlay: UnderlayState = UnderlayState()
     /// What the packet threads do not know yet.
     var forwardingChange: ForwardingChange? = .all
+    /// When to run the work that follows a changed tunnel. It examines every member, and would delay
+    /// the next message of a handshake.
+    var followUpDue: BootInstant?
     /// The published filter; `nil` without an access policy.
     private var filter: PacketFilter?
     /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
@@ -204,7 +207,7 @@ package actor NodeRuntime {
         deadline = earlier(deadline, waitingPings.values.map(\.deadline).min())
         deadline = earlier(deadline, ledgerWaiters.map(\.deadline).min())
         deadline = earlier(deadline, reportStartup())
-        deadline = earlier(deadline, logClusterChanges())
+        deadline = earlier(deadline, followUpDue ?? logClusterChanges())
         return .some(earlier(deadline, mayStop ? stopAt : nil))
     }
 
@@ -398,10 +401,7 @@ package actor NodeRuntime {
         if let change { publishForwarding(change) }
         for held in deferredSends { transmit(held) }
         deferredSends = []
-        if change != nil {
-            meshChanges.continuation.yield()
-            updateHost()
-        }
+        followUp(on: change)
         if namesAreDirty {
             namesAreDirty = false
             nameServer?.publish(visibleNames)

@@ -77,6 +77,8 @@ package struct Member: Sendable {
     /// Whether packets or control frames wait for a session.
     var hasQueuedTraffic: Bool { hasQueuedPackets || !waiting.isEmpty }
 
+    var supportsPodRoutes: Bool { routesPods || facts.podNetworks != nil }
+
     /// Whether the member is alive or suspect.
     var isPresent: Bool { state == .alive || state == .suspect }
 

@@ -70,7 +70,9 @@ extension StaleState {
             if old.facts.hostnameClaim != new.facts.hostnameClaim { insert(.memberScan) }
             if old.facts.podNetworks != new.facts.podNetworks { insert(.memberScan, .forwarding) }
         }
-        if old.record != new.record || old.routesPods != new.routesPods { insert(.memberScan) }
+        if old.record != new.record || old.supportsPodRoutes != new.supportsPodRoutes {
+            insert(.memberScan)
+        }
         if old.ipv4 != new.ipv4 { insert(.forwarding) }
         if !old.hasTunnel(like: new) { insertTunnel(of: change.id) }
     }

@@ -194,7 +194,7 @@ extension Records {
                     ipv6: member.certificate.ipv6, hostname: member.record?.hostname ?? id.short,
                     dnsLabel: names[id], isAlive: member.isInZone,
                     isObserved: member.state != .unknown, mayServe: mayServe(member.certificate),
-                    routesPods: member.routesPods || member.facts.podNetworks != nil)
+                    routesPods: member.supportsPodRoutes)
             }
         }
         peers.append(
