@@ -16,12 +16,18 @@ import Testing
                 at: home.appending(path: "edgevpn/meshes/\(name)"),
                 withIntermediateDirectories: true)
         }
+        try Data().write(to: home.appending(path: "edgevpn/meshes/notes.txt"))
         let store = try MeshStore(environment: ["XDG_DATA_HOME": home.path])
         #expect(try store.select("all").map(\.name) == ["depot", "shop1", "shop2"])
         #expect(try store.select("shop*, shop1").map(\.name) == ["shop1", "shop2"])
         for selector in ["", "shop1,", "shop3", "../meshes", ".*"] {
             #expect(throws: CommandFailure.self) { try store.select(selector) }
         }
+        let shop = try store.named("shop1")
+        #expect(MeshListing.text([MeshListing(shop)]).contains("not a readable token"))
+        #expect(
+            shop.startFailure(inLog: "starting\nerror: damaged; run `mv state state.damaged`\n")
+                == "damaged; run `mv state state.damaged && edgevpn-swift mesh add shop1`")
     }
 
     @Test(
@@ -65,6 +71,37 @@ import Testing
         #expect(record.outstanding == ["set --a 2 --b 1", "set --b 2 --a 1"])
     }
 
+    @Test("Only a failed command stops a rollout, and the next mesh replaces an unreachable first")
+    func rollout() async {
+        func batches(_ names: [String]) async -> [[String]] {
+            var batches: [[String]] = []
+            let plans: [MeshResult] = names.map { MeshResult($0) }
+            let results = await MeshRollout.apply(plans, isTested: false) { batch, _ in
+                batches.append(batch.map(\.mesh))
+                return batch.map { (plan: MeshResult) -> MeshResult in
+                    var result = plan
+                    if plan.mesh == "cut" { result.status = .unreachable }
+                    if ["changed", "fails"].contains(plan.mesh) { result.status = .problem }
+                    result.hasFailedCommand = plan.mesh == "fails"
+                    return result
+                }
+            }
+            #expect(results.map(\.mesh) == names)
+            return batches
+        }
+        let passed = await batches(["cut", "changed", "a", "b", "c"])
+        #expect(passed == [["cut"], ["changed"], ["a"], ["b", "c"]])
+        let stopped = await batches(["cut", "fails", "a"])
+        #expect(stopped == [["cut"], ["fails"]])
+    }
+
+    @Test("Death by SIGINT differs from exit status 130")
+    func programExit() {
+        #expect(ProgramExit(waitStatus: 2) == .signal(2))
+        #expect(ProgramExit(waitStatus: 0x83) == .signal(3))
+        #expect(ProgramExit(waitStatus: 130 << 8) == .status(130))
+    }
+
     @Test("The exit status distinguishes a problem from a lack of contact")
     func exitStatus() {
         let results = [MeshResult("a"), MeshResult("b", .unreachable), MeshResult("c", .problem)]
@@ -81,8 +118,10 @@ import Testing
         trust.members[2].configuredPeer = true
         trust.members[3].online = false
         #expect(!trust.reachesSite)
+        #expect(trust.isSiteUndecided(unknown: ["till"]))
+        #expect(!trust.isSiteUndecided(unknown: ["colleague"]))
         trust.members[2].role = .server
-        #expect(trust.reachesSite)
+        #expect(trust.reachesSite && !trust.isSiteUndecided(unknown: ["till"]))
     }
 
     @Test("A machine counts as removed only if neither its hostname nor its ID matches a member")
@@ -104,8 +143,10 @@ import Testing
         ]
         #expect(
             MeshSummary.lines(of: results) == [
-                "in a, b:", "  old: revoked", "  key ...: stays", "in b:", "  loses its quorum",
+                "in a, b:", "  old: revoked", "  key ID: stays",
+                "    ID: 0123abcd in a; 89abcdef in b", "in b:", "  loses its quorum",
             ])
+        #expect(MeshSummary.lines(of: [results[0]]).last == "  key 0123abcd: stays")
     }
 
     @Test("Text from a mesh can neither control the terminal nor start a line")

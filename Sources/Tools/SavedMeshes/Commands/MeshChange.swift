@@ -9,7 +9,7 @@ import ProcessSupport
 ///
 /// 1. Plan it in each mesh, with a dry run.
 /// 2. Show one summary, get consent, and record the change as outstanding in every mesh.
-/// 3. Apply it to one mesh, and stop if that fails.
+/// 3. Apply it to one mesh, and stop if the command fails there. See ``MeshRollout``.
 /// 4. Apply it to the others. It stays outstanding in a mesh until the site confirms it.
 package struct MeshChange: Sendable {
     /// How the command plans a change and gets consent for it.
@@ -130,29 +130,21 @@ package struct MeshChange: Sendable {
     {
         let approved = Dictionary(plans.map { ($0.mesh, $0.output) }) { $1 }
         let byName = Dictionary(meshes.map { ($0.name, $0) }) { $1 }
-        func change(_ plans: ArraySlice<MeshResult>) async -> [MeshResult] {
+        return await MeshRollout.apply(plans, isTested: isTested) { plans, isTrial in
             await tour.visit(
                 plans.compactMap { byName[$0.mesh] },
-                activity: plans.startIndex == 0 && !isTested ? "first change" : "changed"
+                activity: isTrial ? "first change" : "changed"
             ) {
                 $0.status == .ok ? ["done     \($0.mesh)"] : $0.lines
             } _: {
                 try await apply(approved[$0.mesh.name] ?? [], during: $0)
             }
         }
-        guard !isTested else { return await change(plans[...]) }
-        let first = await change(plans.prefix(1))
-        // A site that was offline before the change is no sign of a bad change.
-        let wasOffline = plans.first?.status == .unreachable
-        guard first.allSatisfy({ $0.status == .ok || $0.status == .unreachable && wasOffline })
-        else {
-            return first + plans.dropFirst().map { MeshResult($0.mesh, .skipped) }
-        }
-        return await first + change(plans.dropFirst())
     }
 
     private func apply(_ approved: [String], during visit: Visit) async throws -> MeshResult {
         guard try await plan(visit).output == approved else {
+            try visit.requireSite()
             throw CommandFailure.refused(
                 "the mesh has changed since the plan was shown", fix: "run the command again")
         }
@@ -178,7 +170,7 @@ package struct MeshChange: Sendable {
         let results = applied + others
         let done = results.count { $0.status == .ok }
         var summary = MeshSummary.lines(of: applied.filter { $0.status == .ok })
-        if let first = applied.first, applied.last?.status == .skipped {
+        if let first = applied.first(where: \.hasFailedCommand), applied.last?.status == .skipped {
             summary.append("stopped, because the change failed in \(first.mesh)")
         }
         summary.append("finished meshes: \(done) of \(results.count)")

@@ -4,8 +4,9 @@ extension Visit {
     /// Runs a command as it would run on a member, with the terminal.
     ///
     /// - Parameter change: `nil` for a command that changes nothing.
-    /// - Returns: its exit status.
-    package func run(_ command: MeshCommandLine, change: MeshChange.Traits?) async throws -> Int32 {
+    package func run(_ command: MeshCommandLine, change: MeshChange.Traits?) async throws
+        -> ProgramExit
+    {
         guard let change, !command.flags.contains("--dry-run") else {
             return try await runInForeground(command)
         }
@@ -16,7 +17,7 @@ extension Visit {
             printError("the command has run before; waiting for the site to confirm the change")
         } else {
             let status = try await runInForeground(command)
-            guard status == 0 else { return status }
+            guard status == .status(0) else { return status }
             try mesh.update {
                 $0.approve(command.text)
                 $0.setSubmitted(true, digest: digest)
@@ -24,7 +25,7 @@ extension Visit {
         }
         if change.isSigned { try await confirmDelivery() }
         try mesh.update { $0.finish(command.text) }
-        return 0
+        return .status(0)
     }
 
     /// Whether an earlier run of the command with this digest has revoked or forgotten the machines.
@@ -34,11 +35,11 @@ extension Visit {
         return try mesh.record().submitted.contains(digest)
     }
 
-    private func runInForeground(_ command: MeshCommandLine) async throws -> Int32 {
+    private func runInForeground(_ command: MeshCommandLine) async throws -> ProgramExit {
         let status = try await ForegroundProgram.run(
             [VisitingNode.program] + command.arguments(adding: command.flags),
             environment: environment)
-        if status == CommandExit.operatingFailure.rawValue { try requireSite() }
+        if status == .status(CommandExit.operatingFailure.rawValue) { try requireSite() }
         return status
     }
 }

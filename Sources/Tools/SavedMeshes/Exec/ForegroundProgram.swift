@@ -9,21 +9,42 @@ import Synchronization
 /// that of `<(command)`.
 enum ForegroundProgram {
     /// - Parameter arguments: the program's path and its arguments.
-    /// - Returns: its exit status, or 128 plus the signal number.
-    static func run(_ arguments: [String], environment: [String: String]) async throws -> Int32 {
-        let process = try start(arguments, environment)
-        foregroundProcess.store(process.pid, ordering: .relaxed)
+    static func run(_ arguments: [String], environment: [String: String]) async throws
+        -> ProgramExit
+    {
+        hideEventLoops()
+        let pid = try start(arguments, environment)
+        foregroundProcess.store(pid, ordering: .relaxed)
         // The terminal sends these to the program too, which may need the node to finish.
         for number in [SIGINT, SIGQUIT] { signal(number, SIG_IGN) }
         for number in [SIGTERM, SIGHUP] {
             signal(number) { kill(foregroundProcess.load(ordering: .relaxed), $0) }
         }
         defer { for number in [SIGINT, SIGQUIT, SIGTERM, SIGHUP] { signal(number, SIG_DFL) } }
-        return try await runBlocking { process.wait() }
+        return try await runBlocking { wait(for: pid) }
+    }
+
+    private static func wait(for pid: pid_t) -> ProgramExit {
+        var status: Int32 = 0
+        while waitpid(pid, &status, 0) < 0 {
+            guard errno == EINTR else { return .status(126) }
+        }
+        return ProgramExit(waitStatus: status)
+    }
+
+    /// NIO opens its epoll descriptors without close-on-exec.
+    private static func hideEventLoops() {
+        let expected = "anon_inode:[eventpoll]".utf8.map { CChar(truncatingIfNeeded: $0) }
+        var target = [CChar](repeating: 0, count: 64)
+        for descriptor in directoryEntries("/proc/self/fd").compactMap({ Int32($0) }) {
+            let count = readlink("/proc/self/fd/\(descriptor)", &target, target.count)
+            guard target.prefix(max(count, 0)).elementsEqual(expected) else { continue }
+            _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+        }
     }
 
     private static func start(_ arguments: [String], _ environment: [String: String])
-        throws(CommandFailure) -> ChildProcess
+        throws(CommandFailure) -> pid_t
     {
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
@@ -44,7 +65,7 @@ enum ForegroundProgram {
                 "cannot run \(arguments[0]): \(String(cString: strerror(code)))",
                 fix: "specify a binary, or a script that starts with #!")
         }
-        return ChildProcess(pid: pid)
+        return pid
     }
 }
 

@@ -25,8 +25,7 @@ package struct MeshProgram {
         _ = try program(in: searchPath)
     }
 
-    /// - Returns: the program's exit status.
-    package func run(during visit: Visit) async throws -> Int32 {
+    package func run(during visit: Visit) async throws -> ProgramExit {
         guard let proxy = try await visit.client.ask(ShowStatus()).proxy?.address else {
             throw CommandFailure.operating("the node has no proxy", fix: "read \(mesh.logFile)")
         }
@@ -42,7 +41,9 @@ package struct MeshProgram {
         let status = try await ForegroundProgram.run(
             [try program(in: path)] + arguments.dropFirst(), environment: environment)
         // A denial looks like a closed port to the program, and is forgotten when the node stops.
-        if status != 0, let access = try? await visit.client.access(), !access.denials.isEmpty {
+        if status != .status(0), let access = try? await visit.client.access(),
+            !access.denials.isEmpty
+        {
             printError("note: the access policy has denied this traffic:\n\(access.denialTable)")
         }
         return status

@@ -31,7 +31,12 @@ package struct MeshStore: Sendable {
     }
 
     /// Sorted by name.
-    package var all: [SavedMesh] { directoryEntries(directory).filter(Self.isName).map(mesh) }
+    package var all: [SavedMesh] {
+        directoryEntries(directory).filter(Self.isName).map(mesh).filter {
+            var status = stat()
+            return stat($0.directory, &status) != 0 || status.st_mode & S_IFMT == S_IFDIR
+        }
+    }
 
     /// Whether `text` can be the name of one mesh, unlike a list, a pattern or `all`.
     package static func isName(_ text: String) -> Bool {
@@ -66,6 +71,7 @@ package struct MeshStore: Sendable {
     }
 
     /// Saves a mesh, unless it is saved already. Replaces a damaged token, and a mesh that was never joined.
+    /// Lets a mesh that has lost its state join with a new identity.
     ///
     /// - Parameter options: for the node's configuration file.
     package func add(_ name: String, token text: String, options: [NodeOption: [String]]) throws
@@ -88,6 +94,7 @@ package struct MeshStore: Sendable {
             let isSame = fileText(mesh.tokenFile, limit: 1 << 16) == text
             if isSame, options.isEmpty || fileText(mesh.configFile, limit: 1 << 16) == configuration
             {
+                if !mesh.hasState { try mesh.update { $0.hasJoined = false } }
                 return mesh
             }
             guard try !mesh.record().hasJoined else {

@@ -68,12 +68,19 @@ package struct SavedMesh: Hashable, Sendable {
     /// Without its state, the node would join as a new machine that has no grants.
     func requireIntact() throws(CommandFailure) {
         _ = try token()
-        if try record().hasJoined, directoryEntries(stateDirectory).isEmpty {
+        if try record().hasJoined, !hasState {
             throw damaged(
                 "\(stateDirectory) is missing or empty",
-                fix: "restore it, or run `edgevpn-swift mesh remove \(name)` and add the mesh again"
-            )
+                fix: "restore it, or join with a new identity by running `\(rejoinCommand)`")
         }
+    }
+
+    var hasState: Bool { !directoryEntries(stateDirectory).isEmpty }
+    private var rejoinCommand: String { "edgevpn-swift mesh add \(name)" }
+
+    /// The node's advice to move damaged state away is only half of the fix for a saved mesh.
+    package func startFailure(inLog log: String) -> String {
+        errorSummary(log).replacing(".damaged`", with: ".damaged && \(rejoinCommand)`")
     }
 
     private func damaged(_ cause: String, fix: String) -> CommandFailure {

@@ -24,6 +24,8 @@ package struct MeshResult: Encodable, Sendable {
     package var output: [String] = []
     /// Whether the command's arguments are invalid in this mesh.
     var isUsageError: Bool = false
+    /// Whether the command ran and failed, unlike the visit around it.
+    package var hasFailedCommand: Bool = false
 
     private enum CodingKeys: String, CodingKey {
         case mesh, status, problems, notes, lastReachedUnixSeconds, result
@@ -49,6 +51,7 @@ package struct MeshResult: Encodable, Sendable {
         if result == nil { output = command.output.nonemptyLines }
         isUsageError = command.status == CommandExit.invalidUsage.rawValue
         guard !command.succeeded else { return }
+        hasFailedCommand = true
         problems = [
             command.output.isEmpty
                 ? errorSummary(command.errors) : "the command did not fully succeed"

@@ -16,6 +16,13 @@ extension TrustModel {
 
     package var reachesSite: Bool { siteMachines.contains(where: \.online) }
 
+    /// Whether the site may still turn out to be online.
+    ///
+    /// - Parameter unknown: the IDs of the members whose liveness is not known yet.
+    package func isSiteUndecided(unknown: Set<String>) -> Bool {
+        !reachesSite && siteMachines.contains { unknown.contains($0.id) }
+    }
+
     /// Whether a hostname, an address or an ID matches a member, or a hostname matches several.
     package func hasMember(_ machine: String) -> Bool {
         let name = canonicalMachineName(machine, zone: zone)

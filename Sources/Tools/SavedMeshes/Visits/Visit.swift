@@ -15,7 +15,7 @@ package struct Visit: Sendable {
     /// As of the start of the visit.
     let trust: TrustModel
 
-    /// The time to learn which machines are online, after the ledger has listed them.
+    /// The time to learn whether the other machines are online, once the site is known to be.
     private static let livenessLimit: Duration = .seconds(3)
     private static let confirmationLimit: Duration = .seconds(15)
     private static let outputLimit: Int = 16 << 20
@@ -25,7 +25,7 @@ package struct Visit: Sendable {
 
     /// Runs `body` while a node is in the mesh.
     ///
-    /// - Parameter timeout: how long to wait for the first member.
+    /// - Parameter timeout: how long to wait for the first member, and for the state of the site.
     package static func run<Value>(
         _ mesh: SavedMesh, timeout: Duration, ifRejected admit: Admission? = nil,
         _ body: (Visit) async throws -> Value
@@ -68,13 +68,26 @@ package struct Visit: Sendable {
             }
             try await Task.sleep(for: VisitingNode.pollInterval * 2)
         }
-        let end = ContinuousClock.now + livenessLimit
-        while ContinuousClock.now < end,
-            try await client.ask(ListPeers()).contains(where: { $0.state == .known && !$0.isAway })
-        {
+        return try await learnLiveness(client, until: deadline)
+    }
+
+    /// The state of a metered machine arrives in its relay's table, later than the ledger. That of a
+    /// machine that no member has seen never arrives, so it must not delay each visit by the timeout.
+    private static func learnLiveness(_ client: APIClient, until deadline: ContinuousClock.Instant)
+        async throws -> TrustModel
+    {
+        var end = ContinuousClock.now + livenessLimit
+        while true {
+            let peers = try await client.ask(ListPeers())
+            let unknown = Set(peers.filter { $0.state == .known && !$0.isAway }.map(\.id))
+            let trust = try await client.trust()
+            let now = ContinuousClock.now
+            if trust.isSiteUndecided(unknown: unknown) {
+                end = max(end, min(deadline, now + livenessLimit))
+            }
+            if unknown.isEmpty || now >= end { return trust }
             try await Task.sleep(for: VisitingNode.pollInterval * 2)
         }
-        return try await client.trust()
     }
 
     private static func failure(

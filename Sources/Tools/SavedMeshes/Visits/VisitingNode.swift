@@ -73,7 +73,7 @@ package struct VisitingNode {
         let lock = try mesh.nodeLock()
         guard lock.tryLock(.exclusive) else { return }
         guard process == nil else {
-            let reason = errorSummary(fileText(mesh.logFile, limit: 1 << 20) ?? "")
+            let reason = mesh.startFailure(inLog: fileText(mesh.logFile, limit: 1 << 20) ?? "")
             throw CommandFailure(
                 code: .operatingFailure, description: "error: its node cannot start: \(reason)")
         }

@@ -2,7 +2,6 @@ import Administration
 import ArgumentParser
 import Configuration
 import Daemon
-import Glibc
 import ProcessSupport
 import SavedMeshes
 
@@ -139,7 +138,7 @@ struct MeshCommand: AsyncParsableCommand {
         func run() async throws {
             let mesh = try MeshStore().named(name)
             let program = try MeshProgram(command, in: mesh)
-            Glibc.exit(try await Visit.run(mesh, timeout: visit.timeout, program.run))
+            try await Visit.run(mesh, timeout: visit.timeout, program.run).reproduce()
         }
     }
 

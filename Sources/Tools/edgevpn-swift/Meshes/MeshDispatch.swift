@@ -1,6 +1,5 @@
 import Administration
 import ArgumentParser
-import Glibc
 import Operations
 import ProcessSupport
 import SavedMeshes
@@ -36,10 +35,10 @@ struct MeshDispatch {
             if let invite = command as? InviteCommand.New, invite.tokenFile == nil {
                 line.implied += ["--token-file", meshes[0].tokenFile]
             }
-            exit(
-                try await Visit.run(meshes[0], timeout: options.visit.timeout) {
-                    try await $0.run(line, change: change)
-                })
+            let end: ProgramExit = try await Visit.run(meshes[0], timeout: options.visit.timeout) {
+                try await $0.run(line, change: change)
+            }
+            end.reproduce()
         }
         guard !isForOneMesh else {
             throw CommandFailure.usageError(
