@@ -30,18 +30,10 @@ struct QuietSiteTests {
     }
 
     private func megabytesPerDay(_ world: Simulation, _ condition: String) -> Double {
-        func sentBytes() -> [[String: UInt64]] {
-            (0..<5).map { world.status(of: $0)?.sentBytes ?? [:] }
-        }
-        let (before, kinds) = (world.uplinkBytes(ofSite: site), sentBytes())
+        let before = world.uplinkBytes(ofSite: site)
         world.run(until: world.now + .seconds(600))
         let amount = Double(world.uplinkBytes(ofSite: site) - before) * 144 / 1_000_000
         print("measured: \(condition), the site uses \(amount) MB a day")
-        for (now, former) in zip(sentBytes(), kinds) {
-            print(
-                "DEBUG",
-                now.merging(former) { $0 - $1 }.filter { $0.value > 0 }.sorted { $0.key < $1.key })
-        }
         return amount
     }
 
@@ -80,6 +72,25 @@ struct QuietSiteTests {
         // The next keepalive opens the new mapping.
         world.run(until: world.now + .seconds(30))
         #expect(try reaches(servers[1], from: laptop, in: world))
+    }
+
+    @Test("A short exchange with a metered site starts no hole punching")
+    func shortExchange() throws {
+        let world = try deploy(isMetered: true, laptopNAT: .symmetric)
+        let before = world.uplinkBytes(ofSite: site)
+        #expect(try reaches(servers[0], from: laptop, in: world))
+        world.run(until: world.now + .seconds(120))
+        #expect(world.uplinkBytes(ofSite: site) - before < 30_000)
+    }
+
+    @Test("A metered site backs off while its only relay is down, and then finds the relay again")
+    func relayFails() throws {
+        let world = try deploy(isMetered: true)
+        world.crash(hub, downTime: .seconds(1_500))
+        world.run(until: world.now + .seconds(840))
+        #expect(megabytesPerDay(world, "without the hub") < 20)
+        world.run(until: world.now + .seconds(120))
+        #expect(try reaches(servers[0], from: laptop, in: world))
     }
 
     @Test("The servers of a metered site detect each other's failure within 10 s")

@@ -12,7 +12,7 @@ struct VoterPreferences: Hashable, Sendable {
     /// When to next query a server for voter changes.
     var nextVoterQuery = BootInstant.zero
     /// The same, while the query can wait to save traffic.
-    var nextMeteredQuery: BootInstant = .zero
+    var nextRemoteQuery: BootInstant = .zero
 }
 
 extension LeaseManager {
@@ -116,7 +116,7 @@ extension LeaseManager {
         guard let server = others.randomElement(using: &random) else { return }
         let jitter = Double.random(in: 0.5...1.5, using: &random)
         voterPreferences.nextVoterQuery = now + timing.inquiry * jitter
-        voterPreferences.nextMeteredQuery = now + timing.meteredInquiry * jitter
+        voterPreferences.nextRemoteQuery = now + timing.remoteInquiry * jitter
         send(.want, to: server, into: &actions)
     }
 
@@ -127,9 +127,9 @@ extension LeaseManager {
         }
         // Known voters that still run report later voter sets with their next response.
         let canWait =
-            isMetered
+            areServersRemote
             && voters.count(where: voterPreferences.candidates.contains) * 2 > voters.count
-        return canWait ? voterPreferences.nextMeteredQuery : voterPreferences.nextVoterQuery
+        return canWait ? voterPreferences.nextRemoteQuery : voterPreferences.nextVoterQuery
     }
 
     /// The leases whose local value has not been rewritten under the current voters.
@@ -208,7 +208,7 @@ extension LeaseManager {
         learn(link, at: now, into: &actions)
         // There may be more voter changes than fit in one response.
         voterPreferences.nextVoterQuery = min(voterPreferences.nextVoterQuery, now + timing.resend)
-        voterPreferences.nextMeteredQuery = voterPreferences.nextVoterQuery
+        voterPreferences.nextRemoteQuery = voterPreferences.nextVoterQuery
     }
 
     /// Applies a verified voter change, and cancels the rounds of the previous voter set.

@@ -13,8 +13,8 @@ import MeshBase
 /// every hold on an earlier one has expired. See docs/development/protocols/leases.md.
 package struct LeaseManager: Sendable {
     package let configuration: LeaseConfiguration
-    /// Makes the queries for voter changes rare, to save traffic.
-    package var isMetered: Bool = false
+    /// Makes the queries for voter changes rare, because they would cross an uplink.
+    package var areServersRemote: Bool = false
     let signer: any FoundingSigner
     var record: LeaseRecord?
     var chain: VoterChain?

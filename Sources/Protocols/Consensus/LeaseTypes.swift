@@ -36,7 +36,7 @@ package struct LeaseTiming: Hashable, Sendable {
     package var absence: Duration = .seconds(300)
     /// The interval between queries to a server for voter changes.
     package var inquiry: Duration = .seconds(30)
-    package var meteredInquiry: Duration = .seconds(3_600)
+    package var remoteInquiry: Duration = .seconds(3_600)
 
     package init() {}
 }

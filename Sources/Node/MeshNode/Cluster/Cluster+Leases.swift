@@ -23,9 +23,9 @@ extension Cluster {
     mutating func reloadLeases(
         _ saved: SavedLeases, _ configuration: NodeParameters, _ context: inout StepContext
     ) {
-        let isMetered = leases.isMetered
+        let areServersRemote = leases.areServersRemote
         leases = LeaseManager(configuration, saved, at: context.now.boot)
-        leases.isMetered = isMetered
+        leases.areServersRemote = areServersRemote
         context.revisions.bootstrap &+= 1
         context.revisions.datastore &+= 1
     }

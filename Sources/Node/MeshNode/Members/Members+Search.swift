@@ -84,9 +84,9 @@ extension Members {
     }
 
     /// Whether a member has been gone for so long that it can be left to make contact when it returns.
-    /// A node without any connection may be the one that is gone.
+    /// A node without any connection may be the one that is gone, and searches on unless it is metered.
     func isAbsent(_ member: Member, at now: BootInstant) -> Bool {
-        !member.isPresent && !connected.isEmpty
+        !member.isPresent && (isMetered || !connected.isEmpty)
             && now - member.lastPresent >= Self.absenceTime + swim.lag.grace
     }
 

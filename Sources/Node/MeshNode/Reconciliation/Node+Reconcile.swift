@@ -120,8 +120,8 @@ extension Node {
             for (id, member) in members {
                 reachability.paths.setAbsent(membership.isAbsent(member, at: now), id)
             }
-            cluster.leases.isMetered = cluster.leases.voterCandidates.allSatisfy {
-                members[$0].map(membership.isLinkMetered) == true
+            cluster.leases.areServersRemote = !cluster.leases.voterCandidates.contains {
+                [id, links = membership.links] in $0 == id || links.contains($0)
             }
             if membership.isMissingPeers { reachability.queryLocalLinks(&context) }
             membership.updateLeadingCandidates(cluster.founding)

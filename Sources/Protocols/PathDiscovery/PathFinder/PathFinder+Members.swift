@@ -183,7 +183,7 @@ extension PathFinder {
         to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        firstContact.isMetered = configuration.capabilities & PathCapability.isMetered != 0
+        firstContact.isMetered = hasMeteredUplink
         guard
             let transaction = firstContact.nextHello(to: address, at: now, random: &random)
         else { return }

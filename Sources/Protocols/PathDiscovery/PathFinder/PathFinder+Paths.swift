@@ -238,8 +238,9 @@ extension PathFinder {
         if let received { peers[node]?.lastReceived = received }
         guard let sent, sent > peers[node]?.lastSent ?? .zero else { return }
         // An idle path is not checked between its probes.
-        if peers[node]?.isActive(at: sent) == false, peers[node]?.nextCheck != nil {
-            peers[node]?.check(by: sent)
+        if peers[node]?.isActive(at: sent) == false {
+            peers[node]?.activeSince = sent
+            if peers[node]?.nextCheck != nil { peers[node]?.check(by: sent) }
         }
         peers[node]?.lastSent = sent
     }
@@ -302,8 +303,7 @@ extension PathFinder {
     /// Whether to maintain the paths to a member only because that member does. Two nodes that both
     /// do this keep their paths indefinitely.
     func returnsKeepalives(to node: NodeID) -> Bool {
-        let capabilities = configuration.capabilities | (peers[node]?.capabilities ?? 0)
-        return capabilities & PathCapability.isMetered == 0
+        !hasMeteredUplink && !isMetered(node)
             && peers.scheduledCount <= Self.returnedKeepaliveLimit
     }
 
@@ -358,6 +358,8 @@ extension PathFinder {
     package func isRelay(_ node: NodeID) -> Bool {
         (peers[node]?.capabilities ?? 0) & PathCapability.relays != 0
     }
+
+    var hasMeteredUplink: Bool { configuration.capabilities & PathCapability.isMetered != 0 }
 
     package func isMetered(_ node: NodeID) -> Bool {
         (peers[node]?.capabilities ?? 0) & PathCapability.isMetered != 0

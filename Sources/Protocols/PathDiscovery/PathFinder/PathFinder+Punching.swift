@@ -12,7 +12,7 @@ extension PathFinder {
         into actions: inout [PathAction]
     ) {
         guard guessing.peer != node, streams.transport == .auto, let peer = peers[node],
-            punching.mayBegin(with: node, peer, at: now)
+            punching.mayBegin(with: node, peer, at: now), isWorthPunching(to: node, at: now)
         else { return }
         guard
             !configuration.canOpenSockets || !punching.needsExtraSocket(for: node)
@@ -23,6 +23,12 @@ extension PathFinder {
         }
         let steps = punching.begin(with: node, peer, at: now)
         execute(steps, with: node, at: now, random: &random, into: &actions)
+    }
+
+    /// An attempt can cost 80 kB, so a metered link leaves a short exchange to a relay.
+    private func isWorthPunching(to node: NodeID, at now: BootInstant) -> Bool {
+        guard hasMeteredUplink || isMetered(node) else { return true }
+        return peers[node]?.hasSustainedTraffic(at: now) == true || relays(at: now).isEmpty
     }
 
     /// The poll interval until an extra socket is usable.

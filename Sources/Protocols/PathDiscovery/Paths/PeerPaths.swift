@@ -34,6 +34,8 @@ struct PeerPaths {
     /// When tunnel data was last sent and received.
     var lastSent: BootInstant?
     var lastReceived: BootInstant?
+    /// When tunnel data was first sent after a pause.
+    var activeSince: BootInstant = .zero
     /// When urgent data was last sent, and whether some is waiting for a session.
     var urgent: (sent: BootInstant?, isQueued: Bool) = (nil, false)
 
@@ -46,6 +48,7 @@ struct PeerPaths {
     private static let candidateLimit = 40
     static let pathLimit = 48
     private static let activeWindow = Duration.seconds(3)
+    private static let sustainedTime: Duration = .seconds(5)
 
     // MARK: - Keepalive and scheduling
 
@@ -186,6 +189,11 @@ struct PeerPaths {
     /// Whether data is being sent. The occasional exchanges of idle members finish within this
     /// window.
     func isActive(at now: BootInstant) -> Bool { now - (lastSent ?? .zero) < Self.activeWindow }
+
+    /// Whether data has been sent for longer than a request and its response take.
+    func hasSustainedTraffic(at now: BootInstant) -> Bool {
+        isActive(at: now) && (lastSent ?? .zero) - activeSince >= Self.sustainedTime
+    }
 
     /// Whether data is being sent and nothing is received.
     func isSilent(at now: BootInstant) -> Bool {
