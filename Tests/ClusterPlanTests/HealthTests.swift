@@ -218,6 +218,46 @@ struct HealthTests {
         #expect(evidence.findings[0].remedy.text.contains(removal))
     }
 
+    private static func allServersFailing(_ detail: String) -> ClusterHealthState {
+        var evidence = healthy()
+        for index in 1...3 { evidence.machines[node(index)]?.isReady = false }
+        (evidence.detail, evidence.isRestorable) = (detail, true)
+        return evidence
+    }
+
+    @Test("A snapshot is advised only if the data is damaged and no server works")
+    func damagedServers() {
+        func advisesSnapshot(_ evidence: ClusterHealthState) -> Bool {
+            evidence.findings.contains { $0.remedy.text.contains("cluster restore SNAPSHOT") }
+        }
+        var evidence = HealthTests.allServersFailing("etcd exited: panic: freepages: failed")
+        #expect(advisesSnapshot(evidence))
+        evidence.machines[HealthTests.node(2)]?.isReady = true
+        #expect(!advisesSnapshot(evidence))
+        #expect(!advisesSnapshot(HealthTests.allServersFailing("address already in use")))
+    }
+
+    @Test("etcd's user authentication is reported as the cause, not as a lost quorum")
+    func authentication() {
+        let findings = HealthTests.allServersFailing("etcdserver: permission denied").findings
+        #expect(findings.map(\.issue) == [.serverFails])
+        #expect(findings[0].text.contains("authentication is enabled"))
+        #expect(findings[0].remedy.text.contains("etcdctl --user root auth disable"))
+    }
+
+    @Test("Only a newcomer that reaches no majority is advised that the token may be closed")
+    func closedToken() {
+        var evidence = HealthTests.healthy()
+        for index in 2...3 { evidence.machines[HealthTests.node(index)]?.presence = .silent }
+        evidence.isTokenClosable = true
+        #expect(!evidence.findings[0].remedy.text.contains("admit"))
+        evidence.node = HealthTests.node(6)
+        evidence.machines[evidence.node] = Machine(name: "n6")
+        #expect(evidence.findings[0].remedy.text.contains("admit \(evidence.node)"))
+        evidence.isTokenClosable = false
+        #expect(!evidence.findings[0].remedy.text.contains("admit"))
+    }
+
     @Test("A machine reports a lost quorum only if the servers that it cannot see are no majority")
     func cutOffMachineDoesNotGuess() {
         var evidence = HealthTests.healthy()

@@ -68,5 +68,5 @@ private var startAdvice: String {
     guard ServiceCommands.current != .manual, access(InstalledService.tokenFile, F_OK) != 0,
         errno == ENOENT
     else { return start }
-    return "save a token as \(InstalledService.tokenFile) and \(start)"
+    return "start it with `edgevpn-swift install --token-file FILE`"
 }

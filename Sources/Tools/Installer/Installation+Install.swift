@@ -105,10 +105,12 @@ extension Installation {
         _ = try parseToken(text, path: "token")
         let given = trimmedText(Array(text.utf8))
         guard installed == nil || installed == given else {
+            let file: String = root + InstalledService.tokenFile
+            let stop: String = ServiceCommands.current.stop.map { "run `\($0)`" } ?? "stop the node"
             throw CommandFailure.refused(
-                "\(root)\(InstalledService.tokenFile) contains a different token",
-                fix: "delete that file and try again; if the token is for another mesh, first stop "
-                    + "the node and run `edgevpn-swift leave-mesh`")
+                "\(file) contains a different token",
+                fix: "if this machine was revoked or the token is for another mesh, \(stop), then "
+                    + "run `edgevpn-swift leave-mesh`; in any case, delete that file and try again")
         }
         return given
     }

@@ -8,11 +8,15 @@ package enum FirstContact {
     /// Returns lines for the operator. A timeout is no error, because some machine has to be first.
     package static func wait(for client: APIClient, within limit: Duration) async throws -> [String]
     {
-        let end = ContinuousClock.now + limit
+        var end = ContinuousClock.now + limit
         while true {
             let status = try? await client.ask(ShowStatus())
-            let isConnected = status?.peers.contains(where: \.isReachable) ?? false
-            if isConnected && status?.node.ipv4 != nil || ContinuousClock.now >= end {
+            let peers = status?.peers.filter(\.isReachable) ?? []
+            let isConnected = !peers.isEmpty && status?.node.ipv4 != nil
+            // Hostnames arrive with the ledger, shortly after the first session.
+            if isConnected { end = min(end, ContinuousClock.now + .seconds(5)) }
+            let areNamed = peers.allSatisfy { $0.hostname != nil }
+            if isConnected && areNamed || ContinuousClock.now >= end {
                 return status.map(report) ?? [
                     "warning: the node does not respond yet; run `edgevpn-swift doctor` to see the cause"
                 ]

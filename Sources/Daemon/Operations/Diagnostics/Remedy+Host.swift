@@ -1,3 +1,4 @@
+import ClusterPlan
 import MeshBase
 import ProcessSupport
 
@@ -8,6 +9,8 @@ extension Remedy {
         guard let restart = service.restart else { return self }
         return replacingActions { action in
             switch action {
+            case .manual where action == Remedy.stopNode:
+                [service.stop.map { .shell($0) } ?? action]
             case .restartNode(let target): [.shell(restart, on: target)]
             case .run(let command, let target) where command.needsRestart:
                 [.shell("\(command.line) && \(restart)", on: target)]

@@ -1,3 +1,4 @@
+import ClusterPlan
 import Membership
 import MeshBase
 import NetAddress
@@ -105,9 +106,7 @@ package struct MeshContact: Sendable {
             remedy = knownPeers > 0 ? admit.or(remedy) : remedy.or(admit)
         }
         if mayBeRevoked {
-            remedy = remedy.or(
-                .manual("start it with an empty state directory and a new invitation"),
-                "if this machine was revoked")
+            remedy = remedy.or(Remedy.rejoinAsNewMachine("if this machine was revoked"))
         }
         if let forgettable {
             remedy = remedy.or(

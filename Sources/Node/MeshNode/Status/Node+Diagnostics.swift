@@ -98,6 +98,7 @@ extension Node {
     package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
         var health = cluster.health(at: now, machines, reachability.paths)
         health.datastore = cluster.datastoreOption(records)
+        health.isTokenClosable = hasAdminKey
         health.leaseVoters = cluster.leases.voters
         health.isCertificateVerifiable = isCertificateVerifiable
         if health.machines[id]?.standing?.obstacle == .alarm {

@@ -1,4 +1,5 @@
 import AdminLog
+import ClusterPlan
 import Cryptography
 import Membership
 import MeshBase
@@ -88,9 +89,7 @@ extension Trust {
         case .revoked:
             return Diagnostic(
                 .nodeRevoked, .problem, "this machine's certificate was revoked with the admin key",
-                remedy: Remedy(
-                    .manual("start this node with an empty state directory and a new invitation"),
-                    "if this machine should be a member again"))
+                remedy: Remedy.rejoinAsNewMachine("if this machine should be a member again"))
         case .pending:
             let credential = rules.credential(of: rules.own.delegation)
             // An open invitation still lets this node join.

@@ -58,8 +58,8 @@ extension ClusterFinding {
         case .joinFails: "join-stuck"
         // This machine is the founder, but its datastore fails to start. (outage)
         case .foundingFails: "founding-failing"
-        // This machine was revoked. Stop the node. To join again, it needs an empty state directory
-        // and a token that is still valid. (outage)
+        // This machine was revoked. Stop the node. To join again, run `leave-mesh`, delete the
+        // installed token, and run `install` with a new invitation. (outage)
         case .revoked: "withdrawn"
         // Half or more of the lease voters are down, so `lock`, `elect`, `cluster upgrade` and
         // `cluster move` do not work. Start them, or
@@ -93,6 +93,8 @@ extension ClusterFinding {
                 "no server can join, because the servers have not loaded the rotated server token"
             case .datastoreFull: "etcd has reached its quota, and rejects all writes"
             case .serverAbsent(let presence): "server \(name) \(presence.words)"
+            case .serverFails where isCausedByAuthentication:
+                "etcd rejects the node's requests, because its user authentication is enabled"
             case .serverFails:
                 isOwn
                     ? "the datastore on this machine is not responding"

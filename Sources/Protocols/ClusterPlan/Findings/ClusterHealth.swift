@@ -117,6 +117,13 @@ extension ClusterHealthState {
         if condition != .working, !result.contains(where: { $0.level == .outage }) {
             result.append(makeFinding(node, failure(of: node, as: machines[node]?.role)))
         }
+        if result.contains(where: \.isCausedByAuthentication) {
+            // The setting applies to all servers, which only appear to be down.
+            result.removeAll { finding in
+                if case .quorumLost = finding.issue { return !isMajorityUnreachable }
+                return finding.issue == .serverFails && !finding.isOwn
+            }
+        }
         result = summarizingMaintenance(result)
         result = result.map { finding in
             var advised = finding

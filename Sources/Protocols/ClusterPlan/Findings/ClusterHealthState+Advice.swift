@@ -11,7 +11,11 @@ extension ClusterHealthState {
     }
 
     private func remedy(for finding: ClusterFinding) -> Remedy {
-        safeRemedy(for: finding).or(lastResort(for: finding) ?? Remedy())
+        if finding.isCausedByAuthentication {
+            let line = "eval \"$(edgevpn-swift cluster env)\" && etcdctl --user root auth disable"
+            return Remedy(.shell(line))
+        }
+        return safeRemedy(for: finding).or(lastResort(for: finding) ?? Remedy())
     }
 
     func named(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: hostname(id)) }
@@ -30,6 +34,7 @@ extension ClusterHealthState {
         case .quorumUnknown:
             Remedy(.manual("check this machine's network connection"))
                 .or(.start(unreachableServers.map(named)), "if it works")
+                .or(admissionRemedy)
         case .datastoreFull:
             wait(
                 because:
@@ -64,10 +69,8 @@ extension ClusterHealthState {
             canRemove ? Remedy() : Remedy(.manual("restore the datastore's quorum first"))
         case .joinFails(let obstacle): remedy(for: obstacle, finding)
         case .revoked:
-            Remedy(
-                .manual(
-                    "stop this node; to rejoin, it needs an empty state directory and a valid token"
-                ))
+            Remedy(.manual("stop this node"))
+                .or(Remedy.rejoinAsNewMachine("if this machine should be a member again"))
         case .leaseVotersLost: leaseRemedy
         case .votersLost: Remedy(.run(.clusterAppoint, on: .thisMachine))
         case .serversMissing(let present, let wanted, let promotion):
@@ -84,6 +87,16 @@ extension ClusterHealthState {
             .manual(
                 "fix that error (the datastore's log has the details; the node retries \(retry))")
         ).then(.run(.reload, on: .thisMachine))
+    }
+
+    /// Members ignore a newcomer whose token is closed, but a revoked machine still accepts it and
+    /// reports the servers as down.
+    private var admissionRemedy: Remedy {
+        guard isTokenClosable, !members.contains(where: { $0.node == node }),
+            !agents.contains(where: { $0.node == node })
+        else { return Remedy() }
+        return Remedy(
+            .subcommand("admit \(node)", on: .admin), "if they are running and the token is closed")
     }
 
     private var leaseRemedy: Remedy {
@@ -194,7 +207,7 @@ extension ClusterHealthState {
                 .or(removal, "\(ifLost) and you have no admin key")
         case .memberUnknown: return canRemove && !hasJustStarted ? Remedy(removal, ifLost) : nil
         case .memberRevoked: return canRemove ? Remedy(removal) : nil
-        case .serverFails, .notListed: return finding.isOwn ? ownRepair : nil
+        case .serverFails, .notListed: return finding.isOwn ? ownRepair.or(snapshotRestore) : nil
         case .serverListedAsAgent:
             return canRemove && !hasJustStarted ? rejoin(finding.target) : nil
         case .starting, .leaving, .serverStalled, .joinFails, .foundingFails, .revoked,
@@ -269,15 +282,27 @@ extension ClusterHealthState {
             .run(.clusterRestore(without: lost), on: .oneOf(remaining.map(named))), condition)
     }
 
-    private var ownRepair: Remedy? {
-        if othersHaveQuorum { return isCrashLooping || isOutageLong ? rejoin(.thisMachine) : nil }
-        guard isCrashLooping, isRestorable, unreachableServers.isEmpty else { return nil }
+    /// The way out when no server can provide the data. Only the operator sees every server's error.
+    private var snapshotRestore: Remedy {
+        guard DatastoreFault(message: detail) == .damagedData, isRestorable, !othersHaveQuorum,
+            voters.count > 1, answering == 0, unreachableServers.isEmpty
+        else { return Remedy() }
+        return Remedy(
+            .run(.clusterRestoreSnapshot(nil), on: .thisMachine), "if every server has damaged data"
+        )
+    }
+
+    private var ownRepair: Remedy {
+        if othersHaveQuorum {
+            return isCrashLooping || isOutageLong ? rejoin(.thisMachine) : Remedy()
+        }
+        guard isCrashLooping, isRestorable, unreachableServers.isEmpty else { return Remedy() }
         if voters.map(\.node) == [node] {
             return Remedy(
                 .run(.clusterRestoreSnapshot(nil), on: .thisMachine), "if the data is damaged")
         }
         let others = voters.compactMap(\.node).filter { $0 != node }.map(named)
-        guard isOutageLong, isMemberListReliable, !others.isEmpty else { return nil }
+        guard isOutageLong, isMemberListReliable, !others.isEmpty else { return Remedy() }
         return Remedy(
             .run(.clusterRestore(without: []), on: .oneOf(others)),
             "if only this machine's data is damaged")
@@ -287,4 +312,8 @@ extension ClusterHealthState {
 extension ClusterFinding {
     var subject: Remedy.Machine { Remedy.Machine(machine, name: name) }
     var target: Remedy.Target { isOwn ? .thisMachine : .machine(subject) }
+
+    var isCausedByAuthentication: Bool {
+        issue == .serverFails && isOwn && DatastoreFault(message: detail) == .authentication
+    }
 }

@@ -83,7 +83,7 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var serverLimit: Int = 3
     /// Nodes that were revoked with the admin key.
     package var revoked: Set<NodeID> = []
-    /// The local datastore's last error message, for display only.
+    /// The local datastore's last error message, for display and advice only.
     package var detail: String = ""
     /// The time until the node retries what has failed on this machine.
     package var retryDelay: Duration?
@@ -119,6 +119,8 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var leaseVoters: [NodeID] = []
     /// Whether a new machine could verify the cluster's bootstrap certificate.
     package var isCertificateVerifiable: Bool = true
+    /// Whether the mesh has an admin key, which can close the token.
+    package var isTokenClosable: Bool = false
     /// The remedy for this node's bootstrap alarm.
     package var alarmRemedy: Remedy = Remedy()
 

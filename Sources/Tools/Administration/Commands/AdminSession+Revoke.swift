@@ -30,9 +30,9 @@ extension AdminSession {
             try sign {
                 try $0.revoke(nodes, keeping: kept, exposures: exposures, closing: open, secret: $1)
             })
-        request.question =
-            "Revoke \(counted(revoked.count, "machine")) and close the token? New machines will "
-            + "need an invitation. \(Prompt.caution)"
+        let ending: String =
+            trust.tokenOpen ? " and close the token? New machines will need an invitation." : "?"
+        request.question = "Revoke \(counted(revoked.count, "machine"))\(ending) \(Prompt.caution)"
         request.excluded = Set(revoked.map(\.id))
         request.closesCredentials = true
 

@@ -1,0 +1,28 @@
+/// A cause of a datastore failure that has its own remedy.
+enum DatastoreFault {
+    /// The database or the write-ahead log cannot be read.
+    case damagedData
+    /// etcd's user authentication is enabled, and the node has no etcd user.
+    case authentication
+
+    /// Classifies the datastore's error message; `nil` if the cause is not recognized.
+    init?(message: String) {
+        if Self.authenticationErrors.contains(where: { message.contains($0) }) {
+            self = .authentication
+        } else if Self.damageErrors.contains(where: { message.contains($0) }) {
+            self = .damagedData
+        } else {
+            return nil
+        }
+    }
+
+    private static let authenticationErrors: [String] = [
+        "etcdserver: permission denied", "etcdserver: user name is empty",
+        "etcdserver: user name not found",
+    ]
+
+    private static let damageErrors: [String] = [
+        "panic:", "invalid database", "checksum error", "crc mismatch", "corrupt",
+        "failed to open database", "failed to recover v3 backend",
+    ]
+}
