@@ -24,9 +24,7 @@ func oneSidedKeepalive() {
     #expect((12...19).contains(network.sent[1]), "\(network.sent)")
 }
 
-@Test(
-    "Messages replace most probes on the same link, but none across links",
-    arguments: [true, false])
+@Test("Messages in both directions replace most probes", arguments: [true, false])
 func messagesPostponeProbes(onOneLink: Bool) {
     var network = TestNetwork(2, onOneLink: onOneLink)
     network.keepAlive(1, for: .seconds(2_000))
@@ -40,7 +38,21 @@ func messagesPostponeProbes(onOneLink: Bool) {
     }
     // Each node's probes, and its responses to those of the other.
     let probes = network.sent[0] - 30
-    #expect(onOneLink ? (2...6).contains(probes) : probes > 30, "\(probes)")
+    #expect((2...6).contains(probes), "\(probes)")
+}
+
+/// Some NATs keep a mapping only for outbound packets.
+@Test("Received messages alone replace no probes across links")
+func inboundMessagesPostponeNothing() {
+    var network = TestNetwork(2, onOneLink: false)
+    network.keepAlive(1, for: .seconds(2_000))
+    network.run(.seconds(100))
+    network.resetCounters()
+    for _ in 0..<30 {
+        network.sendMessage(from: 1, to: 0)
+        network.run(.seconds(20))
+    }
+    #expect(network.sent[0] > 30, "\(network.sent)")
 }
 
 @Test("An idle on-link path that works in one direction only is detected within five minutes")

@@ -116,11 +116,12 @@ func reportedRoundTrip() throws {
     var network = SlowNetwork(.microseconds(600)...(.microseconds(600)))
     network.run(for: .seconds(60))
     network.delay = .milliseconds(76)...(.milliseconds(77))
-    network.run(for: .seconds(30))
+    // The messages postpone the next probe for four minutes.
+    network.run(for: .seconds(270))
     let report = { (now: BootInstant) in network.finders[0].report(of: network.node(1), at: now) }
     let sample = try #require(report(network.now)?.sample)
     #expect(sample.value >= .milliseconds(152) && sample.value <= .milliseconds(155))
-    #expect(network.now - sample.measuredAt <= .seconds(30))
+    #expect(network.now - sample.measuredAt <= .seconds(270))
     #expect(report(network.now)?.condition == .active && report(network.now)?.loss == 0)
     #expect(report(network.now + .seconds(120))?.condition == .idle)
 }
