@@ -33,6 +33,8 @@ struct TunnelFailure {
 struct TunnelProof {
     var id: UInt32?
     var sentAt: BootInstant?
+    /// Whether the peer's proof has arrived since.
+    var isRequested: Bool = false
 }
 
 extension PeerPaths {
@@ -158,21 +160,20 @@ extension PeerPaths {
         let interval = min(max((now - failedAt) / 4, .seconds(1)), Self.idleInterval)
         let isOver = selected?.isDirect == true && selected.map { isLive($0, at: now) } == true
         return pathsToProve.map { address in
-            guard let sentAt = paths[address]?.pendingProof?.sentAt else { return (address, start) }
+            let proof = paths[address]?.pendingProof
+            if proof?.isRequested == true {
+                return (address, (proof?.sentAt ?? .zero) + .seconds(1))
+            }
+            guard let sentAt = proof?.sentAt else { return (address, start) }
             return (address, max(start, sentAt + (isOver ? Self.relapseTime : interval)))
         }
     }
 
-    /// Makes a proof due, because the peer's has arrived. The peer is about to use that path.
+    /// Makes a proof due, because the peer's has arrived. The peer is about to use that path. If this
+    /// node waited, its report would send the peer back, and their waits would never end together.
     mutating func requestProof(of address: SocketAddress, at now: BootInstant) {
-        if tunnelFailure.proofsResumeAt > now, paths[address]?.pendingProof != nil {
-            tunnelFailure.proofsResumeAt = now
-            check(by: now)
-        }
-        guard let sentAt = paths[address]?.pendingProof?.sentAt, now - sentAt >= .seconds(1) else {
-            return
-        }
-        paths[address]?.pendingProof?.sentAt = nil
+        guard paths[address]?.pendingProof != nil else { return }
+        paths[address]?.pendingProof?.isRequested = true
         check(by: now)
     }
 
