@@ -93,7 +93,7 @@ extension Members {
     private func searchPause(for member: Member, at now: BootInstant) -> Duration {
         let absence = now - member.lastPresent
         if isAbsent(member, at: now), !links.local.contains(member.certificate.nodeID) {
-            return min(absence / 2, Self.longestSearchPause)
+            return min(absence, Self.longestSearchPause)
         }
         return absence < Self.longAbsence ? .zero : min(absence / 10, Self.longestSearchPause)
     }

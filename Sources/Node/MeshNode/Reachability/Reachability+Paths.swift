@@ -98,7 +98,7 @@ extension Reachability {
         _ context: inout StepContext
     ) {
         guard let found = members[member] else { return }
-        if !isForced, hint == nil, !found.hasQueuedTraffic, paths.isAbsent(member) {
+        if hint == nil, !found.hasQueuedTraffic, paths.isAbsent(member) {
             paths.searchForAbsentMember(at: found.candidates, now: context.now.boot)
             return context.emit(.pathTimersDue)
         }

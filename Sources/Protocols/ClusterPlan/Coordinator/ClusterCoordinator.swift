@@ -373,83 +373,9 @@ package struct ClusterCoordinator: Sendable {
     }
 
     /// Whether this former agent is joining as a server, by promotion or by `cluster move`.
-    private var isBeingPromoted: Bool {
+    var isBeingPromoted: Bool {
         (promotion.isBeingPromoted || lifecycle.sponsor != nil) && lifecycle.stage.joinedRole == nil
     }
 
     var members: MemberView { lifecycle.members(in: mesh) }
-
-    // MARK: - Outputs
-
-    package var configuration: ClusterConfiguration { mesh.configuration }
-
-    /// Whether this node participates in the cluster.
-    package var isParticipating: Bool { mesh.isParticipating }
-
-    /// The nodes last passed to ``revocationsChanged(_:at:random:into:)``.
-    package var revoked: Set<NodeID> { mesh.revoked }
-    package var forgotten: Set<NodeID> { mesh.forgotten }
-
-    /// The machines of the mesh that are not ``revoked``, and this one.
-    package var peers: [NodeID: ClusterPeer] { mesh.peers }
-
-    /// Whether the last call of ``moveLeader(from:at:random:into:)`` has nothing left to wait for.
-    package var isLeaderMoved: Bool { handover.isDone }
-
-    /// Whether a server has postponed this machine's join because it has no address there.
-    package var isAddressRejected: Bool {
-        guard case .requesting(let attempt) = lifecycle.stage,
-            case .wait(.addressUnsettled) = attempt.answer
-        else { return false }
-        return true
-    }
-
-    /// See ``GenesisFacts/closesPorts``.
-    package var closesPortsByDefault: Bool { mesh.founding.facts.closesPorts }
-    package var closesNodePortsByDefault: Bool { mesh.founding.facts.closesNodePorts }
-
-    /// See ``Observation/adoptedNames``.
-    package var adoptedNames: [String: String] { lifecycle.observed.last?.adoptedNames ?? [:] }
-
-    /// The target number of servers.
-    package var wantedServers: Int { mesh.wantedServers }
-
-    /// Whether this machine is a voting server whose datastore works.
-    package var isReadyServer: Bool { members.isReadyServer }
-
-    /// The ready servers of the certified cluster.
-    package var readyServers: [NodeID] { members.readyServers }
-
-    /// This node's view of the cluster, for status output.
-    package var view: ClusterView { lifecycle.view(mesh: mesh) }
-
-    /// Whether `node` is known to be a datastore member at `address`.
-    package func lists(_ node: NodeID, at address: IPAddress) -> Bool {
-        members.lists(node, at: address)
-    }
-
-    /// Collects this node's inputs for evaluating cluster health.
-    ///
-    /// - Parameters:
-    ///   - presence: detailed liveness; by default, it follows from the peers.
-    ///   - revoked: nodes that were revoked with the admin key.
-    package func evidence(
-        presence: [NodeID: MachinePresence] = [:], revoked: Set<NodeID> = [], at now: BootInstant
-    ) -> ClusterHealthState {
-        let status = joinProgress.status(
-            lifecycle, mesh: mesh, isBeingPromoted: isBeingPromoted, at: now)
-        return health.evidence(
-            lifecycle: lifecycle, mesh: mesh, joinStatus: status.now,
-            hasPublishedMembers: publisher.hasPublishedMembers, presence: presence,
-            revoked: revoked, at: now)
-    }
-
-    /// When to call `timeout` next; `nil` if no timer is pending. Read it once after `init`.
-    package var deadline: BootInstant? {
-        guard isParticipating else { return nil }
-        if case .inspecting = lifecycle.stage, lifecycle.pending == nil {
-            return lifecycle.notBefore ?? .zero
-        }
-        return earlier(lifecycle.deadline(mesh: mesh), joinProgress.due)
-    }
 }
