@@ -269,7 +269,7 @@ struct DaemonOptionsTests {
             (.dht, "maybe"), (.shards, "17"), (.packetCipher, "openssl"), (.relay, "some"),
             (.relay, "1k"),
             (.relay, "99999999999G"), (.initSystem, "runit"), (.tokenFile, ""),
-            (.relayTLS, "some"), (.portMapping, "some"), (.birthdayPunching, "auto"),
+            (.relayTLS, "some"), (.portMapping, "some"), (.birthdayPunching, "some"),
             (.openFirewall, "some"), (.site, "a b"), (.site, "a-"),
             (.transport, "udp"), (.advertiseEndpoint, "192.0.2.1"),
             (.advertiseEndpoint, "0.0.0.0:5555"),
@@ -299,7 +299,8 @@ struct DaemonOptionsTests {
                 """)
         #expect(config.interfaceName == nil && config.api == nil && config.dhtMode == .off)
         #expect(!config.usesLocalDiscovery && !config.mapsPorts && config.relay == .off)
-        #expect(config.dnsIntegration == .auto && config.logsDNSQueries && config.guessesPorts)
+        #expect(
+            config.dnsIntegration == .auto && config.logsDNSQueries && config.portGuessing == .on)
     }
 
     @Test("--open-firewall requires an interface")

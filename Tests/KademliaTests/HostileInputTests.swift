@@ -16,7 +16,7 @@ struct HostileInputTests {
     }
 
     private func query(
-        _ method: KRPCQuery.Method, id: KademliaID, want: [IPFamily] = [],
+        _ method: KRPCQuery.Method, id: KademliaID, want: [IPFamily]? = nil,
         isReadOnly: Bool = false
     ) -> [UInt8] {
         KRPCMessage(

@@ -56,7 +56,7 @@ struct TwoFamiliesTests {
             }
         }
         #expect(node.status.nodesIPv4 == 1 && node.status.nodesIPv6 == 1)
-        func nodes(from asker: SocketAddress, want: [IPFamily]) throws -> [SocketAddress] {
+        func nodes(from asker: SocketAddress, want: [IPFamily]?) throws -> [SocketAddress] {
             var actions: [DHTAction] = []
             let query = KRPCQuery(
                 sender: KademliaID(random: &random),
@@ -69,8 +69,8 @@ struct TwoFamiliesTests {
             else { return [] }
             return response.nodes.map(\.address)
         }
-        #expect(try nodes(from: nodeAddress(9), want: []) == [nodeAddress(1)])
-        #expect(try nodes(from: nodeAddress6(9), want: []) == [nodeAddress6(1)])
+        #expect(try nodes(from: nodeAddress(9), want: nil) == [nodeAddress(1)])
+        #expect(try nodes(from: nodeAddress6(9), want: nil) == [nodeAddress6(1)])
         #expect(try nodes(from: nodeAddress(9), want: [.ipv6]) == [nodeAddress6(1)])
         #expect(
             try nodes(from: nodeAddress6(9), want: [.ipv4, .ipv6]) == [

@@ -17,6 +17,7 @@ struct VirtualDHT {
     var writes: [SocketAddress: [DHTOperation: DHTWriteResult]] = [:]
     var found: [SocketAddress: Set<UInt64>] = [:]
     var peers: [SocketAddress: Set<SocketAddress>] = [:]
+    var signals: [SocketAddress: [[UInt8]]] = [:]
     var drops: [DHTDropReason: Int] = [:]
     var sentBytes = 0
     /// Called for each datagram that is sent.
@@ -236,7 +237,9 @@ struct VirtualDHT {
                 drops[reason, default: 0] += 1
             case .foundPeers(let addresses):
                 peers[address, default: []].formUnion(addresses)
-            case .observed, .met, .earlyResult:
+            case .signal(let payload, _):
+                signals[address, default: []].append(payload)
+            case .observed, .online, .clockStepped, .met, .earlyResult:
                 break
             }
         }

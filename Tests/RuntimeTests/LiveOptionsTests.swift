@@ -43,7 +43,7 @@ struct LiveOptionsTests {
     func liveOptionsOnly() async throws {
         try await withNode(cluster: .none) { service, options in
             var live = options
-            (live.hostname, live.guessesPorts) = ("b", true)
+            (live.hostname, live.portGuessing) = ("b", .on)
             var requested = live
             (requested.dnsZone, requested.shards) = ("other.internal", 3)
             try await service.apply(requested)
@@ -59,7 +59,7 @@ struct LiveOptionsTests {
         try await withNode(cluster: .etcd) { service, options in
             var requested = options
             (requested.hostname, requested.exitNode) = (hostname, exitNode)
-            requested.guessesPorts = true
+            requested.portGuessing = .on
             let error = await #expect(throws: NodeServiceError.self) {
                 try await service.apply(requested)
             }

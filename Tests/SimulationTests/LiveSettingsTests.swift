@@ -37,7 +37,7 @@ struct LiveSettingsTests {
         case 7: settings.exitFallback = pick(ExitFallback.allCases)
         case 8: settings.relay = pick([.off, .usual, .unlimited])
         default:
-            settings.guessesPorts = pick([true, false])
+            settings.portGuessing = pick([.on, .auto])
             if index > 0 { settings.usesLocalDiscovery = pick([true, false]) }
         }
     }

@@ -66,6 +66,7 @@ struct NetworkSnapshot {
         let tunnels = topology.otherTunnels(except: Set(defaultRoutes.map(\.interface)))
         networks.otherTunnels = OverlayDestinations(
             otherTunnels: tunnels, routes: routes, egress: egress)
+        networks.ipv6Source = UnderlayRoutes().source(towards: Self.distantIPv6)
         networks.standbyUplinks = defaultRoutes.flatMap { route in
             // Policy rules can override the main table. Those for an exit node skip the mesh's packets.
             let actual = egress(route.isIPv4 ? Self.distantIPv4 : Self.distantIPv6)

@@ -22,9 +22,10 @@ extension NodeService {
                 let configured = config.dhtBootstrap
                 return configured.isEmpty && mode == .public ? NodeService.routers : configured
             }, lookUp: lookUp,
-            report: { addresses, _ in
+            report: { addresses, unresolved in
                 await runtime.resolvedDHTBootstrap(addresses)
-                return .seconds(300)
+                // After a power cut, the modem and its name server start later than this machine.
+                return .seconds(addresses.isEmpty && !unresolved.isEmpty ? 5 : 300)
             })
     }
 }

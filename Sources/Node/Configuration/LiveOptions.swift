@@ -26,7 +26,7 @@ private let liveOptions: [NodeOption: @Sendable (inout DaemonOptions, DaemonOpti
     .dnsQueryLog: { $0.logsDNSQueries = $1.logsDNSQueries },
     .dnsIntegration: { $0.dnsIntegration = $1.dnsIntegration },
     .relay: { $0.relay = $1.relay },
-    .birthdayPunching: { $0.guessesPorts = $1.guessesPorts },
+    .birthdayPunching: { $0.portGuessing = $1.portGuessing },
     .metered: { $0.isMetered = $1.isMetered },
     .site: { $0.site = $1.site },
     .keepBackups: { $0.keptBackups = $1.keptBackups },

@@ -178,12 +178,13 @@ extension NodeOption {
     ).shared
         .settable(by: .localCommand)
 
-    package static let birthdayPunching = NodeOption.toggle(
-        "birthday-punching",
-        "Try for a direct path where ordinary hole punching fails, by opening up to 256 "
-            + "local ports or probing 512 ports of the peer's NAT. Set this on both nodes. "
-            + "(default: off)"
-    ) { $0.guessesPorts = $1 }.shared
+    package static let birthdayPunching = NodeOption(
+        "birthday-punching", "auto|on|off",
+        "Connect through a NAT with random ports, by opening 256 local ports or probing up to "
+            + "1,536 ports of the peer's NAT. auto does so if no relay reaches the peer; on, set "
+            + "on both nodes, also replaces a relay. (default: auto)",
+        takes: "auto, on or off", { PortGuessingMode(rawValue: $0) }
+    ) { $0.portGuessing = $1 }.withBooleanValues(on: "on", off: "off").shared
         .settable(by: .policy)
 
     package static let openFirewall = NodeOption.flag(

@@ -43,7 +43,7 @@ extension Node {
             membership.setEndpoint(of: member, to: former, &context)
         case .tunnelFailed(let member): reachability.paths.tunnelFailed(to: member, at: now)
         case .rendezvousFound(let records):
-            reachability.contact(records, besides: membership.connected, &context)
+            reachability.contact(records, among: membership, &context)
         case .pathTimersDue:
             reachability.runPathTimers(among: members, grace: membership.swim.lag.grace, &context)
 
@@ -170,7 +170,7 @@ extension Node {
             membership.connectRestrictedTunnel(welcome, &context)
         case .joinNotice(let notice): joins.receive(notice, &context)
         case .send, .sendWithTTL, .socket, .channelsChanged, .introduced, .rejected, .dropped,
-            .resolveConfigured:
+            .resolveConfigured, .signal:
             break
         }
     }

@@ -79,6 +79,8 @@ package struct LocalNetworks: Hashable, Sendable, ExpressibleByArrayLiteral {
     package var otherTunnels: OverlayDestinations = OverlayDestinations()
     /// The uplinks that have a default route, but not the preferred one.
     package var standbyUplinks: [LocalEnd] = []
+    /// The IPv6 address from which this machine sends to the Internet. It may be a temporary one.
+    package var ipv6Source: IPAddress?
 
     package init(interfaces: [LocalInterface], overlay: OverlayDestinations) {
         self.interfaces = interfaces

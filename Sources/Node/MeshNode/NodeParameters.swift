@@ -54,8 +54,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var isMetered: Bool = false
     /// Whether to request a port mapping from the gateway.
     package var mapsPorts = true
-    /// Whether to use birthday punching when two NATs defeat ordinary hole punching.
-    package var guessesPorts = false
+    package var portGuessing: PortGuessingMode = .auto
     /// How members beyond the local links are reached.
     package var transport: TransportMode = .auto
     /// The subnet routes that this machine advertises.
@@ -92,6 +91,15 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// ``relay``, unless the link is metered or the node may leave at any time.
     package var relayBudget: RelayBudget { isMetered || isVisitor ? .off : relay }
+}
+
+/// When to use birthday punching, if two NATs defeat ordinary hole punching.
+package enum PortGuessingMode: String, Hashable, Sendable, CaseIterable {
+    /// Only for a machine that no relay reaches.
+    case auto
+    /// Also to replace a relayed path.
+    case on
+    case off
 }
 
 /// A node's configuration. Only ``choices`` and ``certificate`` change while the node runs.

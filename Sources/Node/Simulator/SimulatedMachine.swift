@@ -120,6 +120,15 @@ final class SimulatedMachine {
         network = IPPrefix(address.ip, length: 24) ?? IPPrefix(host: address.ip)
     }
 
+    /// Puts the machine behind the routers of `other`.
+    func settle(beside other: SimulatedMachine) {
+        guard case .v4(let neighbor) = other.address.ip else { return }
+        site = other.site
+        gateway = other.gateway
+        network = other.network
+        address = SocketAddress(ip: .v4(neighbor + UInt32(index)), port: 41_641 + UInt16(index))
+    }
+
     /// The machine's main network interface.
     var interface: LocalInterface {
         LocalInterface(
@@ -247,6 +256,11 @@ package struct SimulatedTraffic: Sendable {
     package var bytesByDestination: [IPAddress: Int] = [:]
     /// What has left the site or arrived at its router, with IP and UDP headers.
     package var uplinkBytes: Int = 0
+    /// The part of that which the public DHT causes.
+    package var dhtBytes: Int = 0
+
+    /// The IPv4 and UDP headers.
+    static let headerSize: Int = 28
 
     mutating func count(_ bytes: [UInt8], kind: UInt8) {
         datagrams += 1
@@ -254,5 +268,5 @@ package struct SimulatedTraffic: Sendable {
         bytesByKind[kind, default: 0] += bytes.count
     }
 
-    mutating func countOnUplink(_ bytes: [UInt8]) { uplinkBytes += bytes.count + 28 }
+    mutating func countOnUplink(_ bytes: [UInt8]) { uplinkBytes += bytes.count + Self.headerSize }
 }

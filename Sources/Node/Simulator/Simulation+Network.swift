@@ -23,6 +23,8 @@ extension Simulation {
     func isCut(_ first: Int, _ second: Int) -> Bool {
         partition.contains(first) != partition.contains(second)
             || separated.contains(first) && separated.contains(second)
+            || machines[first].site != machines[second].site
+                && !offlineSites.isDisjoint(with: [machines[first].site, machines[second].site])
             || cuts.contains(
                 SiteLink(source: machines[first].site, destination: machines[second].site))
     }
@@ -66,8 +68,14 @@ extension Simulation {
             source = translate(source, leaving: near.gateway, to: destination)
             sender.traffic.countOnUplink(bytes)
             // A lost datagram has passed the sender's NAT, but never reaches the receiver's.
-            guard passes(bytes, .outbound, near, of: sender), arrives,
-                let (far, link) = link(at: target.ip), far.site != site,
+            guard passes(bytes, .outbound, near, of: sender), arrives else { return }
+            if let peer = dhtNode(at: destination) {
+                guard isOnline(sender) else { return }
+                sender.traffic.dhtBytes += bytes.count + SimulatedTraffic.headerSize
+                return transmit(
+                    bytes, from: source, to: peer, through: uplinks[site] ?? SimulatedUplink())
+            }
+            guard let (far, link) = link(at: target.ip), far.site != site,
                 !isLost(from: sender, to: far)
             else { return }
             far.traffic.countOnUplink(bytes)
@@ -100,6 +108,25 @@ extension Simulation {
                 }
             }
         }
+    }
+
+    /// Whether a machine exchanges UDP datagrams with hosts outside the mesh.
+    private func isOnline(_ machine: SimulatedMachine) -> Bool {
+        !withoutUDP.contains(machine.index) && !offlineSites.contains(machine.site)
+    }
+
+    /// Sends a datagram of a DHT node to a machine.
+    func transmit(_ bytes: [UInt8], fromInternet source: SocketAddress, to target: SocketAddress) {
+        guard let (far, link) = link(at: target.ip), isOnline(far) else { return }
+        let uplink = uplinks[far.site] ?? SimulatedUplink()
+        guard !chance(uplink.loss) else { return }
+        far.traffic.countOnUplink(bytes)
+        far.traffic.dhtBytes += bytes.count + SimulatedTraffic.headerSize
+        guard passes(bytes, .inbound, link, of: far),
+            let inner = translate(target, entering: link.gateway, from: source),
+            let receiver = machines.first(where: { $0.site == far.site && $0.address == inner })
+        else { return }
+        after(uplink.delay) { $0.arrived(bytes, at: receiver, from: source) }
     }
 
     /// Whether a datagram gets through a machine's uplink and the filter on its router.

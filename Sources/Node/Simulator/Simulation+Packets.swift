@@ -99,6 +99,30 @@ extension Simulation {
         transmit(bytes, from: machine, to: endpoint)
     }
 
+    /// Pings twice per second, until the first machine of every pair has had a reply from the second.
+    ///
+    /// - Returns: how long that took; `nil` if it takes longer than `limit`.
+    package func timeUntilPingsPass(_ pairs: [(Int, Int)], limit: Duration) -> Duration? {
+        let start = now
+        var waiting = pairs.map {
+            (flow: UInt32.random(in: 1...UInt32.max, using: &random), pair: $0)
+        }
+        while !waiting.isEmpty {
+            guard now - start <= limit else { return nil }
+            for (flow, (near, far)) in waiting {
+                guard let source = machines[near].withNode({ $0.ipv4 }),
+                    let target = machines[far].withNode({ $0.ipv4 })
+                else { continue }
+                send(
+                    EchoPacket(flow: flow, source: source, destination: target),
+                    from: machines[near])
+            }
+            run(until: now + .milliseconds(500))
+            waiting.removeAll { echoResponders[$0.flow]?.contains($0.pair.1) == true }
+        }
+        return now - start
+    }
+
     /// Sends a packet to a member that does not reply to it.
     package func sendWithoutResponse(from index: Int, to member: NodeID) {
         let machine = machines[index]

@@ -19,6 +19,7 @@ package final class Simulation {
     package private(set) var steps = 0
     var random: SeededGenerator
     var machines: [SimulatedMachine] = []
+    var dhtNodes: [SimulatedDHTNode] = []
     var datastores = SimulatedDatastores()
     /// The invariant violations, without duplicates.
     package internal(set) var violations: [String] = []
@@ -28,6 +29,8 @@ package final class Simulation {
     var separated: Set<Int> = []
     /// The directions between sites in which all packets are lost.
     var cuts: Set<SiteLink> = []
+    /// The sites whose uplinks are down.
+    package var offlineSites: Set<Int> = []
     /// By site. Traffic between two sites passes the uplinks of both.
     var uplinks: [Int: SimulatedUplink] = [:]
     /// When each echo flow last received a reply.
@@ -96,6 +99,7 @@ package final class Simulation {
                 usesLocalDiscovery: options.usesLocalDiscovery)
             machines.append(machine)
             if options.usesDHT { machine.settings.dhtMode = .private }
+            if options.usesPublicDHT { machine.settings.dhtMode = .public }
             if options.startsWithStoredKeys { machine.identityOrigin = .stored }
             machine.keepsLog = options.keepsLogs
             machine.serviceTime = options.serviceTime
@@ -110,13 +114,16 @@ package final class Simulation {
                 machine.settle(
                     behind: index < options.nats.count ? options.nats[index] : nil,
                     acceptingInput: options.routersAcceptInput)
+                if let other = options.sharedLANs[index] { machine.settle(beside: machines[other]) }
                 machine.canOpenSockets =
                     options.routersAcceptInput || options.guessesPorts || options.usesStreams
-                machine.settings.guessesPorts = options.guessesPorts
+                    || options.usesPublicDHT
+                if options.guessesPorts { machine.settings.portGuessing = .on }
             }
             after(options.startDelays[index] ?? delay) { $0.start(machine) }
         }
         scheduleFaults()
+        if options.usesPublicDHT { startPublicDHT() }
     }
 
     /// A hash of all events. It is equal for equal seeds.
@@ -186,6 +193,7 @@ package final class Simulation {
         tell("\(machine.name) starts")
         carryOut(actions, of: machine)
         step(machine, .interfaces(machine.networks))
+        if let router = dhtNodes.first { step(machine, .dhtBootstrap([router.address])) }
         if let peers = machine.peers {
             step(machine, .candidates(peers))
         } else if options.usesDHT {
@@ -204,7 +212,8 @@ package final class Simulation {
             start: now,
             origin: .zero + random.duration(in: .milliseconds(1)...(.seconds(10))),
             rate: drift == 0 ? 1 : 1 - drift + 2 * drift * unit,
-            wallError: error == 0 ? 0 : Int64.random(in: -error...error, using: &random))
+            wallError: options.wallClockOffset
+                + (error == 0 ? 0 : Int64.random(in: -error...error, using: &random)))
     }
 
     func step(_ machine: SimulatedMachine, _ input: NodeInput) {

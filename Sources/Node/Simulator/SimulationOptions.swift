@@ -27,9 +27,15 @@ package struct SimulationOptions: Sendable {
     /// Whether machines discover each other through the private DHT, with the first machine as its
     /// bootstrap node.
     package var usesDHT = false
+    /// Whether machines discover each other through a public DHT, as with a default token.
+    package var usesPublicDHT: Bool = false
+    /// Seconds to add to every wall clock, which starts 13 minutes into an hour.
+    package var wallClockOffset: Int64 = 0
     /// The NAT in front of each machine, by index; `nil` means a public address. If the list is
     /// empty, all machines share one LAN. Otherwise each has its own network.
     package var nats: [SimulatedNAT?] = []
+    /// Machines that are on the LAN of an earlier machine, instead of their own network.
+    package var sharedLANs: [Int: Int] = [:]
     /// Whether the routers accept unsolicited inbound packets themselves. Also lets machines open
     /// extra sockets.
     package var routersAcceptInput = false

@@ -41,6 +41,11 @@ package final class UnderlayRoutes: Sendable {
         }
     }
 
+    /// Returns the address that the kernel sends from, or `nil` if there is no route.
+    package func source(towards destination: IPAddress) -> IPAddress? {
+        state.withLock { $0.cache.source(for: SocketAddress(ip: destination, port: 1)) }
+    }
+
     /// Returns both ends of a path, in the form in which its datagrams arrive.
     package func ends(of path: SocketAddress) -> clinux_address {
         let destination = destination(of: path)

@@ -2,12 +2,16 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Connects a DHT node to the rendezvous of one mesh: the actions of each are the inputs of the
-/// other.
+/// Connects a DHT node to the rendezvous and the signals of one mesh: the actions of each are the
+/// inputs of the other.
 package struct DHTAgent: Sendable {
     package private(set) var node: DHTNode
     private var rendezvous: [Secret: Rendezvous] = [:]
     private var announcers: [Secret: PeerAnnouncer] = [:]
+    private var exchanges: [Secret: SignalExchange] = [:]
+    private var effort: DHTEffort = DHTEffort()
+    /// The time of the last timeout, to notice a step of the wall clock.
+    private var lastTimeout: Now?
     /// Lookups started for the announcer.
     private var announcements: Set<DHTOperation> = []
     /// Lookups and writes started for the rendezvous.
@@ -15,7 +19,10 @@ package struct DHTAgent: Sendable {
     /// The latest lookup of each slot, whose write tokens a write to that slot uses.
     private var latestLookups: [Slot: DHTOperation] = [:]
 
-    /// The discovery secrets. Each has its own rendezvous and announcer.
+    /// Less than this leaves the slots in use, or is covered by their overlap.
+    private static let clockStep: Int64 = 120
+
+    /// The discovery secrets. Each has its own rendezvous, announcer and signals.
     private enum Secret: CaseIterable {
         case token, rotated
     }
@@ -35,6 +42,7 @@ package struct DHTAgent: Sendable {
         announcers[.token] = announcer
         node = DHTNode(configuration: configuration, at: now, random: &random)
         self.rendezvous[.token] = rendezvous
+        exchanges[.token] = rendezvous?.signalExchange
     }
 
     // MARK: - Configuration
@@ -79,13 +87,55 @@ package struct DHTAgent: Sendable {
         for (operation, slot) in slots where slot.secret == .rotated { forget(operation) }
         rendezvous[.rotated] = secret.flatMap { rendezvous[.token]?.copy(under: $0, at: now) }
         announcers[.rotated] = secret.flatMap { announcers[.token]?.copy(under: $0, at: now) }
+        exchanges[.rotated] = rendezvous[.rotated]?.signalExchange
         node.secretCount = secret == nil ? 1 : 2
+        applyEffort(at: now)
     }
 
     /// Sets whether this node publishes under the token's secret. It always searches under it.
     package mutating func setPublishesUnderToken(_ publishes: Bool, at now: BootInstant) {
         rendezvous[.token]?.schedule.setPublishes(publishes, at: now)
         announcers[.token]?.schedule.setPublishes(publishes, at: now)
+        if !publishes { exchanges[.token]?.stop() }
+        applyEffort(at: now)
+    }
+
+    package mutating func setEffort(_ effort: DHTEffort, at now: BootInstant) {
+        guard effort != self.effort else { return }
+        self.effort = effort
+        applyEffort(at: now)
+    }
+
+    private mutating func applyEffort(at now: BootInstant) {
+        for secret in Secret.allCases {
+            // Every member that this node can miss publishes under the first secret in use.
+            let isFirst = secret == publishedSecrets.first
+            rendezvous[secret]?.schedule.scanPeriod = effort.scanPeriod.map {
+                isFirst ? $0 : 2 * $0
+            }
+        }
+        for secret in publishedSecrets {
+            exchanges[secret]?.listen(every: effort.pollInterval, at: now)
+        }
+    }
+
+    /// A signal reveals this node's addresses as a record does, so it uses the same secrets.
+    private var publishedSecrets: [Secret] {
+        Secret.allCases.filter { rendezvous[$0]?.schedule.publishes == true }
+    }
+
+    /// See ``SignalExchange/send(_:coversAdjacentHours:at:)``.
+    package mutating func sendSignal(
+        _ payload: [UInt8], coversAdjacentHours: Bool, at now: BootInstant
+    ) {
+        for secret in publishedSecrets {
+            exchanges[secret]?.send(payload, coversAdjacentHours: coversAdjacentHours, at: now)
+        }
+    }
+
+    /// See ``DHTNode/refreshExternalAddress(at:)``.
+    package mutating func refreshExternalAddress(at now: BootInstant) {
+        node.refreshExternalAddress(at: now)
     }
 
     /// Runs `body` on the node and passes the resulting actions to the rendezvous.
@@ -117,18 +167,30 @@ package struct DHTAgent: Sendable {
         var next = node.deadline
         for each in rendezvous.values { next = earlier(next, each.deadline) }
         for each in announcers.values { next = earlier(next, each.schedule.nextRound) }
+        for each in exchanges.values { next = earlier(next, each.deadline) }
         return next
     }
 
     package mutating func timeout(
         at now: Now, random: inout SeededGenerator, into actions: inout [DHTAction]
     ) {
+        if let last = lastTimeout,
+            abs(now.wall.seconds - last.wall.seconds - (now.boot - last.boot).components.seconds)
+                > Self.clockStep
+        {
+            restartSearches(at: now.boot)
+            actions.append(.clockStepped)
+        }
+        lastTimeout = now
         if let due = node.deadline, due <= now.boot {
             with(at: now, random: &random, into: &actions) { node, random, results in
                 node.timeout(at: now.boot, random: &random, into: &results)
             }
         }
         for secret in Secret.allCases {
+            var results: [DHTAction] = []
+            exchanges[secret]?.timeout(on: &node, at: now, random: &random, into: &results)
+            take(results, at: now, random: &random, into: &actions)
             for name in announcers[secret]?.timeout(at: now, random: &random) ?? [] {
                 let port = announcers[secret]?.announcedPort
                 announce(name, port: port, at: now, random: &random, into: &actions)
@@ -157,7 +219,7 @@ package struct DHTAgent: Sendable {
         _ results: [DHTAction], at now: Now, random: inout SeededGenerator,
         into actions: inout [DHTAction]
     ) {
-        for result in results {
+        for result in results where !takeSignals(result, at: now, random: &random, into: &actions) {
             switch result {
             case .lookupFinished(let operation, let lookupResult):
                 if announcements.remove(operation) != nil {
@@ -194,14 +256,37 @@ package struct DHTAgent: Sendable {
                 rendezvous[slot.secret]?.earlyResult(slot.slot, item: item, at: now, into: &wanted)
                 perform(wanted, under: slot.secret, at: now, random: &random, into: &actions)
             case .met:
-                for secret in Secret.allCases where node.nodeCount == 1 {
-                    rendezvous[secret]?.schedule.dhtIsReady(at: now.boot)
-                    announcers[secret]?.schedule.dhtIsReady(at: now.boot)
-                }
+                if node.nodeCount == 1 { restartSearches(at: now.boot) }
                 actions.append(result)
-            case .send, .observed, .found, .foundPeers, .dropped:
+            case .online:
+                restartSearches(at: now.boot)
+                actions.append(result)
+            case .send, .observed, .signal, .clockStepped, .found, .foundPeers, .dropped:
                 actions.append(result)
             }
+        }
+    }
+
+    /// Returns whether `result` belongs to an exchange of signals.
+    private mutating func takeSignals(
+        _ result: DHTAction, at now: Now, random: inout SeededGenerator,
+        into actions: inout [DHTAction]
+    ) -> Bool {
+        for secret in Secret.allCases {
+            guard let payloads = exchanges[secret]?.handle(result, at: now, random: &random) else {
+                continue
+            }
+            actions += payloads.map { .signal($0, isUnderRotatedSecret: secret == .rotated) }
+            return true
+        }
+        return false
+    }
+
+    private mutating func restartSearches(at now: BootInstant) {
+        for secret in Secret.allCases {
+            rendezvous[secret]?.schedule.restart(at: now)
+            announcers[secret]?.schedule.restart(at: now)
+            exchanges[secret]?.dhtIsReady(at: now)
         }
     }
 
@@ -248,6 +333,19 @@ package struct DHTAgent: Sendable {
                 actions.append(.dropped(.foreignSlot))
             }
         }
+    }
+}
+
+/// How much a connected node reads the DHT.
+package struct DHTEffort: Hashable, Sendable {
+    /// See ``SearchSchedule/scanPeriod``.
+    package var scanPeriod: Int?
+    /// The time between polls for signals; `nil` if the node does not listen.
+    package var pollInterval: Duration?
+
+    package init(scanPeriod: Int? = 1, pollInterval: Duration? = nil) {
+        self.scanPeriod = scanPeriod
+        self.pollInterval = pollInterval
     }
 }
 

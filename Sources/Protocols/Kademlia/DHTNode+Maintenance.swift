@@ -11,6 +11,9 @@ struct DHTMaintenance: Sendable {
     var tickAt: BootInstant
     /// When the last response arrived.
     var lastResponseAt: BootInstant
+    /// The queries since then that have timed out. A node starts as if it had an outage.
+    var unansweredQueries: Int = outageQueries
+    var addressRefreshes: RateLimit = RateLimit()
 
     init(at now: BootInstant) {
         selfLookupAt = now
@@ -26,24 +29,43 @@ struct DHTMaintenance: Sendable {
     /// A node is good for 15 minutes after its last response (BEP 5).
     static let freshness = Duration.seconds(15 * 60)
     static let selfLookupInterval = Duration.seconds(10 * 60)
+    /// A client's table only has to start its own lookups, and those refresh it.
+    static let clientSelfLookupInterval: Duration = .seconds(3_600)
+    /// More consecutive timeouts than a few departed nodes explain.
+    static let outageQueries: Int = 10
 
     /// The delay until the next self-lookup: 1 s, doubling up to a minute, while no node is known.
     /// The first quick lookups let nodes that start together find each other.
-    static func pause(afterAttempt attempt: Int, isKnown: Bool) -> Duration {
-        if isKnown { return attempt <= 3 ? .seconds(5 * attempt) : selfLookupInterval }
+    static func pause(afterAttempt attempt: Int, isKnown: Bool, isServer: Bool) -> Duration {
+        if isKnown, attempt <= 3 { return .seconds(5 * attempt) }
+        if isKnown { return isServer ? selfLookupInterval : clientSelfLookupInterval }
         return .seconds(min(60, 1 << min(attempt - 1, 6)))
     }
 }
 
 extension DHTNode {
+    /// Asks several nodes for this node's external address, which may have changed.
+    package mutating func refreshExternalAddress(at now: BootInstant) {
+        guard upkeep.addressRefreshes.spend(at: now, interval: .seconds(600), burst: 8) else {
+            return
+        }
+        upkeep.selfLookupAt = min(upkeep.selfLookupAt, now)
+    }
+
     mutating func runMaintenance(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
     ) {
         tokens.rotate(at: now, random: &random)
-        if reachability.advance(at: now) { updateReachability(at: now) }
+        if reachability.advance(at: now) {
+            updateReachability(at: now)
+            // Only nodes that know this one can prove that it is reachable.
+            if reachability.serves { upkeep.selfLookupAt = now }
+        }
         if upkeep.selfLookupAt <= now {
             upkeep.attempts += 1
-            let pause = DHTMaintenance.pause(afterAttempt: upkeep.attempts, isKnown: nodeCount > 0)
+            let pause = DHTMaintenance.pause(
+                afterAttempt: upkeep.attempts, isKnown: nodeCount > 0,
+                isServer: reachability.isLikelyServer)
             upkeep.selfLookupAt = now + pause + random.duration(in: .zero...(pause / 4))
             for family in IPFamily.allCases {
                 guard let target = tables[family]?.ownID else { continue }
@@ -63,6 +85,7 @@ extension DHTNode {
             upkeep.attempts = 0
             upkeep.selfLookupAt = min(upkeep.selfLookupAt, now + .seconds(60))
         }
+        guard reachability.isLikelyServer || !isOnline else { return }
         for family in IPFamily.allCases {
             if let stale = tables[family]?.stalest(olderThan: staleAge, at: now) {
                 ask(
@@ -148,92 +171,5 @@ extension DHTNode {
             }
         }
         addBootstrap(addresses, areRouters: false, at: now)
-    }
-}
-
-/// Tracks whether this node accepts unsolicited traffic (BEP 43). A node behind a NAT must stay out
-/// of routing tables, because queries to it would be lost.
-///
-/// A read-only node sets `ro` in its queries and sends no responses. After a while it starts to
-/// respond on probation, or immediately if an interface has a public address or the observed one. A
-/// query from an address that this node never contacted proves that it is reachable.
-struct InboundReachability: Sendable {
-    private var phase: Phase
-    private var known: [IPAddress: BootInstant] = [:]
-    private(set) var local: Set<IPAddress> = []
-    /// Whether the current local addresses have already triggered a probation period.
-    private var hasTriedDirect = false
-
-    private enum Phase: Hashable, Sendable {
-        case readOnly(until: BootInstant)
-        case probation(until: BootInstant)
-        case proven
-    }
-
-    /// Other implementations also start serving after 15 minutes.
-    private static let probationTime = Duration.seconds(15 * 60)
-    private static let pause = Duration.seconds(3_600)
-    /// Recently contacted addresses to track: twice what one lookup of each kind queries.
-    private static let knownLimit = 1_024
-    /// Well above the time after which routers expire a flow.
-    private static let knownAge = Duration.seconds(15 * 60)
-
-    init(rules: DHTRules, at now: BootInstant) {
-        phase = rules.startsReadOnly ? .readOnly(until: now + Self.probationTime) : .proven
-    }
-
-    var isClientOnly = false
-
-    var serves: Bool {
-        if case .readOnly = phase { false } else { !isClientOnly }
-    }
-
-    /// Moves to the next phase if it is due. Returns `true` if the phase changed.
-    mutating func advance(at now: BootInstant) -> Bool {
-        switch phase {
-        case .readOnly(let end) where end <= now:
-            phase = .probation(until: now + Self.probationTime)
-        case .probation(let end) where end <= now:
-            phase = .readOnly(until: now + Self.pause)
-        default:
-            return false
-        }
-        return true
-    }
-
-    /// Sets the interface addresses. A public one means that there is no NAT. Home networks
-    /// firewall their public IPv6 addresses, so those count only if there is no IPv4 address.
-    mutating func setLocal(_ addresses: Set<IPAddress>, at now: BootInstant) {
-        local = addresses
-        hasTriedDirect = false
-        let hasIPv4 = addresses.contains(where: \.isIPv4)
-        if addresses.contains(where: { $0.isIPv4 == hasIPv4 && $0.isPublic }) {
-            isDirect(at: now)
-        }
-    }
-
-    /// Records that a local address is public. It may still be firewalled, so this only starts one
-    /// probation period.
-    mutating func isDirect(at now: BootInstant) {
-        guard case .readOnly = phase, !hasTriedDirect else { return }
-        hasTriedDirect = true
-        phase = .probation(until: now + Self.probationTime)
-    }
-
-    mutating func contacted(_ ip: IPAddress, at now: BootInstant) {
-        guard phase != .proven else { return }
-        if known.count >= Self.knownLimit {
-            known = known.filter { now - $0.value < Self.knownAge }
-            if known.count >= Self.knownLimit { return }
-        }
-        known[ip] = now
-    }
-
-    mutating func asked(by ip: IPAddress, at now: BootInstant) {
-        guard case .probation = phase else { return }
-        if known.count < Self.knownLimit, known[ip].map({ now - $0 >= Self.knownAge }) ?? true {
-            phase = .proven
-            known = [:]
-        }
     }
 }

@@ -53,6 +53,23 @@ extension DHTNode {
             at: now, random: &random, into: &actions)
     }
 
+    /// Reads a mutable value ahead of other lookups, unless its sequence number is at most `sequence`.
+    ///
+    /// - Parameter holders: the only nodes to query; `nil` looks for the closest ones.
+    mutating func watch(
+        _ key: NodeID, salt: [UInt8], newerThan sequence: Int64?, at holders: [SocketAddress]?,
+        now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
+    ) -> DHTOperation? {
+        var lookup = Lookup(
+            target: MutableItem.target(key: key, salt: salt), kind: .getMutable(key, salt: salt),
+            rules: rules)
+        lookup.priority = .urgent
+        lookup.knownSequence = sequence
+        lookup.isPoll = holders != nil
+        for holder in holders ?? [] { lookup.add(holder) }
+        return walk(lookup, at: now, random: &random, into: &actions)
+    }
+
     /// Looks up an immutable value and the nodes that would store it.
     package mutating func get(
         _ target: KademliaID, at now: BootInstant, random: inout SeededGenerator,
@@ -91,6 +108,15 @@ extension DHTNode {
             return nil
         }
         var lookup = start
+        if !lookup.isPoll { addKnownNodes(to: &lookup, at: now) }
+        let operation = DHTOperation(number: nextOperation)
+        nextOperation += 1
+        operations[operation] = RunningOperation(lookup: lookup, isMaintenance: isMaintenance)
+        advance(operation, at: now, random: &random, into: &actions)
+        return operation
+    }
+
+    private mutating func addKnownNodes(to lookup: inout Lookup, at now: BootInstant) {
         if rules.expectsSybils {
             lookup.sybilRadius = sizes.mapValues(\.sybilRadius)
         }
@@ -102,12 +128,12 @@ extension DHTNode {
         if lookup.candidates.count(where: { $0.rank == .validID }) < RoutingTable.bucketSize {
             // The contacts of a previous run can fill a lookup, and may all be gone.
             for address in bootstrap.filter(routers.contains) + bootstrap { lookup.add(address) }
+            // After an outage, every contact has failed although most are still there.
+            guard !isOnline else { return }
+            for family in IPFamily.allCases {
+                for address in tables[family]?.failedAddresses ?? [] { lookup.add(address) }
+            }
         }
-        let operation = DHTOperation(number: nextOperation)
-        nextOperation += 1
-        operations[operation] = RunningOperation(lookup: lookup, isMaintenance: isMaintenance)
-        advance(operation, at: now, random: &random, into: &actions)
-        return operation
     }
 
     /// Evicts the oldest finished lookup to make room for a new one.
@@ -129,7 +155,7 @@ extension DHTNode {
             switch kind {
             case .findNode: .findNode(target: target)
             case .getPeers: .getPeers(infoHash: target)
-            case .get, .getMutable: .get(target: target, sequence: nil)
+            case .get, .getMutable: .get(target: target, sequence: running.lookup.knownSequence)
             }
         while let address = operations[operation]?.lookup.nextUnlessFinished() {
             let lacksStorage = kind.isGet && storageSupport.isMissing(at: address, at: now)
@@ -148,7 +174,7 @@ extension DHTNode {
         into actions: inout [DHTAction]
     ) {
         guard let running = operations[operation] else { return }
-        for family in tables.keys {
+        for family in tables.keys where !running.lookup.isPoll {
             sizes[family, default: SizeEstimate()].add(
                 distances: running.lookup.nearestDistances(family))
         }
@@ -163,7 +189,7 @@ extension DHTNode {
                 operation,
                 DHTLookupResult(
                     item: lookup.best, value: lookup.immutable, peers: lookup.peers,
-                    answered: lookup.answeredCount, storageNodes: lookup.storageNodes.count)))
+                    answered: lookup.answeredCount, holders: lookup.storageNodes.map(\.address))))
         guard let port = running.announcedPort else { return }
         write(after: operation, at: now, random: &random, into: &actions) { [externalAddress] in
             .announcePeer(

@@ -71,13 +71,30 @@ extension DHTNode {
         if !query.wasRetransmitted { roundTrip.add(now - query.sentAt) }
         if query.isGet { storageSupport.answered(query.address, at: now) }
         upkeep.lastResponseAt = now
-        guard let observed = message.observed else { return }
+        if let observed = message.observed { count(observed, of: query, at: now, into: &actions) }
+        if !isOnline { actions.append(.online) }
+        upkeep.unansweredQueries = 0
+    }
+
+    private mutating func count(
+        _ observed: SocketAddress, of query: PendingQuery, at now: BootInstant,
+        into actions: inout [DHTAction]
+    ) {
         votes.add(observed, by: query.address)
         let family = query.address.family
-        guard let address = votes.externalAddress(family), address != externalAddress[family] else {
-            return
+        let former = externalAddress[family]
+        guard let address = votes.externalAddress(family, current: former) else { return }
+        let isRandom = family == .ipv4 ? votes.hasRandomPorts(at: address.ip) : hasRandomPorts
+        // Polls alone would take a minute to outvote the previous address.
+        if observed.ip != address.ip || observed != address && !isRandom,
+            query.purpose.operation.flatMap({ operations[$0]?.lookup.isPoll }) == true
+        {
+            refreshExternalAddress(at: now)
         }
+        guard address != former || isRandom != hasRandomPorts else { return }
         externalAddress[family] = address
+        hasRandomPorts = isRandom
+        if family == .ipv4, address != former { reachability.forgetStrangers() }
         actions.append(.observed(address))
         updateReachability(at: now)
     }
@@ -229,8 +246,7 @@ extension DHTNode {
     ) -> [NodeContact] {
         let count =
             limiter.isResponseBudgetLow(at: now) ? Self.reducedNodeCount : RoutingTable.bucketSize
-        let wanted =
-            query.want.isEmpty ? [family] : IPFamily.allCases.filter(query.want.contains)
+        let wanted = IPFamily.allCases.filter((query.want ?? [family]).contains)
         return wanted.flatMap { tables[$0]?.closest(to: target, count: count) ?? [] }
     }
 }

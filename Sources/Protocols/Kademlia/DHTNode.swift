@@ -24,6 +24,8 @@ package struct DHTNode: Sendable {
     var pacer: QueryPacer
     var votes = AddressVotes()
     var externalAddress: [IPFamily: SocketAddress] = [:]
+    /// Whether the NAT gives each destination another IPv4 port.
+    package internal(set) var hasRandomPorts: Bool = false
     var reachability: InboundReachability
     var roundTrip = RoundTripEstimate()
     var storageSupport = StorageSupportTracker()
@@ -35,10 +37,10 @@ package struct DHTNode: Sendable {
 
     var rules: DHTRules { configuration.rules }
 
-    /// Enough for 24 lookups with five queries each, and their writes.
+    /// Enough for 30 lookups with five queries each, and their writes.
     static let pendingLimit = 512
-    /// Enough for eight slots in each of two epochs, plus maintenance.
-    static let operationLimit = 24
+    /// Enough for nine slots in each of three epochs, plus maintenance.
+    static let operationLimit = 30
     static let bootstrapLimit = 256
     /// How long the write tokens of a finished lookup are used (BEP 5 allows ten minutes).
     static let resultLifetime = Duration.seconds(120)
@@ -116,6 +118,14 @@ package struct DHTNode: Sendable {
         externalAddress[family]
     }
 
+    /// Whether DHT nodes respond.
+    package var isOnline: Bool { upkeep.unansweredQueries < DHTMaintenance.outageQueries }
+
+    /// Whether a node that this one never contacted has recently reached it over IPv4.
+    package func isReachedByStrangers(at now: BootInstant) -> Bool {
+        reachability.isReachedByStrangers(at: now)
+    }
+
     package var status: DHTStatus {
         DHTStatus(
             nodesIPv4: tables[.ipv4]?.count ?? 0, nodesIPv6: tables[.ipv6]?.count ?? 0,
@@ -139,22 +149,23 @@ package struct DHTNode: Sendable {
         while pending[transaction] != nil { transaction &+= 1 }
         var writer = ByteWriter(capacity: 4)
         writer.write(transaction)
-        let wants: Bool =
+        let lookup = purpose.operation.flatMap { operations[$0]?.lookup }
+        let want: [IPFamily]? =
             switch method {
-            case .findNode, .getPeers, .get: tables.count > 1
-            default: false
+            case .get where lookup?.isPoll == true: []
+            case .findNode, .getPeers, .get:
+                tables.count > 1 ? tables.keys.sorted { $0.rawValue < $1.rawValue } : nil
+            default: nil
             }
         let message = KRPCMessage(
             transaction: writer.bytes,
-            body: .query(
-                KRPCQuery(
-                    sender: table.ownID, method: method,
-                    want: wants ? tables.keys.sorted { $0.rawValue < $1.rawValue } : [])),
+            body: .query(KRPCQuery(sender: table.ownID, method: method, want: want)),
             version: DHTConfiguration.version, isReadOnly: !reachability.serves)
-        let sendAt = pacer.reserve(for: address.ip, at: now)
+        let priority = lookup?.priority ?? .normal
+        let sendAt = pacer.reserve(for: address.ip, priority, at: now)
         let query = PendingQuery(
-            address: address, purpose: purpose, datagram: message.encoded,
-            responseBudget: method.responseBudget(families: wants ? 2 : 1), isGet: method.isGet,
+            address: address, purpose: purpose, priority: priority, datagram: message.encoded,
+            responseBudget: method.responseBudget(families: want?.count ?? 1), isGet: method.isGet,
             sentAt: sendAt, isQueued: sendAt > now, again: sendAt + roundTrip.responseTimeout)
         pending[transaction] = query
         dueAt = earlier(dueAt, query.next)
@@ -212,7 +223,9 @@ package struct DHTNode: Sendable {
             query.again =
                 isFirst && query.isRetransmittable ? now + roundTrip.responseTimeout * 2 : nil
             pending[transaction] = query
-            if query.again != nil, pacer.admitsRetransmission(to: query.address.ip, at: now) {
+            if query.again != nil,
+                pacer.admitsRetransmission(to: query.address.ip, query.priority, at: now)
+            {
                 actions.append(query.transmission)
             }
             if case .walk(let operation) = query.purpose {
@@ -222,6 +235,7 @@ package struct DHTNode: Sendable {
             return
         }
         pending[transaction] = nil
+        if query.sentAt > upkeep.lastResponseAt { upkeep.unansweredQueries += 1 }
         if query.isGet {
             doubt(query.address, at: now, random: &random, into: &actions)
         } else if let spare = tables[query.address.family]?.failed(query.address) {
@@ -278,6 +292,7 @@ package struct DHTNode: Sendable {
 struct PendingQuery: Sendable {
     var address: SocketAddress
     var purpose: Purpose
+    var priority: QueryPacer.Priority
     var datagram: [UInt8]
     var responseBudget: Int
     var isGet: Bool
@@ -294,6 +309,13 @@ struct PendingQuery: Sendable {
         case upkeep
         /// A `find_node` that checks a node that did not respond to `get`.
         case doubt
+
+        var operation: DHTOperation? {
+            switch self {
+            case .walk(let operation), .store(let operation): operation
+            case .upkeep, .doubt: nil
+            }
+        }
     }
 
     /// The hard timeout of a query.

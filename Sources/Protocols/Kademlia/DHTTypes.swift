@@ -35,8 +35,14 @@ package enum DHTAction: Sendable {
     case lookupFinished(DHTOperation, DHTLookupResult)
     /// A write finished.
     case stored(DHTOperation, DHTWriteResult)
-    /// The externally observed address changed.
+    /// The externally observed address changed, or whether its port is random.
     case observed(SocketAddress)
+    /// A node responded for the first time since the start or an outage.
+    case online
+    /// A member wrote a ``Signal`` with this payload.
+    case signal([UInt8], isUnderRotatedSecret: Bool)
+    /// The wall clock was set, so the slots of another hour may be current.
+    case clockStepped
     /// A node responded for the first time.
     case met(NodeContact)
     /// The rendezvous found other members.
@@ -44,6 +50,17 @@ package enum DHTAction: Sendable {
     /// These addresses were announced as members. They are not authenticated.
     case foundPeers([SocketAddress])
     case dropped(DHTDropReason)
+
+    /// The lookup or write that this is a result of.
+    var operation: DHTOperation? {
+        switch self {
+        case .earlyResult(let operation, _), .lookupFinished(let operation, _),
+            .stored(let operation, _):
+            operation
+        case .send, .observed, .online, .signal, .clockStepped, .met, .found, .foundPeers, .dropped:
+            nil
+        }
+    }
 }
 
 package enum DHTDropReason: String, Sendable, CaseIterable {
@@ -61,8 +78,11 @@ package struct DHTLookupResult: Sendable {
     package var peers: [SocketAddress] = []
     /// The number of nodes that responded.
     package var answered = 0
-    /// The number of nodes that would store a value. If it is 0, a write cannot succeed.
-    package var storageNodes = 0
+    /// The nodes that would store a value, closest first in each address family.
+    package var holders: [SocketAddress] = []
+
+    /// If it is 0, a write cannot succeed.
+    package var storageNodes: Int { holders.count }
 }
 
 /// The result of a write.

@@ -36,7 +36,7 @@ extension KRPCQuery {
 
     fileprivate var arguments: Bencode {
         var pairs: [(String, Bencode?)] = [("id", .bytes(sender.bytes))]
-        if !want.isEmpty { pairs.append(("want", .list(want.map { .text($0.wantName) }))) }
+        if let want { pairs.append(("want", .list(want.map { .text($0.wantName) }))) }
         switch method {
         case .ping: break
         case .findNode(let target), .unknown(let target):
@@ -150,7 +150,7 @@ extension KRPCQuery {
             let sender = arguments.identifier("id")
         else { throw .malformed }
         self.sender = sender
-        want = (arguments["want"]?.listValue ?? []).compactMap { entry in
+        want = arguments["want"]?.listValue?.compactMap { entry in
             IPFamily.allCases.first { entry.bytesValue == Array($0.wantName.utf8) }
         }
         let token = arguments["token"]?.bytesValue ?? []

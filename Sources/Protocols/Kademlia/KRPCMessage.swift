@@ -34,9 +34,9 @@ package struct KRPCMessage: Hashable, Sendable {
 package struct KRPCQuery: Hashable, Sendable {
     package var sender: KademliaID
     package var method: Method
-    /// The address families of the requested nodes (BEP 32). Empty means the family of the
+    /// The address families of the requested nodes (BEP 32). `nil` means the family of the
     /// transport.
-    package var want: [IPFamily]
+    package var want: [IPFamily]?
 
     package enum Method: Hashable, Sendable {
         case ping
@@ -52,7 +52,7 @@ package struct KRPCQuery: Hashable, Sendable {
         case unknown(target: KademliaID)
     }
 
-    package init(sender: KademliaID, method: Method, want: [IPFamily] = []) {
+    package init(sender: KademliaID, method: Method, want: [IPFamily]? = nil) {
         self.sender = sender
         self.method = method
         self.want = want

@@ -23,6 +23,11 @@ struct Lookup: Sendable {
     private(set) var immutable: [UInt8]?
     private(set) var peers: [SocketAddress] = []
     private var queryCount = 0
+    var priority: QueryPacer.Priority = .normal
+    /// If set, nodes omit a mutable value unless its sequence number is higher.
+    var knownSequence: Int64?
+    /// Whether the lookup queries only its initial candidates, all at once.
+    var isPoll: Bool = false
 
     enum Kind: Hashable, Sendable {
         case findNode
@@ -151,7 +156,7 @@ struct Lookup: Sendable {
     mutating func next() -> SocketAddress? {
         for branch in 0..<rules.branches {
             let running = candidates.count { $0.state == .asked && $0.branch == branch }
-            guard running < concurrency else { continue }
+            guard running < concurrency || isPoll else { continue }
             for family in IPFamily.allCases {
                 for index in nearest(family, branch) where candidates[index].state == .fresh {
                     candidates[index].state = .asked
@@ -226,7 +231,7 @@ struct Lookup: Sendable {
         take(response, at: index)
         let branch = candidates[index].branch
         insert(candidates.remove(at: index))
-        guard queryCount < Self.queryLimit else { return }
+        guard queryCount < Self.queryLimit, !isPoll else { return }
         for contact in acceptedContacts(response.nodes, from: address) {
             add(contact, branch: branch)
         }
@@ -260,6 +265,10 @@ struct Lookup: Sendable {
                 immutable = value
             }
         case .getMutable(let key, let salt):
+            // A node that omits the value still reports the number that a write must compare with.
+            if response.value == nil, knownSequence != nil {
+                candidates[index].sequence = response.sequence
+            }
             guard let value = response.value, let signature = response.signature,
                 let sequence = response.sequence, response.key == key
             else { return }

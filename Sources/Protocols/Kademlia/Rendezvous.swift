@@ -10,13 +10,14 @@ import NetAddress
 ///    ``read(_:...)``. The records of other members provide addresses to send hellos to.
 /// 3. A write merges the records that were read with this node's record, using compare-and-swap
 ///    (`cas`). The first writer wins and the other reads again. A later read verifies the write.
-/// 4. An isolated node reads often, with backoff. A connected node reads about every 15 minutes,
-///    which together with the hourly slot rotation heals a partitioned mesh.
+/// 4. An isolated node reads often, with backoff. A connected node reads at most every 15 minutes,
+///    which heals a partitioned mesh if its signals do not; see ``SignalExchange``.
 package struct Rendezvous: Sendable {
     private let node: NodeID
     private let secret: SecretBytes
     private var slots: [RendezvousSlot: SlotState] = [:]
     private var endpoints: [SocketAddress] = []
+    private var endpointChanges: RateLimit = RateLimit()
     package var schedule: SearchSchedule
 
     private struct SlotState: Sendable {
@@ -35,6 +36,7 @@ package struct Rendezvous: Sendable {
     /// The maximum age of a record in seconds: the lifetime of a slot plus a margin for clock skew.
     static let lifetime: Int64 = 2 * 3_600
     static let conflictLimit = 3
+    private static let changeInterval: Duration = .seconds(600)
     private static let writeTimeout = Duration.seconds(60)
 
     /// - Parameter secret: a discovery secret.
@@ -52,6 +54,9 @@ package struct Rendezvous: Sendable {
         return copy
     }
 
+    /// A new exchange of signals for the same node and secret.
+    var signalExchange: SignalExchange { SignalExchange(node: node, secret: secret) }
+
     private var ownTag: UInt64 { node.bytes.prefix64 }
 
     // MARK: - Inputs
@@ -61,11 +66,14 @@ package struct Rendezvous: Sendable {
         let fitting = RendezvousRecord.fitting(addresses)
         guard fitting != endpoints else { return }
         endpoints = fitting
-        for slot in slots.keys where slot == RendezvousSlot(of: node, epoch: slot.epoch) {
-            // Debounce, since several addresses may change at once.
-            let planned = slots[slot]?.readAt ?? now
-            slots[slot]?.readAt = min(planned, now + .seconds(2))
+        // Several addresses may change at once. Behind a pool of addresses, each lookup changes them.
+        let due = max(
+            now + .seconds(2), endpointChanges.allowedFrom(interval: Self.changeInterval, burst: 8))
+        let outdated = slots.keys.filter {
+            $0 == RendezvousSlot(of: node, epoch: $0.epoch) && slots[$0]?.readAt ?? now > due
         }
+        for slot in outdated { slots[slot]?.readAt = due }
+        if !outdated.isEmpty { endpointChanges.charge(at: now, interval: Self.changeInterval) }
     }
 
     package var deadline: BootInstant? {
@@ -109,6 +117,11 @@ package struct Rendezvous: Sendable {
         for epoch in epochs {
             for index in 0..<RendezvousSlot.count {
                 let slot = RendezvousSlot(epoch: epoch, index: index)
+                let isRead = schedule.scans && (schedule.isIsolated || epoch == active.first)
+                let isUnpublished =
+                    schedule.publishes && slot == RendezvousSlot(of: node, epoch: epoch)
+                    && slots[slot]?.publishedAt == nil
+                guard isRead || isUnpublished else { continue }
                 if slots[slot] == nil {
                     slots[slot] = SlotState(
                         keys: RendezvousKeys(slot, secret: secret), readAt: .distantFuture)
@@ -179,6 +192,7 @@ package struct Rendezvous: Sendable {
         let time = UInt32(clamping: now.wall.seconds)
         if let own, own.endpoints == endpoints, own.time <= time, time - own.time < Self.renewal {
             slotState.conflicts = 0
+            slotState.publishedAt = slotState.publishedAt ?? now.boot
             slots[slot] = slotState
             return
         }

@@ -10,6 +10,8 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
 
     /// Eight slots of six records list 48 members at a time, and finding any one is enough.
     package static let count: UInt8 = 8
+    /// The ``SignalSlot`` follows the slots for records.
+    static let signalIndex: UInt8 = count
     package static let epochLength: Int64 = 3_600
 
     package init(epoch: Int64, index: UInt8) {
@@ -147,7 +149,6 @@ package enum RendezvousContent {
         return seal(plain: writer.bytes, slot: slot, keys: keys, random: &random)
     }
 
-    /// Encrypts arbitrary plaintext, which lets tests simulate a malicious member.
     package static func seal(
         plain: [UInt8], slot: RendezvousSlot, keys: RendezvousKeys, random: inout SeededGenerator
     ) -> Bencode {
@@ -162,16 +163,19 @@ package enum RendezvousContent {
     static func open(_ value: [UInt8], slot: RendezvousSlot, keys: RendezvousKeys)
         -> [RendezvousRecord]?
     {
-        guard let bytes = (try? Bencode(decoding: value))?.bytesValue, bytes.count == size else {
-            return nil
-        }
+        open(value, plainSize: plainSize, slot: slot, keys: keys).flatMap { try? parse($0) }
+    }
+
+    static func open(
+        _ value: [UInt8], plainSize: Int, slot: RendezvousSlot, keys: RendezvousKeys
+    ) -> [UInt8]? {
         let split = XChaCha20Poly1305.nonceCount
-        guard
-            let plain = XChaCha20Poly1305.open(
-                Array(bytes[split...]), key: keys.seal, nonce: Array(bytes[..<split]),
-                associatedData: slot.context)
+        guard let bytes = (try? Bencode(decoding: value))?.bytesValue,
+            bytes.count == split + plainSize + XChaCha20Poly1305.tagCount
         else { return nil }
-        return try? parse(plain)
+        return XChaCha20Poly1305.open(
+            Array(bytes[split...]), key: keys.seal, nonce: Array(bytes[..<split]),
+            associatedData: slot.context)
     }
 
     private static func parse(_ plain: [UInt8]) throws(DecodingFailure) -> [RendezvousRecord] {

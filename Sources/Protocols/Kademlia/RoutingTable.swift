@@ -79,6 +79,12 @@ package struct RoutingTable: Sendable {
         return result
     }
 
+    /// Some of the nodes whose last query got no response, most recently heard first.
+    var failedAddresses: [SocketAddress] {
+        sortedEntries.filter { $0.failures > 0 }.sorted { $0.lastRespondedAt > $1.lastRespondedAt }
+            .prefix(Self.bucketSize).map(\.contact.address)
+    }
+
     // MARK: - Changes
 
     /// Records a response from a node.

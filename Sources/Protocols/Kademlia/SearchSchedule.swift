@@ -7,6 +7,11 @@ package struct SearchSchedule: Sendable {
     /// Rounds since the schedule was last reset.
     private(set) var rounds = 0
     private(set) var nextRound: BootInstant
+    /// One in this many rounds reads every slot, and the others only publish. With `nil`, none does.
+    var scanPeriod: Int? = 1
+
+    /// About 15 minutes of rounds on an isolated node.
+    private static let quickRounds: Int = 20
 
     init(at now: BootInstant, isIsolated: Bool = true) {
         nextRound = now
@@ -27,8 +32,14 @@ package struct SearchSchedule: Sendable {
         nextRound = alone ? now : now + .seconds(60)
     }
 
-    /// Starts a new round because the DHT has become usable.
-    mutating func dhtIsReady(at now: BootInstant) {
+    /// Whether the current round reads every slot.
+    var scans: Bool {
+        guard let scanPeriod else { return false }
+        return rounds <= (isIsolated ? Self.quickRounds : 1) || rounds.isMultiple(of: scanPeriod)
+    }
+
+    /// Starts a new round, because the DHT has become usable or the clock was set.
+    mutating func restart(at now: BootInstant) {
         rounds = 0
         nextRound = now
     }
@@ -45,6 +56,7 @@ package struct SearchSchedule: Sendable {
     /// minutes. While connected: 15 minutes.
     private var pause: Duration {
         guard isIsolated else { return .seconds(15 * 60) }
-        return rounds > 20 ? .seconds(300) : .seconds(min(60, 1 << min(max(rounds - 1, 0), 6)))
+        return rounds > Self.quickRounds
+            ? .seconds(300) : .seconds(min(60, 1 << min(max(rounds - 1, 0), 6)))
     }
 }

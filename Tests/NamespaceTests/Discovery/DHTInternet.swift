@@ -80,7 +80,7 @@ struct KRPCProbe {
     }
 
     mutating func ask(
-        _ method: KRPCQuery.Method, want: [IPFamily] = [], isReadOnly: Bool = true
+        _ method: KRPCQuery.Method, want: [IPFamily]? = nil, isReadOnly: Bool = true
     ) async throws -> Bencode? {
         let transaction = random.bytes(4)
         let message = KRPCMessage(

@@ -16,7 +16,7 @@ extension Diagnosis {
                     ).then(.restartNode()))
             ]
         }
-        return [nodes(dht), service(dht), address(dht)].compactMap { $0 }
+        return [nodes(dht), clock(dht), service(dht), address(dht)].compactMap { $0 }
     }
 
     private func nodes(_ dht: DHTModel) -> Diagnostic? {
@@ -33,6 +33,21 @@ extension Diagnosis {
             : Diagnostic(
                 .dhtNoBootstrap, .detail, "private, with no known member to bootstrap from",
                 action: .run(.set(.additionalPeer), on: .thisMachine))
+    }
+
+    /// 1 December 2026, before this release existed.
+    private static let earliestTime: Int64 = 1_796_083_200
+
+    /// The DHT's slots change every hour. A machine without a clock battery starts in the past.
+    private func clock(_ dht: DHTModel) -> Diagnostic? {
+        guard dht.mode == "public", let clock = details?.clock, clock.seconds < Self.earliestTime
+        else { return nil }
+        return Diagnostic(
+            .dhtClockWrong, status.peers.contains { $0.state == .alive } ? .note : .problem,
+            "this machine's clock is set to a date before this release, so the node cannot find "
+                + "other sites through the DHT",
+            remedy: Remedy(.shell("timedatectl set-ntp true"))
+                .or(.manual("set the clock with `date`"), "if the machine has no time service"))
     }
 
     /// Reachability matters only in the public DHT.

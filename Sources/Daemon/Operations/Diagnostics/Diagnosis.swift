@@ -45,6 +45,7 @@ package struct Diagnosis: Sendable {
         var httpProxyFailure: String?
         var tlsListenerFailure: String?
         package var transport: TransportMode = .auto
+        package var clock: WallTime?
         var serviceFailure: String?
         var serviceOutcomes: [ServiceOutcome] = []
         package var clusterPorts: ClusterPortMode = .auto

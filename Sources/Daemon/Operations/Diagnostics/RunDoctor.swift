@@ -43,6 +43,7 @@ extension RunningNode {
         var details = Diagnosis.NodeDetails()
         details.warnings = status.diagnostics
         details.transport = status.transport
+        details.clock = SystemClock.wall()
         details.warnings += await firewallFindings(status) + runtime.upkeepFindings()
         details.warnings += await backupFindings(status) + runtime.read { $0.nameConflicts }
         if isProbing {

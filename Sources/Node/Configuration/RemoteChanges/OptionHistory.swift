@@ -149,7 +149,8 @@ extension DaemonOptions {
     /// How many of the optional ways to connect are on.
     fileprivate var pathCount: Int {
         [
-            settings.usesLocalDiscovery, settings.relayBudget != .off, settings.guessesPorts,
+            settings.usesLocalDiscovery, settings.relayBudget != .off,
+            settings.portGuessing != .off, settings.portGuessing == .on,
             settings.transport == .auto, settings.transport != .tls,
         ].count { $0 }
     }

@@ -23,6 +23,16 @@ struct DHTParticipant: Sendable {
     private(set) var rotatedEnvelope: DHTEnvelope?
     /// When to save the contacts for the next start.
     var saveAt: BootInstant
+    /// The endpoints that this node publishes.
+    var endpoints: [SocketAddress] = []
+    var duty: DHTDuty = DHTDuty()
+    var requests: RequestSchedule = RequestSchedule()
+    var sightings: Sightings = Sightings()
+    /// As of the last update of ``duty``: the members without a path, those with only a relayed one,
+    /// and ``Members/isMissingPeers``.
+    var missing: Set<NodeID> = []
+    var relayed: Set<NodeID> = []
+    var isMissingPeers: Bool = true
 
     /// Contacts go stale slowly, and each save writes a disk block.
     static let saveInterval = Duration.seconds(600)
@@ -46,7 +56,9 @@ struct DHTParticipant: Sendable {
         saveAt = now + Self.saveInterval
     }
 
-    var deadline: BootInstant? { earlier(agent.deadline, saveAt) }
+    var deadline: BootInstant? {
+        duty.isPaused ? nil : earlier(agent.deadline, earlier(requests.deadline, saveAt))
+    }
 
     mutating func setRotatedSecret(_ secret: SecretBytes?, at now: BootInstant) {
         agent.setRotatedSecret(secret, at: now)
@@ -93,7 +105,8 @@ extension Reachability {
 
     mutating func runDHTTimers(_ context: inout StepContext) {
         let now = context.now
-        guard !isDiscoveryPaused, let due = dht?.deadline, due <= now.boot else { return }
+        guard context.isDue(dht?.deadline) else { return }
+        runRequestTimer(&context)
         var results: [DHTAction] = []
         dht?.agent.timeout(at: now, random: &context.random, into: &results)
         apply(results, &context)
@@ -129,15 +142,18 @@ extension Reachability {
     }
 
     /// Publishes this machine's endpoints in the DHT.
-    mutating func updateRendezvous(at now: BootInstant) {
+    mutating func updateRendezvous(_ context: inout StepContext) {
         guard dht != nil else { return }
+        let now = context.now.boot
         let local = interfaces.flatMap(\.addresses).filter { !$0.isLinkLocal && !$0.isLoopback }
         dht?.agent.setLocalAddresses(Set(local), at: now)
         let announced = interfaces.filter(\.isAnnounced).flatMap(\.addresses)
+        // A firewall admits responses only to the IPv6 address that this node sends from.
+        let own = local.filter(announced.contains)
+        let ipv6 = own.filter { $0 == ipv6Source } + own.filter { !$0.isIPv4 }
         // The router may forward the listening port, although it gives outgoing flows other ports.
         let hosts =
-            local.filter(announced.contains).sorted(by: { $0.isIPv4 && !$1.isIPv4 })
-            + observedAddresses.map(\.ip)
+            observedAddresses.map(\.ip) + own.filter(\.isIPv4).prefix(1) + ipv6.prefix(1) + own
         var endpoints: [SocketAddress] = []
         for address in forwardedEndpoints + observedAddresses
             + hosts.map({ SocketAddress(ip: $0, port: listenPort) })
@@ -145,6 +161,18 @@ extension Reachability {
             endpoints.append(address)
         }
         dht?.agent.setEndpoints(endpoints, at: now)
+        // The members of an encrypted DHT report this node's address themselves.
+        guard dht?.envelope == nil,
+            endpoints != dht?.endpoints || dht?.agent.node.hasRandomPorts != paths.hasRandomPorts
+        else { return }
+        dht?.endpoints = endpoints
+        var results: [PathAction] = []
+        paths.setDiscovered(
+            dht?.agent.node.observedAddress(.ipv4),
+            hasRandomPorts: dht?.agent.node.hasRandomPorts == true, endpoints: endpoints, at: now,
+            random: &context.random, into: &results)
+        apply(results, &context)
+        requestMeetings(for: .ownAddress, at: now)
     }
 
     /// This node's addresses as other DHT nodes see them (BEP 42).
@@ -201,7 +229,11 @@ extension Reachability {
             case .met(let contact):
                 hasCandidates = addCandidate(contact, at: now) || hasCandidates
             case .observed:
-                updateRendezvous(at: now)
+                updateRendezvous(&context)
+            case .online, .clockStepped:
+                requestMeetings(for: .ownAddress, at: now)
+            case .signal(let payload, let isUnderRotatedSecret):
+                receiveSignal(payload, isUnderRotatedSecret: isUnderRotatedSecret, &context)
             case .dropped(let reason):
                 context.drop("dht \(reason.rawValue)")
             case .lookupFinished, .stored, .earlyResult:
@@ -219,12 +251,16 @@ extension Reachability {
 
     /// Adds the published addresses of members that are not connected yet.
     mutating func contact(
-        _ records: [RendezvousRecord], besides connected: Set<NodeID>, _ context: inout StepContext
+        _ records: [RendezvousRecord], among membership: Members, _ context: inout StepContext
     ) {
         let now = context.now.boot
-        let known = Set(connected.map(\.bytes.prefix64)).union([node.bytes.prefix64])
-        let strangers = records.filter { !known.contains($0.tag) }
+        let connected = Set(membership.connected.map(\.bytes.prefix64)).union([node.bytes.prefix64])
+        let members = Set(membership.known.all.keys.map(\.bytes.prefix64))
+        let strangers = records.filter { !connected.contains($0.tag) }
         for record in strangers {
+            if !members.contains(record.tag), dht?.sightings.add(record, at: context.now) == true {
+                requestMeetings(for: .stranger, at: now)
+            }
             for address in record.endpoints {
                 paths.addCandidate(address, source: .member, at: now)
             }

@@ -37,12 +37,13 @@ extension Reachability {
     mutating func networksChanged(_ networks: LocalNetworks, _ context: inout StepContext) {
         let now = context.now.boot
         interfaces = networks.interfaces
+        ipv6Source = networks.ipv6Source
         paths.setOnLinkPrefixes(interfaces.filter(\.isMulticast).flatMap(\.prefixes))
         paths.setDetours(standbyUplinks: networks.standbyUplinks, tunnels: networks.otherTunnels)
         var lost: [PathAction] = []
         paths.setOverlay(networks.overlay, at: now, into: &lost)
         apply(lost, &context)
-        updateRendezvous(at: now)
+        updateRendezvous(&context)
     }
 
     /// Starts or stops local discovery. Members that it has found stay connected.

@@ -13,7 +13,7 @@ struct SelectedPath: Sendable {
 
 /// Feeds addresses to the path finder and applies its results.
 extension Reachability {
-    func apply(_ results: [PathAction], _ context: inout StepContext) {
+    mutating func apply(_ results: [PathAction], _ context: inout StepContext) {
         for result in results {
             switch result {
             case .send(let datagram, let target):
@@ -24,6 +24,8 @@ extension Reachability {
                 context.act(.socket(command))
             case .resolveConfigured:
                 context.act(.resolvePeers)
+            case .signal(let request):
+                publish(request, at: context.now.boot)
             case .channelsChanged:
                 context.revisions.channels &+= 1
             case .introduced(let introduction):

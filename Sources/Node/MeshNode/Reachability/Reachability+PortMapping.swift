@@ -84,7 +84,7 @@ extension Reachability {
     }
 
     mutating func forwardedEndpointsChanged(_ context: inout StepContext) {
-        updateRendezvous(at: context.now.boot)
+        updateRendezvous(&context)
         var results: [PathAction] = []
         paths.setAdvertised(forwardedEndpoints, at: context.now.boot, into: &results)
         apply(results, &context)

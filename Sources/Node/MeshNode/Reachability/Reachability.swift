@@ -23,6 +23,8 @@ struct Reachability {
     var dht: DHTParticipant?
     var portMapper: PortMapper?
     var interfaces: [LocalInterface] = []
+    /// See ``LocalNetworks/ipv6Source``.
+    var ipv6Source: IPAddress?
     /// The addresses of the configured peers and DHT bootstrap nodes.
     var configured: (peers: Set<SocketAddress>, dht: Set<SocketAddress>) = ([], [])
     /// The external addresses that the operator has configured for this node.
@@ -42,7 +44,7 @@ struct Reachability {
     private(set) var isMetered = false
     var localContacts: LocalContacts = LocalContacts()
 
-    /// A metered node leaves the DHT and the configured peers to a member that is not metered.
+    /// A metered node leaves the configured peers to a member that is not metered.
     var isDiscoveryPaused: Bool { isMetered && hasUnmeteredConnection }
 
     /// Draws this run's nonce from `random` first, then the values for each service.
@@ -69,6 +71,7 @@ struct Reachability {
         dht = DHTParticipant(configuration, at: now, random: &random)
         if let contacts = restored.dhtContacts { dht?.agent.restore(contacts, at: now) }
         setMetered(configuration.isMetered)
+        paths.setMeetingsGuessPorts(configuration.portGuessing != .off)
     }
 
     private mutating func setMetered(_ isMetered: Bool) {
@@ -79,7 +82,7 @@ struct Reachability {
     var deadline: BootInstant? {
         earlier(
             earlier(paths.deadline, earlier(localDiscovery?.deadline, localContacts.deadline)),
-            earlier(isDiscoveryPaused ? nil : dht?.deadline, portMapper?.deadline))
+            earlier(dht?.deadline, portMapper?.deadline))
     }
 
     /// Applies the settings that concern paths, and reports the hostname and capabilities to peers.
@@ -87,6 +90,7 @@ struct Reachability {
         var results: [PathAction] = []
         setMetered(settings.isMetered)
         paths.setHostname(settings.hostname)
+        paths.setMeetingsGuessPorts(settings.portGuessing != .off)
         paths.setTransport(settings.transport, at: context.now.boot, into: &results)
         paths.setCapabilities(settings.capabilities, at: context.now.boot, into: &results)
         apply(results, &context)
@@ -205,7 +209,7 @@ extension NodeSettings {
             | PathCapability.leavesFilteredPaths | PathCapability.checksNATKeepalives
             | (relayBudget == .off ? 0 : PathCapability.relays)
             | (isMetered ? PathCapability.isMetered : 0)
-            | (guessesPorts ? PathCapability.guessesPorts : 0)
+            | (portGuessing == .on ? PathCapability.guessesPorts : 0)
             | (isEphemeral ? Members.isEphemeral : 0)
     }
 }

@@ -56,6 +56,8 @@ struct DerivationInputs: Sendable {
     let interfaces: [LocalInterface]
     let forwardedEndpoints: [SocketAddress]
     let isLinkCrowded: Bool
+    let isDHTOnline: Bool
+    let discoveryRole: DiscoveryRole?
     let isHeld: Bool
     let isLogSaved: Bool
     let host: Host
@@ -88,6 +90,8 @@ struct DerivationInputs: Sendable {
         interfaces = node.reachability.interfaces
         forwardedEndpoints = node.reachability.forwardedEndpoints
         isLinkCrowded = node.reachability.isLinkCrowded
+        isDHTOnline = node.reachability.dht?.agent.node.isOnline == true
+        discoveryRole = node.reachability.dht?.duty.role
         isHeld = node.cluster.hold != nil
         isLogSaved = node.trust.isLogSaved
         host = Host(

@@ -59,6 +59,7 @@ extension StaleState {
         }
         if old.state != new.state {
             insert(.addressRange, .memberScan, .serviceRoutes, .routes, .forgotten)
+            if old.isPresent != new.isPresent { insert(.discovery) }
             if isFullMesh || new.isConnected && old.isPresent != new.isPresent {
                 insert(.probePlan)
             }
@@ -80,7 +81,9 @@ extension StaleState {
 
     mutating func invalidate(from old: DerivationInputs, to new: DerivationInputs) {
         if old.revisions.settings != new.revisions.settings {
-            insert(.memberScan, .ownFacts, .links, .homeRelay, .probePlan, .site, .forwarding)
+            insert(
+                .memberScan, .ownFacts, .links, .homeRelay, .probePlan, .discovery, .site,
+                .forwarding)
         }
         if old.revisions.rules != new.revisions.rules {
             insert(.ownFacts, .routes, .discovery, .forgotten, .forwarding)
@@ -132,9 +135,13 @@ extension StaleState {
         if old.host != new.host { insert(.ownFacts, .routes, .forwarding) }
         if old.lacksIPv6 != new.lacksIPv6 { insert(.names, .ownFacts) }
         if old.interfaces != new.interfaces || old.isHeld != new.isHeld { insert(.site) }
-        if old.isLinkCrowded != new.isLinkCrowded { insert(.discovery) }
+        if old.isLinkCrowded != new.isLinkCrowded || old.isDHTOnline != new.isDHTOnline
+            || old.revisions.paths != new.revisions.paths
+        {
+            insert(.discovery)
+        }
         if old.forwardedEndpoints != new.forwardedEndpoints || old.homeRelay != new.homeRelay
-            || old.isLogSaved != new.isLogSaved
+            || old.isLogSaved != new.isLogSaved || old.discoveryRole != new.discoveryRole
         {
             insert(.ownFacts)
         }

@@ -132,6 +132,7 @@ extension Node {
         case .discovery:
             membership.isLinkCrowded = reachability.isLinkCrowded
             reachability.adaptDiscovery(to: membership, trust.log, &context)
+            reachability.updateDHTDuty(membership, settings, at: now)
         case .clusterPeers:
             cluster.updateRevocations(trust.rules.state.revoked, &context)
             updateFounders()
@@ -228,6 +229,7 @@ extension Node {
         facts.homeRelay = membership.homeRelay
         facts.isVisitor = settings.isVisitor
         facts.lacksIPv6 = records.lacksIPv6
+        facts.discoveryRole = reachability.dht?.duty.role ?? []
         routes.describe(in: &facts, settings)
         describeRelayLimit(in: &facts)
         records.publish(facts, &context)

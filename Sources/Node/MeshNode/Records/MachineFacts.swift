@@ -45,6 +45,8 @@ package struct MachineFacts: Hashable, Sendable {
         case visitor = 16
         /// Present, with an empty value, on a machine whose interface lacks its IPv6 address.
         case withoutIPv6 = 17
+        /// A ``DiscoveryRole``. Default: none.
+        case discoveryRole = 18
     }
 
     private var values: [UInt8: [UInt8]] = [:]
@@ -83,7 +85,7 @@ package struct MachineFacts: Hashable, Sendable {
     }
 
     /// The longest lists of routes and resolvers fill the entry. It then omits these, in order.
-    private static let expendable: [Tag] = [.hostnameClaim, .withoutIPv6]
+    private static let expendable: [Tag] = [.hostnameClaim, .withoutIPv6, .discoveryRole]
 
     package var encoded: [UInt8] {
         var kept = values

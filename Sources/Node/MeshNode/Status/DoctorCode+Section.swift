@@ -27,7 +27,7 @@ extension DoctorCode {
             .peerUnresponsive, .segmentationOff, .httpProxyFailed, .relayTLSFailed,
             .staticPeersUnreachable, .lockedOut, .peersLocal, .relayDisabled, .relayLimitReached,
             .udpDisabled, .udpUnstable, .tunnelFailed, .tunnelFiltered, .peerDetour, .peersOnline,
-            .peerOffline, .tunnelWorks, .tunnelUnproven:
+            .peerNotReached, .peerOffline, .tunnelWorks, .tunnelUnproven:
             "paths"
         case .routeActive, .routeNotAccepted, .routeUnused, .routeRejected, .routeUnreachable,
             .routeDetached, .subnetRouteMissing:
@@ -47,7 +47,7 @@ extension DoctorCode {
             .resolvconfBlocked:
             "names"
         case .dhtOff, .dhtConnected, .dhtNoBootstrap, .dhtUnreachable, .dhtServing, .dhtClientOnly,
-            .externalAddress:
+            .dhtClockWrong, .externalAddress:
             "dht"
         case .servicePublished, .serviceUnready, .servicesUnwatched, .serviceLimit,
             .serviceRefused:

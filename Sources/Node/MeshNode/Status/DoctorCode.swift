@@ -168,6 +168,8 @@ package enum DoctorCode: String, Hashable, FindingCode {
     /// No peer has been discovered. It is a problem if a configured peer has not responded for a
     /// minute, and a detail on a working cluster of one machine. (waiting, problem, detail)
     case noPeers = "no-peers"
+    /// A machine replies through the DHT, but hole punching to it fails. (problem)
+    case peerNotReached = "peer-not-reached"
     /// Peers are known, but none responds. (starting, problem)
     case peersUnreachable = "peers-unreachable"
     /// Most members are offline, but one announces itself on the LAN with an unknown secret. This
@@ -333,6 +335,8 @@ package enum DoctorCode: String, Hashable, FindingCode {
     /// No DHT node responds. It is a problem after a minute without peers.
     /// (detail, waiting, problem)
     case dhtUnreachable = "dht-unreachable"
+    /// This machine's clock is too wrong to find other sites through the DHT. (problem, note)
+    case dhtClockWrong = "dht-clock-wrong"
     /// This node serves queries in the public DHT. (ok)
     case dhtServing = "dht-serving"
     /// No query from the public DHT has arrived yet. (ok)

@@ -25,6 +25,8 @@ package struct MeshContact: Sendable {
     private var forgettable: Remedy.Machine?
     /// Set if most members are running, and ignore this node.
     private var lockout: Diagnostic?
+    private var unreached: UnreachedMachines = UnreachedMachines()
+    private var usesPublicDHT: Bool = false
     private var uptime: Duration = MeshContact.searchLimit
     /// Whether the machine's datastore works, so that it has a use without peers.
     private var servesCluster: Bool = false
@@ -43,6 +45,8 @@ package struct MeshContact: Sendable {
         self.init(knownPeers: peers.count, onlinePeers: online.count, port: status.port)
         uptime = node.uptime(at: now)
         servesCluster = status.cluster.isServing
+        unreached = UnreachedMachines(node, status)
+        usesPublicDHT = status.dht.mode == .public
         func isRemote(_ id: NodeID) -> Bool { paths.address(of: id).map(paths.isOnLink) == false }
 
         let configured = node.reachability.configured.peers
@@ -100,6 +104,7 @@ package struct MeshContact: Sendable {
     package var findings: [Diagnostic] { [discoveryFinding, relayFinding].compactMap(\.self) }
 
     private var discoveryFinding: Diagnostic {
+        if let problem = unreached.problem { return problem }
         let addPeer = Remedy.Action.run(.set(.additionalPeer), on: .thisMachine)
         let hasPlaceholder = unresponsive.contains(where: \.ip.isPlaceholder)
         let addresses = (hasPlaceholder ? ["the configured peer"] : unresponsive.map(\.description))
@@ -116,6 +121,11 @@ package struct MeshContact: Sendable {
         let source = port.map { "UDP port \($0)" } ?? "the node's UDP port"
         var remedy = contact.or(
             .manual("allow outbound traffic from \(source)"), "if this network has a firewall")
+        if usesPublicDHT, addresses.isEmpty {
+            remedy = remedy.or(
+                .manual("correct the clocks, which the DHT needs to be right within an hour"),
+                "if `date -u` differs between the machines")
+        }
         if knownPeers > 0, addresses.isEmpty {
             remedy = remedy.or(
                 .manual("update the peer option of the other machines"),
@@ -135,9 +145,11 @@ package struct MeshContact: Sendable {
                 .run(.forget(forgettable), on: .admin), "if all other machines are retired")
         }
         if knownPeers == 0, addresses.isEmpty {
+            let level: Diagnostic.Level = servesCluster ? .detail : .waiting
+            if let progress = unreached.progress(level: level, remedy: remedy) { return progress }
             // This is normal for a mesh's first machine.
             return Diagnostic(
-                .noPeers, servesCluster ? .detail : .waiting, "no peers discovered",
+                .noPeers, level, "no peers discovered",
                 remedy: Remedy(.manual("start another machine with the same token")).or(remedy))
         }
         if knownPeers == 0 {

@@ -8,7 +8,7 @@ extension Deployment {
         var random = SeededGenerator(seed: seed ^ 0x0DD_D1CE)
         let traits = Trait.allCases.filter { $0 != .hub && random.oneIn(3) }
         let hasBootFaults = random.oneIn(3)
-        let options = Option.allCases.filter {
+        let options = Option.allCases.filter { $0 != .publicDHT }.filter {
             Option.bootFaults.contains($0) ? hasBootFaults && random.oneIn(2) : random.oneIn(4)
         }
         let kinds = DeploymentEvent.Kind.allCases.filter { _ in random.oneIn(3) }
@@ -41,6 +41,26 @@ extension Deployment {
         where [.revoke, .withdraw].contains(events[index].kind) && random.oneIn(2) {
             events[index].argument = 1
         }
+        if usedSites.count > 1, random.oneIn(3) { removeHubs(&random) }
+    }
+
+    /// Puts every site behind a router, and leaves discovery to the public DHT.
+    private mutating func removeHubs(_ random: inout SeededGenerator) {
+        var changed = self
+        changed.options.subtract([.dht, .wrongClocks])
+        changed.options.insert(.publicDHT)
+        for index in machines.indices { changed.machines[index].traits.remove(.hub) }
+        for index in sites.indices {
+            changed.sites[index].blocksUDP = false
+            let hasRandomPorts = changed.sites[..<index].contains { $0.nat?.isSymmetric == true }
+            if sites[index].nat == nil || hasRandomPorts && sites[index].nat?.isSymmetric == true {
+                changed.sites[index].nat = random.pick([.portRestricted, .doubleNAT, .firewall])
+            }
+        }
+        changed.events = []
+        guard changed.isValid else { return }
+        for event in events { changed.propose { $0.events.append(event) } }
+        self = changed
     }
 
     /// Applies a change if the deployment stays valid.

@@ -13,7 +13,13 @@ extension Deployment {
 
     /// Without a machine that every site can reach, two NATs may leave no path.
     private var canMeet: Bool {
-        machines.contains { machine in
+        if options.contains(.publicDHT) {
+            let used = usedSites.map { sites[$0] }
+            // The DHT needs UDP and the right hour, and two NATs with random ports need a relay.
+            return !options.contains(.wrongClocks) && !used.contains(where: \.blocksUDP)
+                && used.count { $0.nat?.isSymmetric == true } <= 1
+        }
+        return machines.contains { machine in
             mayBeHub(machine)
                 && !events.contains { $0.kind.removesFromMesh && $0.machine == machine.index }
         }
@@ -31,7 +37,9 @@ extension Deployment {
 
     /// Groups that each have a quorum and have never been in contact may each bootstrap.
     private var mayBootstrapTwice: Bool {
-        guard let policy, hasBootFaults || usedSites.count > 1 && !options.contains(.noMulticast)
+        guard let policy,
+            hasBootFaults || options.contains(.publicDHT)
+                || usedSites.count > 1 && !options.contains(.noMulticast)
         else { return false }
         let (masters, others) = (
             voters.filter { $0.role == .server }, voters.filter { $0.has(.otherPolicy) }

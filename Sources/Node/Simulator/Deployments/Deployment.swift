@@ -89,6 +89,8 @@ package struct Deployment: Hashable, Sendable {
         case heavyLoss, reordering, partitions, crashes, diskLoss, addressChanges, datastoreErrors
         /// The operator has no backup, and can only bootstrap an empty cluster after a loss.
         case noBackup
+        /// The token's default: no machine is a hub, and the sites meet through the public DHT.
+        case publicDHT
 
         static let bootFaults: Set<Option> = [
             .heavyLoss, .reordering, .partitions, .crashes, .diskLoss, .addressChanges,
@@ -126,8 +128,16 @@ package struct Deployment: Hashable, Sendable {
     /// The machine that the operator sets up before the others.
     var firstMachine: Int { machines.first(where: \.mayBeFirst)?.index ?? 0 }
     /// Whether the machines cannot find each other without a configured peer.
-    var needsHub: Bool {
+    var needsHub: Bool { needsDiscovery && !options.contains(.publicDHT) }
+    /// Whether some machines cannot find each other with multicast DNS.
+    var needsDiscovery: Bool {
         usedSites.count > 1 || options.contains(.noMulticast) && machines.count > 1
+    }
+
+    /// The time between the first machines and the late ones.
+    var installationGap: Int {
+        var random = SeededGenerator(seed: seed)
+        return options.contains(.publicDHT) ? Int.random(in: 0...1_200, using: &random) : 0
     }
 
     /// Whether every site can reach the machine.

@@ -45,10 +45,12 @@ struct DeploymentModel {
         present.filter { deployment.isInCluster($0) && !retired.contains($0.index) }
     }
 
-    /// Whether every pair of machines shares a LAN or a hub.
+    /// Whether every pair of machines shares a LAN, a hub or the public DHT.
     var isConnected: Bool {
         let present = present
-        guard Set(present.map(\.site)).count > 1 else { return true }
+        guard Set(present.map(\.site)).count > 1, !deployment.options.contains(.publicDHT) else {
+            return true
+        }
         return present.contains {
             $0.has(.hub) && ($0.relays || present.count == 2 && present.allSatisfy(hasUDP))
         }
@@ -104,10 +106,11 @@ struct DeploymentModel {
             }
     }
 
-    /// Hole punching may connect more pairs, but only a LAN and a common hub always work.
+    /// Other relays may connect more pairs, but only a LAN, a common hub and the DHT always work.
     func canCommunicate(_ first: Deployment.Machine, _ second: Deployment.Machine) -> Bool {
         guard isWorking(first), isWorking(second) else { return false }
         return first.site == second.site
+            || deployment.options.contains(.publicDHT) && areLinked(first.site, second.site)
             || deployment.machines.contains {
                 $0.has(.hub) && isWorking($0) && areLinked($0.site, first.site)
                     && areLinked($0.site, second.site)

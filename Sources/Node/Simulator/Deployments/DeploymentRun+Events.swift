@@ -200,7 +200,8 @@ extension DeploymentRun {
             let isTokenClosed = simulation.included.contains {
                 $0.withNode { $0.adminLog.state.isTokenOpen } == false
             }
-            if deployment.needsHub || isTokenClosed, newVoters >= token.policy?.quorum ?? .max {
+            if deployment.needsDiscovery || isTokenClosed, newVoters >= token.policy?.quorum ?? .max
+            {
                 simulation.datastores.unreachable.insert(cluster)
             }
         }

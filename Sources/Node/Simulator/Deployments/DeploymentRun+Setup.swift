@@ -19,6 +19,9 @@ extension Deployment {
         result.usesLocalDiscovery = !options.contains(.noMulticast)
         result.startSpread = .seconds(options.contains(.staggeredStart) ? 20 : 1)
         result.faults = faults
+        result.usesPublicDHT = options.contains(.publicDHT)
+        // Some runs cross the hour at which the DHT's slots change.
+        if result.usesPublicDHT { result.wallClockOffset = Int64(seed % 60) * 60 }
         return result
     }
 
@@ -47,7 +50,7 @@ extension Deployment {
                 faults.diskLossLimit = 1
             case .addressChanges: faults.moveInterval = .seconds(80 / severity)
             case .datastoreErrors: faults.hostFailure = 0.05 * Double(severity)
-            case .noBackup: break
+            case .noBackup, .publicDHT: break
             case .wrongClocks:
                 (faults.wallClockError, faults.clockDrift) = (
                     100 * 365 * 86_400, 0.05 * Double(severity)
@@ -161,6 +164,10 @@ extension DeploymentRun {
             let ip = IPAddress.v4(network + 10 + UInt32(position))
             machine.site = number
             machine.address.ip = ip
+            // The default port is random, so the machines of a site do not compete for one.
+            if deployment.options.contains(.publicDHT) {
+                machine.address.port += UInt16(planned.index)
+            }
             machine.network = IPPrefix(ip, length: 16) ?? machine.network
             machine.gateway =
                 site.nat == .firewall
@@ -184,8 +191,10 @@ extension DeploymentRun {
         }
         machine.settings.clusterKind = deployment.isInCluster(planned) ? .etcd : .none
         machine.settings.clusterRole = planned.role == .none ? .auto : planned.role
-        machine.settings.dhtMode = deployment.options.contains(.dht) ? .private : .off
-        machine.settings.guessesPorts = deployment.options.contains(.birthdayPunching)
+        machine.settings.dhtMode =
+            deployment.options.contains(.publicDHT)
+            ? .public : deployment.options.contains(.dht) ? .private : .off
+        if deployment.options.contains(.birthdayPunching) { machine.settings.portGuessing = .on }
         machine.settings.isMetered = planned.has(.metered)
         machine.settings.isEphemeral = planned.has(.ephemeral)
         machine.settings.offersExit = planned.has(.exitNode)

@@ -20,7 +20,20 @@ struct MonitoredFlow: CustomStringConvertible {
 extension DeploymentRun {
     /// The longest interruption of a flow that a fault spares, and the longest wait for a first reply.
     /// Drifting clocks expire a session at different times, which WireGuard notices after 15 s.
-    private var outageSeconds: Int { deployment.options.contains(.wrongClocks) ? 25 : 10 }
+    private func outageSeconds(of flow: MonitoredFlow) -> Int {
+        guard deployment.options.contains(.publicDHT) else {
+            return deployment.options.contains(.wrongClocks) ? 25 : 10
+        }
+        if case .machine(let index) = flow.target, !deployment.options.contains(.noMulticast),
+            deployment.machine(index)?.site == flow.source.site
+        {
+            return 10
+        }
+        return meetingSeconds
+    }
+
+    /// The deadline for two machines to meet through the DHT.
+    var meetingSeconds: Int { model.deployment.machines.contains { $0.has(.metered) } ? 180 : 60 }
     private static let settlingSeconds = 20
     private static let calmSeconds = 60
     /// A node finds a much faster relay that has returned by a renewal (20 s) and a probe (27 s).
@@ -95,9 +108,10 @@ extension DeploymentRun {
         for flow in flows {
             guard let since = flow.sparedSince else { continue }
             let outage = simulation.now - max(since, simulation.echoReplies[flow.id] ?? since)
-            guard outage > .seconds(outageSeconds) else { continue }
+            let limit = outageSeconds(of: flow)
+            guard outage > .seconds(limit) else { continue }
             throw DeploymentFailure(
-                .outage, "\(flow) has had no reply for \(outageSeconds) s at \(simulation.now)"
+                .outage, "\(flow) has had no reply for \(limit) s at \(simulation.now)"
             )
         }
     }

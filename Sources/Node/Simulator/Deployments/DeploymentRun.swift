@@ -138,8 +138,24 @@ package final class DeploymentRun {
         }
         try converge()
         guard !model.absent.isEmpty else { return }
+        let late = model.absent.sorted()
+        try run(seconds: deployment.installationGap)
         startLateMachines()
+        try checkMeetings(of: late)
         try converge()
+    }
+
+    /// A late machine connects within the deadline, unless it needs the operator.
+    private func checkMeetings(of late: [Int]) throws(DeploymentFailure) {
+        guard deployment.options.contains(.publicDHT), !model.mayNeedOperator else { return }
+        let early = model.present.map(\.index).filter { !late.contains($0) }.map(id(of:))
+        try wait(seconds: meetingSeconds) {
+            late.first { index in
+                simulation.machines[index].withNode { node in
+                    early.contains { node.members[$0]?.state == .alive }
+                } != true
+            }.map { DeploymentFailure(.mesh, "n\($0) has not met the earlier machines") }
+        }
     }
 
     func startLateMachines() {

@@ -26,6 +26,8 @@ package enum EnvelopeKind: UInt8, Sendable {
     /// These two are a ``NATKeepalive``, which has its own layout.
     case natKeepalive = 8
     case flowChanged = 9
+    /// Opens a NAT during a ``Meeting``.
+    case knock = 10
 }
 
 package enum EnvelopeFormat {

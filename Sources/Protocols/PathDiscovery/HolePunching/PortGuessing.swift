@@ -5,8 +5,8 @@ import NetAddress
 enum PortGuessingAction {
     /// Send this handshake step and this node's address to the peer.
     case send(PathMessage.PortGuessingStep, SocketAddress)
-    /// Send this many probes, each to ``PortGuessing/nextGuess(random:)``.
-    case guess(count: Int)
+    /// Send a probe with each ID to its address.
+    case guess([(target: SocketAddress, id: UInt64)])
     /// Call ``PortGuessing/end(at:)``.
     case end
 }
@@ -48,7 +48,7 @@ struct PortGuessing {
         var openSockets = 0
         /// The IDs of the guesser's outstanding probes.
         var probes: Set<UInt64> = []
-        var triedPorts: Set<UInt16> = []
+        var guesses: PortGuesses = PortGuesses(limit: 512)
     }
 
     private struct History {
@@ -64,11 +64,6 @@ struct PortGuessing {
 
     /// Enough for the 87% success rate. A router holds a few thousand flows.
     static let socketCount = 256
-    private static let guesses = 512
-    private static let ports: ClosedRange<UInt64> = 1_024...65_535
-    /// 300 probes per second.
-    private static let guessesPerRound = 6
-    private static let round = Duration.milliseconds(20)
 
     private static let offers = 4
     private static let announcements = 3
@@ -103,7 +98,7 @@ struct PortGuessing {
     ///   - own: this node's public address.
     ///   - isNeeded: whether a relay is still the only path to the peer.
     mutating func advance(
-        own: SocketAddress?, isNeeded: Bool, at now: BootInstant
+        own: SocketAddress?, isNeeded: Bool, at now: BootInstant, random: inout SeededGenerator
     ) -> PortGuessingAction? {
         guard let attempt, attempt.nextStep <= now else { return nil }
         guard isNeeded else { return .end }
@@ -117,14 +112,7 @@ struct PortGuessing {
         case .announcing(let sent):
             return announce(sent: sent, own, at: now)
         case .guessing:
-            let left = Self.guesses - attempt.triedPorts.count
-            let count = min(left, Self.guessesPerRound)
-            if count == left {
-                proceed(to: .finishing, at: now + Self.responseWait)
-            } else {
-                self.attempt?.nextStep = now + Self.round
-            }
-            return .guess(count: count)
+            return guess(at: now, random: &random)
         case .accepted, .finishing:
             return .end
         }
@@ -226,18 +214,19 @@ struct PortGuessing {
         proceed(to: .guessing, at: now)
     }
 
-    /// Picks a random untried port and an ID for its probe.
-    mutating func nextGuess(
-        random: inout SeededGenerator
-    ) -> (target: SocketAddress, id: UInt64)? {
-        guard let ip = attempt?.target?.ip else { return nil }
-        var port: UInt16
-        repeat {
-            port = UInt16(UInt64.random(in: Self.ports, using: &random))
-        } while attempt?.triedPorts.insert(port).inserted == false
-        let id = random.next()
-        attempt?.probes.insert(id)
-        return (SocketAddress(ip: ip, port: port), id)
+    private mutating func guess(
+        at now: BootInstant, random: inout SeededGenerator
+    ) -> PortGuessingAction {
+        guard let ip = attempt?.target?.ip else { return .end }
+        let targets = attempt?.guesses.nextRound(at: ip, random: &random) ?? []
+        let probes = targets.map { (target: $0, id: random.next()) }
+        attempt?.probes.formUnion(probes.map(\.id))
+        if attempt?.guesses.isExhausted == true {
+            proceed(to: .finishing, at: now + Self.responseWait)
+        } else {
+            attempt?.nextStep = now + PortGuesses.roundInterval
+        }
+        return .guess(probes)
     }
 
     /// Records the response to a guess. Returns `false` if `id` matches no guess.

@@ -189,6 +189,7 @@ extension PathFinder {
             // A hub's token lists the hub. The address stays a target, because it may move.
             !localEndpoints.local.contains(address)
         else { return }
+        inbound.recordContact(with: address.ip, at: now)
         let count = firstContact.helloCount(of: address)
         let isUnanswered = count > Self.hellosBeforeAlternatives
         for path in [address] + (isUnanswered ? failoverPaths(to: address, at: now) : []) {
@@ -232,7 +233,7 @@ extension PathFinder {
 
     /// Restarts hole punching after an address change, since peers are opening their NATs for the
     /// old address.
-    private mutating func repeatPunchRequests(
+    mutating func repeatPunchRequests(
         at now: BootInstant, into actions: inout [PathAction]
     ) {
         for node in peers.keys.sorted() {

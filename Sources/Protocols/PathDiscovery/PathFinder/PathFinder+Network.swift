@@ -35,6 +35,7 @@ extension PathFinder {
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         localEndpoints.forgetObserved()
+        inbound.forgetProof()
         revalidateAllPaths(at: now, random: &random, into: &actions)
     }
 

@@ -364,6 +364,10 @@ extension PathFinder {
         }.map(\.key).min()
     }
 
+    package func hasUsablePath(to node: NodeID, at now: BootInstant) -> Bool {
+        peers[node]?.hasUsablePath(at: now) == true
+    }
+
     package func isRelay(_ node: NodeID) -> Bool {
         (peers[node]?.capabilities ?? 0) & PathCapability.relays != 0
     }

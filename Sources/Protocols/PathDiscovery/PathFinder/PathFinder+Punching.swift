@@ -102,6 +102,7 @@ extension PathFinder {
         _ id: UInt32, port: UInt16, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
+        guard !recordMeetingSocket(id, port: port, at: now) else { return }
         if let (peer, target) = guessing.recordOpen(id, at: now) {
             let ping = PathMessage.ping(id: random.next()).encode()
             guard let datagram = seal(ping, for: peer, random: &random) else { return }
@@ -168,13 +169,12 @@ extension PathFinder {
         guard let node = guessing.peer else { return }
         let action = guessing.advance(
             own: localEndpoints.publicIPv4,
-            isNeeded: peers[node]?.hasUsableDirectPath(at: now) == false, at: now)
+            isNeeded: peers[node]?.hasUsableDirectPath(at: now) == false, at: now, random: &random)
         switch action {
         case .send(let step, let address):
             send(.portGuessing(step, address), to: node, random: &random, into: &actions)
-        case .guess(let count):
-            for _ in 0..<count {
-                guard let (target, id) = guessing.nextGuess(random: &random) else { return }
+        case .guess(let probes):
+            for (target, id) in probes {
                 send(.ping(id: id), to: node, at: target, random: &random, into: &actions)
             }
         case .end:

@@ -36,6 +36,8 @@ extension PathFinder {
             case .member:
                 try receiveMessage(
                     datagram, from: source, at: now, random: &random, into: &actions)
+            case .knock:
+                try receiveKnock(datagram, from: source, at: now)
             case .natKeepalive, .flowChanged:
                 throw .malformed
             }
@@ -46,8 +48,8 @@ extension PathFinder {
 
     // MARK: - Hellos and welcomes
 
-    private func openContact(
-        _ datagram: [UInt8], _ kind: EnvelopeKind, from source: SocketAddress,
+    private mutating func openContact(
+        _ datagram: [UInt8], _ kind: EnvelopeKind, from source: SocketAddress, at now: BootInstant,
         into actions: inout [PathAction]
     ) throws(PathDropReason) -> (message: ContactMessage, credential: PeerCredential) {
         guard let body = configuration.keys.openContact(datagram),
@@ -55,6 +57,7 @@ extension PathFinder {
                 body, kind: kind, meshID: configuration.meshID,
                 verify: configuration.verifyCredential)
         else { throw .unauthenticated }
+        if kind == .hello { recordArrival(of: contact.credential.node, from: source, at: now) }
         guard contact.credential.isMember else {
             actions.append(.rejected(credential: contact.message.credential, from: source))
             report(
@@ -70,7 +73,8 @@ extension PathFinder {
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
-        let (hello, credential) = try openContact(datagram, .hello, from: source, into: &actions)
+        let (hello, credential) = try openContact(
+            datagram, .hello, from: source, at: now, into: &actions)
         let node = credential.node
         guard node != localNode || hello.bootNonce != configuration.bootNonce else {
             throw .ownMessage
@@ -89,6 +93,7 @@ extension PathFinder {
             responds(to: node, at: source, now: now)
                 || !messages.isPresent(hello.bootNonce, of: node)
         else { return }
+        if peers[node] == nil { recordFirstHello(from: source, at: now) }
         // A hello may be a replay, so its source address never changes an existing path.
         let isFirstPath = peers[node]?.selected == nil
         if isFirstPath {
@@ -122,7 +127,7 @@ extension PathFinder {
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
         let (welcome, credential) = try openContact(
-            datagram, .welcome, from: source, into: &actions)
+            datagram, .welcome, from: source, at: now, into: &actions)
         let node = credential.node
         guard let target = firstContact.target(of: welcome.transaction) else { throw .unexpected }
         guard node != localNode else {

@@ -8,6 +8,7 @@ import NetAddress
 /// effects on other components, in order.
 ///
 ///     a candidate address        ``HelloScheduler``: sends hellos until a welcome arrives
+///     a node behind a NAT        ``Meeting``: punches on a signal through the DHT
 ///     a known member             ``PeerPaths``: probes paths and selects one
 ///     no direct path             ``RelayClient``: forwards through another member
 ///                                ``HolePunching``: opens the NATs on both sides
@@ -36,6 +37,8 @@ package struct PathFinder {
     var punching = HolePunching()
     var extraSockets = ExtraSockets()
     var guessing = PortGuessing()
+    var meetings: Meetings = Meetings()
+    var inbound: InboundEvidence = InboundEvidence()
     var relayClient = RelayClient()
     var relayServer = RelayServer()
     var relayFlow: RelayFlow?
@@ -80,7 +83,7 @@ package struct PathFinder {
         if first != nil || streams.hasStreams || extraSockets.hasFlows {
             first = earlier(first, streams.deadline)
         }
-        first = earlier(first, relayFlow?.nextKeepalive)
+        first = earlier(first, earlier(relayFlow?.nextKeepalive, meetings.deadline))
         first = earlier(first, earlier(guessing.deadline, clones.deadline))
         return earlier(first, earlier(relayClient.deadline, relayServer.deadline))
     }
@@ -111,6 +114,7 @@ package struct PathFinder {
         }
         sendNATKeepalive(at: now, into: &actions)
         guessPorts(at: now, random: &random, into: &actions)
+        advanceMeetings(at: now, random: &random, into: &actions)
         checkStreams(at: now, into: &actions)
         removeChannelPaths(relayClient.expire(at: now, among: peers), into: &actions)
         if relayServer.expire(at: now) { actions.append(.channelsChanged) }

@@ -114,6 +114,8 @@ package enum PathAction: Sendable {
     /// Send a probe inside the member's tunnel to this address, and pass the ID of its response to
     /// ``PathFinder/tunnelResponded(_:to:at:into:)``.
     case probeTunnel(NodeID, at: SocketAddress, id: UInt32)
+    /// Publish this node's request to the nodes that it has no path to.
+    case signal(MeetingRequest)
     /// A configured peer does not respond, so its hostname may have a new address.
     case resolveConfigured
     /// ``PathFinder/forwardedChannels`` or ``PathFinder/relayedChannels`` changed.

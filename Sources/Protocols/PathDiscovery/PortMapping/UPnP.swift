@@ -20,6 +20,8 @@ enum UPnP {
     ]
     /// Larger than any real description. The rest is not read.
     static let textLimit = 65_536
+    /// A DSL router has a service for each of up to eight virtual circuits.
+    private static let controlLimit: Int = 8
 
     static func search(_ target: String) -> [UInt8] {
         Array(
@@ -93,8 +95,9 @@ enum UPnP {
         }
     }
 
-    /// Returns the port mapping service of a description.
-    static func control(in body: String, from url: URL) -> Control? {
+    /// Returns the port mapping services of a description, preferred first.
+    static func controls(in body: String, from url: URL) -> [Control] {
+        var controls: [Control] = []
         for service in serviceTypes {
             for block in elements("service", in: body) where block.contains(service) {
                 guard let path = elements("controlURL", in: block).first.map({ trimmed($0[...]) })
@@ -102,15 +105,17 @@ enum UPnP {
                 if let there = URL(path) {
                     // Never follow a control URL to another host.
                     guard there.address.ip == url.address.ip else { continue }
-                    return Control(service: service, url: there)
+                    controls.append(Control(service: service, url: there))
+                    continue
                 }
                 guard !path.isEmpty, !path.contains("://") else { continue }
                 let absolute = path.hasPrefix("/") ? path : "/" + path
                 guard absolute.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else { continue }
-                return Control(service: service, url: URL(address: url.address, path: absolute))
+                controls.append(
+                    Control(service: service, url: URL(address: url.address, path: absolute)))
             }
         }
-        return nil
+        return Array(controls.prefix(controlLimit))
     }
 
     static func call(

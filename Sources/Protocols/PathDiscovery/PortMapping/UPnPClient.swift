@@ -9,7 +9,9 @@ struct UPnPClient {
     /// Whether the pending exchange checks that a mapping exists.
     var isVerifying = false
     private var externalAddress: IPAddress?
-    private var control: UPnP.Control?
+    /// The service in use, then those that have not been tried.
+    private var controls: [UPnP.Control] = []
+    private var control: UPnP.Control? { controls.first }
     private var port: UInt16 = 0
     private var isPermanent = false
     private var conflicts = 0
@@ -40,17 +42,14 @@ struct UPnPClient {
         suggested: UInt16, random: inout SeededGenerator
     ) -> Step {
         guard let control else {
-            guard reply.status == 200, let description,
-                let found = UPnP.control(in: reply.body, from: description)
-            else { return .failed }
-            self.control = found
-            return .request(found.request("GetExternalIPAddress"))
+            guard reply.status == 200, let description else { return .failed }
+            return begin(with: UPnP.controls(in: reply.body, from: description))
         }
         guard let external = externalAddress else {
             guard reply.status == 200,
                 let text = UPnP.elements("NewExternalIPAddress", in: reply.body).first,
-                let ip = IPAddress(text), ip.isIPv4
-            else { return .failed }
+                let ip = IPAddress(text), ip.isIPv4, !ip.isUnspecified
+            else { return begin(with: Array(controls.dropFirst())) }
             externalAddress = ip
             port = suggested
             return .request(addition(client, internalPort, control))
@@ -64,9 +63,17 @@ struct UPnPClient {
             // ConflictInMappingEntry
             conflicts += 1
             port = UInt16(1_024 + random.next() % 64_000)
-        default: return .failed
+        default: return begin(with: Array(controls.dropFirst()))
         }
         return .request(addition(client, internalPort, control))
+    }
+
+    /// Tries the first of `services`. A router also lists the connections that are idle.
+    private mutating func begin(with services: [UPnP.Control]) -> Step {
+        guard let first = services.first else { return .failed }
+        controls = services
+        externalAddress = nil
+        return .request(first.request("GetExternalIPAddress"))
     }
 
     private func addition(

@@ -17,6 +17,10 @@ struct LocalEndpoints {
     var prefixes: [IPPrefix] = []
     /// The external addresses that the operator has configured, or that the gateway has mapped.
     var advertised: [SocketAddress] = []
+    /// The IPv4 endpoint that DHT nodes report. A mesh may have no member on another network to ask.
+    var discovered: SocketAddress?
+    /// Whether each DHT node reports another port.
+    var hasRandomPorts: Bool = false
     /// Oldest first.
     private var observations: [Observation] = []
 
@@ -54,11 +58,14 @@ struct LocalEndpoints {
     }
 
     /// The most recently observed IPv4 address.
-    var observedIPv4: IPAddress? { observations.last { $0.address.ip.isIPv4 }?.address.ip }
+    var observedIPv4: IPAddress? {
+        (observations.last { $0.address.ip.isIPv4 }?.address ?? discovered)?.ip
+    }
 
     /// The most recently observed public IPv4 endpoint.
     var publicIPv4: SocketAddress? {
         observations.last { $0.address.ip.isIPv4 && !$0.address.ip.isInternal }?.address
+            ?? discovered.flatMap { $0.ip.isInternal ? nil : $0 }
     }
 
     /// Where a port forward on the router would be. No peer observes it if the router gives outgoing
@@ -73,7 +80,8 @@ struct LocalEndpoints {
     /// Addresses for a punch request, likeliest first.
     var candidates: [SocketAddress] {
         var result: [SocketAddress] = []
-        for address in advertised + observed + local + [forwarded].compactMap({ $0 })
+        let external = advertised + observed + [discovered].compactMap(\.self)
+        for address in external + local + [forwarded].compactMap(\.self)
         where address.isUsableCandidate && !result.contains(address) {
             result.append(address)
         }
@@ -109,11 +117,12 @@ package enum NATBehavior: String, Hashable, Sendable {
 extension LocalEndpoints {
     /// The behavior of the local NAT, inferred from the observations.
     var natBehavior: NATBehavior {
-        guard let newest = outermostObservations.last else { return .unknown }
+        let fallback: NATBehavior = hasRandomPorts ? .symmetric : .unknown
+        guard let newest = outermostObservations.last else { return fallback }
         if local.contains(newest.address) { return .none }
         // Other addresses are from before a change of the public address, or from another uplink.
         let seen = outermostObservations.filter { $0.address.ip == newest.address.ip }
-        guard Set(seen.map(\.location.ip)).count >= 2 else { return .unknown }
+        guard Set(seen.map(\.location.ip)).count >= 2 else { return fallback }
         if Set(seen.map(\.address)).count == 1 { return .endpointIndependent }
         return portStep == 0 ? .symmetric : .sequential
     }

@@ -23,7 +23,7 @@ const choices = {
   "offer-exit": booleans,
   "dns-query-log": booleans,
   "route-masquerade": switches,
-  "birthday-punching": switches,
+  "birthday-punching": ["auto", "on", "off"],
   "renew-certificates": switches,
   transport: ["auto", "tcp", "tls"],
   "cluster-ports": ["auto", "open", "closed"],

@@ -1,0 +1,133 @@
+import Kademlia
+import Membership
+import MeshBase
+import NetAddress
+import PathDiscovery
+
+/// Carries the requests of hole punching through the DHT, where no member can relay them.
+extension Reachability {
+    /// Adapts this node's work in the DHT to the members that it reaches and misses.
+    mutating func updateDHTDuty(
+        _ membership: Members, _ settings: NodeSettings, at now: BootInstant
+    ) {
+        guard let former = dht?.duty else { return }
+        let missing = missingMembers(of: membership, at: now)
+        var situation = situation(in: membership, settings, at: now)
+        situation.lacksPath = missing.contains { membership.known[$0]?.isPresent == true }
+        let duty = DHTDuty(situation)
+        dht?.duty = duty
+        dht?.agent.setEffort(duty.effort, at: now)
+
+        let isMissingMore =
+            dht?.missing.isSuperset(of: missing) == false
+            || membership.isMissingPeers && dht?.isMissingPeers == false
+        dht?.missing = missing
+        dht?.isMissingPeers = membership.isMissingPeers
+        if !duty.listens {
+            dht?.requests.stop()
+        } else if !former.listens, duty.role.contains(.representsSite) || isIsolated {
+            dht?.requests.restart(for: .ownAddress, at: now)
+        } else if isMissingMore || !former.listens {
+            dht?.requests.restart(for: .missingMember, at: now)
+        }
+
+        // A node that does not poll learns of a new address late, and hole punching needs it.
+        let relayed = Set(membership.connected.filter { paths.address(of: $0)?.isRelayed == true })
+        let isNewlyRelayed = dht?.relayed.isSuperset(of: relayed) == false
+        dht?.relayed = relayed
+        if situation.canSignal, !duty.listens, !situation.hasReachableRelay,
+            isNewlyRelayed || isMissingMore
+        {
+            dht?.agent.refreshExternalAddress(at: now)
+        }
+    }
+
+    /// The members that this node needs, and has no path to.
+    private func missingMembers(of membership: Members, at now: BootInstant) -> Set<NodeID> {
+        let missing = membership.known.all.filter { id, member in
+            member.state != .left && !paths.hasUsablePath(to: id, at: now)
+                && (membership.wantsSession(with: id) || member.hasQueuedPackets)
+        }
+        return Set(missing.keys)
+    }
+
+    private func situation(
+        in membership: Members, _ settings: NodeSettings, at now: BootInstant
+    ) -> DHTDuty.Situation {
+        let present = membership.known.all.filter(\.value.isPresent)
+        let isRepresentative = dht?.duty.role.contains(.representsSite) == true
+        var situation = DHTDuty.Situation()
+        situation.canSignal = dht?.envelope == nil && settings.transport == .auto
+        situation.isOnline = dht?.agent.node.isOnline == true
+        situation.isMetered = isMetered
+        situation.isVisitor = settings.isVisitor
+        situation.isIsolated = isIsolated
+        situation.isReachableRelay =
+            settings.relayBudget != .off
+            && (paths.isReachedByStrangers(at: now)
+                || dht?.agent.node.isReachedByStrangers(at: now) == true)
+        situation.hasReachableRelay = present.contains {
+            $1.facts.discoveryRole.contains(.reachableRelay)
+        }
+        situation.hasUnmeteredConnection = membership.connected.contains {
+            !paths.isMetered($0) && membership.known[$0]?.facts.isVisitor == false
+        }
+        situation.isRepresented = present.contains { id, member in
+            guard member.facts.discoveryRole.contains(.representsSite),
+                membership.links.local.contains(id), isMetered || !paths.isMetered(id)
+            else { return false }
+            return !isRepresentative || id < node
+                || member.facts.discoveryRole.contains(.reachableRelay)
+        }
+        return situation
+    }
+
+    // MARK: - Requests
+
+    mutating func runRequestTimer(_ context: inout StepContext) {
+        let now = context.now.boot
+        guard let requests = dht?.requests, context.isDue(requests.deadline) else { return }
+        guard dht?.agent.node.isOnline == true else {
+            // The first response of a DHT node starts over.
+            dht?.requests.stop()
+            return
+        }
+        guard requests.isUrgent || paths.answeredMeetings.isEmpty else {
+            dht?.requests.postpone(at: now)
+            return
+        }
+        let isMissingMembers =
+            dht?.isMissingPeers == true || !paths.unreachedMachines(at: now).isEmpty
+            || dht?.missing.contains { !paths.hasUsablePath(to: $0, at: now) } == true
+        guard
+            dht?.requests.beginRequest(
+                isMissingMembers: isMissingMembers, at: now, random: &context.random) == true
+        else { return }
+        var results: [PathAction] = []
+        paths.requestMeetings(at: now, random: &context.random, into: &results)
+        apply(results, &context)
+    }
+
+    mutating func requestMeetings(for cause: RequestSchedule.Cause, at now: BootInstant) {
+        if dht?.duty.listens == true { dht?.requests.restart(for: cause, at: now) }
+    }
+
+    mutating func publish(_ request: MeetingRequest, at now: BootInstant) {
+        // A node that has found nobody after two requests may have a wrong clock.
+        let coversAdjacentHours = isIsolated && dht?.requests.count ?? 0 > 2
+        dht?.agent.sendSignal(request.encoded, coversAdjacentHours: coversAdjacentHours, at: now)
+    }
+
+    mutating func receiveSignal(
+        _ payload: [UInt8], isUnderRotatedSecret: Bool, _ context: inout StepContext
+    ) {
+        guard let request = try? MeetingRequest(decoding: payload) else {
+            return context.drop("dht \(DHTDropReason.foreignSlot.rawValue)")
+        }
+        var results: [PathAction] = []
+        paths.receive(
+            request, isUnderRotatedSecret: isUnderRotatedSecret, at: context.now.boot,
+            random: &context.random, into: &results)
+        apply(results, &context)
+    }
+}

@@ -1,0 +1,299 @@
+import MeshBase
+import NetAddress
+
+// First contact through two NATs. The caller carries each ``PathAction/signal(_:)`` to the other nodes,
+// and a ``Meeting`` with each of them sends knocks. A knock only shows where a hello will get through:
+//
+//     size  field
+//     8     prefix of the sender's node ID
+//     8     prefix of the receiver's node ID
+extension PathFinder {
+    /// Sets what the DHT has found out about this node.
+    ///
+    /// - Parameter endpoints: where other nodes may reach this one, likeliest first.
+    package mutating func setDiscovered(
+        _ external: SocketAddress?, hasRandomPorts: Bool, endpoints: [SocketAddress],
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        let others = endpoints.filter { $0 != external && $0.isUsableCandidate }
+        meetings.endpoints = Array(
+            ([external].compactMap(\.self) + others).prefix(MeetingRequest.endpointLimit))
+        localEndpoints.hasRandomPorts = hasRandomPorts
+        let former = localEndpoints.discovered
+        guard external != former else { return }
+        localEndpoints.discovered = external
+        let isKnown = localEndpoints.observed.contains { $0.ip == external?.ip }
+        if former != nil, former?.ip != external?.ip { inbound.forgetProof() }
+        if former == nil || former?.ip == external?.ip || isKnown {
+            repeatPunchRequests(at: now, into: &actions)
+        } else {
+            defaultRouteChanged(at: now, random: &random, into: &actions)
+        }
+    }
+
+    package var hasRandomPorts: Bool { localEndpoints.hasRandomPorts }
+
+    package mutating func setMeetingsGuessPorts(_ isAllowed: Bool) {
+        meetings.guessesPorts = isAllowed
+    }
+
+    /// Whether a new machine has reached this node from the Internet without hole punching.
+    package func isReachedByStrangers(at now: BootInstant) -> Bool { inbound.isProven(at: now) }
+
+    package func unreachedMachines(at now: BootInstant) -> [UnreachedMachine] {
+        meetings.history.unreached(at: now)
+    }
+
+    /// The addresses of the nodes that have replied, and that this node is punching to.
+    package var answeredMeetings: [IPAddress] {
+        meetings.running.sorted { $0.key < $1.key }.filter(\.value.isAnswered)
+            .compactMap(\.value.request.endpoints.first?.ip)
+    }
+
+    // MARK: - Requests
+
+    /// Asks every node that has no path to this one to punch, also if an earlier attempt has failed.
+    package mutating func requestMeetings(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        for node in meetings.running.keys.sorted() { abandonMeeting(with: node, into: &actions) }
+        meetings.attempt = UInt32.random(in: 1...UInt32.max, using: &random)
+        meetings.history.expectReplies(at: now)
+        actions.append(.signal(ownRequest))
+    }
+
+    private var ownRequest: MeetingRequest {
+        meetings.request(of: localNode, hasRandomPorts: localEndpoints.hasRandomPorts)
+    }
+
+    /// Handles another node's request. It proves only that its writer knows a discovery secret.
+    package mutating func receive(
+        _ received: MeetingRequest, isUnderRotatedSecret: Bool, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        var request = received
+        request.endpoints.removeAll { isRoutedThroughMesh($0) || localEndpoints.local.contains($0) }
+        let node = request.node
+        guard node != localNode, !request.endpoints.isEmpty, clones.quietUntil == nil else {
+            return
+        }
+        if meetings.attempt == 0 {
+            meetings.attempt = UInt32.random(in: 1...UInt32.max, using: &random)
+        }
+        switch meetings.history.record(
+            request, ownAttempt: meetings.attempt, isUnderRotatedSecret: isUnderRotatedSecret,
+            at: now)
+        {
+        case .outdated:
+            break
+        case .sameAttempt:
+            meetings.running[node]?.update(request, ownAttempt: meetings.attempt, at: now)
+        case .newAttempt:
+            beginMeeting(request, at: now, random: &random, into: &actions)
+        }
+    }
+
+    private mutating func beginMeeting(
+        _ request: MeetingRequest, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        let node = request.node
+        for replaced in [node, meetings.running[node] == nil ? meetings.expendable : nil] {
+            guard let replaced, let meeting = meetings.running[replaced] else { continue }
+            // Otherwise a stream of new attempts would never reach the limit.
+            if meeting.reply != nil {
+                meetings.history.chargeFailure(
+                    of: replaced, hasGuessed: meeting.isGuessingPorts, at: now)
+            }
+            abandonMeeting(with: replaced, into: &actions)
+        }
+        guard meetings.history.allowsMeeting(with: node, at: now),
+            meetings.running.count < MeetingRequest.replyLimit
+        else { return }
+        // The node may be asking for another one, or its address may have changed.
+        let path = peers[node]?.selected
+        if let path { probe(node, at: path, now: now, random: &random, into: &actions) }
+        meetings.running[node] = Meeting(
+            request, own: ownRequest, canOpenSockets: configuration.canOpenSockets,
+            delay: hasUsablePath(to: node, at: now) ? Meetings.verificationTime : .zero, at: now)
+    }
+
+    private mutating func abandonMeeting(with node: NodeID, into actions: inout [PathAction]) {
+        for id in meetings.running.removeValue(forKey: node)?.sockets ?? [] {
+            extraSockets.close(id, into: &actions)
+        }
+    }
+
+    // MARK: - Timers
+
+    mutating func advanceMeetings(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        guard let due = meetings.deadline, due <= now else { return }
+        for node in meetings.running.filter({ $1.nextStep <= now }).keys.sorted() {
+            advanceMeeting(with: node, at: now, random: &random, into: &actions)
+        }
+        for node in meetings.arrivals.filter({ $1.nextCheck <= now }).keys.sorted() {
+            checkArrival(of: node, at: now, into: &actions)
+        }
+        guard let retry = meetings.nextRetry, retry <= now else { return }
+        let unreached = meetings.history.unreached(at: now).map(\.node)
+        meetings.nextRetry = unreached.isEmpty ? nil : now + Meetings.retryInterval
+        for node in unreached where meetings.running[node] == nil {
+            if hasUsablePath(to: node, at: now) { meetings.history.recordSuccess(with: node) }
+            let steps = meetings.history.endpoints(of: node).filter { !$0.ip.isInternal }
+                .map { MeetingAction.knock($0) }
+            execute(steps, meeting: node, at: now, random: &random, into: &actions)
+        }
+    }
+
+    private mutating func advanceMeeting(
+        with node: NodeID, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        guard var meeting = meetings.running[node] else { return }
+        if hasResponded(node, since: meeting.startedAt) {
+            meetings.history.recordSuccess(with: node)
+            return abandonMeeting(with: node, into: &actions)
+        }
+        guard !meeting.hasExpired(at: now) else {
+            meetings.history.recordFailure(
+                meeting.isAnswered ? meeting.failure : nil, with: node,
+                hasGuessed: meeting.isGuessingPorts, at: now)
+            meetings.nextRetry = meetings.nextRetry ?? now + Meetings.retryInterval
+            return abandonMeeting(with: node, into: &actions)
+        }
+        let mayGuess =
+            guessing.peer == nil && !meetings.running.values.contains(where: \.isGuessingPorts)
+        let steps = meeting.advance(mayGuess: mayGuess, at: now, random: &random)
+        meetings.running[node] = meeting
+        execute(steps, meeting: node, at: now, random: &random, into: &actions)
+    }
+
+    private func hasResponded(_ node: NodeID, since time: BootInstant) -> Bool {
+        peers[node]?.paths.values.contains { $0.lastResponse ?? .zero > time } ?? false
+    }
+
+    private mutating func execute(
+        _ steps: [MeetingAction], meeting node: NodeID, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        for step in steps {
+            switch step {
+            case .knock(let target, let socket, let isOpener):
+                inbound.recordContact(with: target.ip, at: now)
+                let datagram = knock(for: node, random: &random)
+                let hops = isOpener ? HolePunching.openerTTL : nil
+                if let socket {
+                    actions.append(.socket(.send(datagram, socket: socket, to: target, hops: hops)))
+                } else if let hops {
+                    actions.append(.sendWithTTL(datagram, to: target, hops: hops))
+                } else {
+                    actions.append(.send(datagram, to: target))
+                }
+            case .openSockets(let count):
+                for _ in 0..<count {
+                    guard let id = extraSockets.reserve(for: node, random: &random) else {
+                        continue
+                    }
+                    meetings.running[node]?.addSocket(id)
+                    actions.append(.socket(.openSocket(id)))
+                }
+            case .reply:
+                actions.append(.signal(ownRequest))
+            }
+        }
+    }
+
+    /// - Returns: whether the socket belongs to a meeting.
+    mutating func recordMeetingSocket(_ id: UInt32, port: UInt16, at now: BootInstant) -> Bool {
+        guard let node = meetings.running.first(where: { $1.sockets.contains(id) })?.key else {
+            return false
+        }
+        meetings.running[node]?.recordOpen(id, port: port, at: now)
+        return true
+    }
+
+    // MARK: - Knocks
+
+    private mutating func knock(for node: NodeID, random: inout SeededGenerator) -> [UInt8] {
+        var writer = ByteWriter(capacity: 16)
+        writer.write(localNode.bytes.prefix64)
+        writer.write(node.bytes.prefix64)
+        let datagram = configuration.keys.sealContact(.knock, writer.bytes, random: &random)
+        sentBytes["knock", default: 0] += UInt64(datagram.count)
+        return datagram
+    }
+
+    mutating func receiveKnock(
+        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant
+    ) throws(PathDropReason) {
+        guard let body = configuration.keys.openContact(datagram) else { throw .unauthenticated }
+        var reader = ByteReader(body)
+        guard let sender = try? reader.readUInt64(), let receiver = try? reader.readUInt64() else {
+            throw .malformed
+        }
+        guard receiver == localNode.bytes.prefix64,
+            let node = meetings.expectedNode(withTag: sender, at: now)
+        else { throw .unexpected }
+        recordArrival(of: node, from: source, at: now)
+    }
+
+    /// Ends the punching for a node whose knock or hello has arrived, and sends hellos on that path.
+    mutating func recordArrival(of node: NodeID, from source: SocketAddress, at now: BootInstant) {
+        guard source.isDirect, meetings.expectedNode(withTag: node.bytes.prefix64, at: now) == node
+        else { return }
+        let meeting = meetings.running.removeValue(forKey: node)
+        if meeting != nil || meetings.arrivals[node] == nil {
+            meetings.arrivals[node] = Meetings.Arrival(
+                startedAt: meeting?.startedAt ?? now, hasGuessed: meeting?.isGuessingPorts ?? false,
+                sockets: (meetings.arrivals[node]?.sockets ?? []) + (meeting?.sockets ?? []),
+                nextCheck: now + Meetings.arrivalCheckInterval)
+            meetings.history.recordArrival(of: node)
+        }
+        guard let sources = meetings.arrivals[node]?.sources, !sources.contains(source),
+            sources.count < Meetings.sourceLimit
+        else { return }
+        meetings.arrivals[node]?.sources.append(source)
+        // Earlier hellos to this address may have backed off.
+        firstContact.remove(source)
+        addTarget(source, source: .lan, at: now)
+    }
+
+    /// Closes the sockets that no datagram has arrived on, and hands the one that works to its peer.
+    private mutating func checkArrival(
+        of node: NodeID, at now: BootInstant, into actions: inout [PathAction]
+    ) {
+        meetings.arrivals[node]?.nextCheck = now + Meetings.arrivalCheckInterval
+        guard let arrival = meetings.arrivals[node] else { return }
+        let isConnected = hasResponded(node, since: arrival.startedAt)
+        let isOver = isConnected || now - arrival.startedAt >= Meetings.arrivalLifetime
+        let paths = isOver ? [peers[node]?.selected].compactMap(\.self) : arrival.sources
+        let used = paths.compactMap(extraSockets.socket(of:)).filter(arrival.sockets.contains)
+        // The event that names a flow's socket can arrive after the flow's first datagram.
+        guard isOver || !used.isEmpty || !paths.contains(where: \.isExtraSocket) else { return }
+        for id in arrival.sockets where !used.contains(id) {
+            extraSockets.close(id, into: &actions)
+        }
+        meetings.arrivals[node]?.sockets.removeAll { !used.contains($0) }
+        guard isOver else { return }
+        meetings.arrivals[node] = nil
+        for id in used { extraSockets.adopt(id, for: node, at: now, into: &actions) }
+        guard !isConnected else { return meetings.history.recordSuccess(with: node) }
+        meetings.history.recordFailure(nil, with: node, hasGuessed: arrival.hasGuessed, at: now)
+    }
+
+    // MARK: - Hellos from strangers
+
+    /// Records the hello of a member that this node did not know.
+    mutating func recordFirstHello(from source: SocketAddress, at now: BootInstant) {
+        let ip = source.ip
+        guard ip.isIPv4, !ip.isInternal, !source.isVirtual, !isLocal(source),
+            ip != localEndpoints.observedIPv4,
+            !peers.values.contains(where: { peer in
+                (peer.candidates + peer.paths.keys).contains { $0.ip == ip }
+            })
+        else { return }
+        inbound.recordHello(from: ip, at: now)
+    }
+}
