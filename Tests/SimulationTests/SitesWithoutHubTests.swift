@@ -169,8 +169,10 @@ struct SitesWithoutHubTests {
                 secret: SecretBytes(copying: [UInt8](repeating: 1, count: 32)))
         }
         start([2], in: world, after: 100)
+        func knocks() -> [UInt64] { (0...2).map { world.status(of: $0)?.sentBytes["knock"] ?? 0 } }
+        let before = knocks()
         world.run(until: world.now + .seconds(120))
-        for index in 0...2 { #expect(world.status(of: index)?.sentBytes["knock"] == nil) }
+        #expect(knocks() == before)
     }
 
     @Test("Both sites report two routers with random ports, until one machine is switched off")

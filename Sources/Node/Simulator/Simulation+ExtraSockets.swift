@@ -16,10 +16,10 @@ struct SimulatedExtraSockets {
     private var nextPort: UInt16 = 50_000
     private var nextFlow: UInt16 = 1
 
-    mutating func open(_ id: UInt32) -> UInt16 {
+    mutating func open(_ id: UInt32, offset: UInt16) -> UInt16 {
         nextPort += 1
-        ports[id] = nextPort
-        return nextPort
+        ports[id] = nextPort - offset
+        return nextPort - offset
     }
 
     /// - Returns: the virtual addresses of the socket's flows.
@@ -51,7 +51,10 @@ extension Simulation {
         case .disconnect(let virtual):
             disconnect(virtual, of: machine)
         case .openSocket(let id):
-            report(.socketOpened(id, port: machine.extraSockets.open(id)), to: machine)
+            // Like the main ports, those of a site's machines differ if the kernel chooses them.
+            let offset = machine.address.port % 8 * 1_000
+            let port = machine.extraSockets.open(id, offset: options.usesPublicDHT ? offset : 0)
+            report(.socketOpened(id, port: port), to: machine)
         case .closeSocket(let id):
             for virtual in machine.extraSockets.close(id) { report(.ended(virtual), to: machine) }
         case .send(let bytes, let id, let target, let hops):

@@ -112,10 +112,11 @@ extension Reachability {
         if dht?.duty.listens == true { dht?.requests.restart(for: cause, at: now) }
     }
 
-    mutating func publish(_ request: MeetingRequest, at now: BootInstant) {
+    mutating func publish(_ request: MeetingRequest, _ context: inout StepContext) {
+        context.log(.debug, "writing a punch request to the DHT: \(request)")
         // A node that has found nobody after two requests may have a wrong clock.
         let coversAdjacentHours = isIsolated && dht?.requests.count ?? 0 > 2
-        dht?.agent.sendSignal(request.encoded, coversAdjacentHours: coversAdjacentHours, at: now)
+        dht?.agent.sendSignal(request.encoded, coversAdjacentHours: coversAdjacentHours, at: context.now.boot)
     }
 
     mutating func receiveSignal(
@@ -124,6 +125,7 @@ extension Reachability {
         guard let request = try? MeetingRequest(decoding: payload) else {
             return context.drop("dht \(DHTDropReason.foreignSlot.rawValue)")
         }
+        context.log(.debug, "read a punch request of \(request.node.short) in the DHT: \(request)")
         var results: [PathAction] = []
         paths.receive(
             request, isUnderRotatedSecret: isUnderRotatedSecret, at: context.now.boot,

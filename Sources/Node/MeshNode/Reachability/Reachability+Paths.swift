@@ -25,7 +25,7 @@ extension Reachability {
             case .resolveConfigured:
                 context.act(.resolvePeers)
             case .signal(let request):
-                publish(request, at: context.now.boot)
+                publish(request, &context)
             case .channelsChanged:
                 context.revisions.channels &+= 1
             case .introduced(let introduction):

@@ -27,6 +27,7 @@ struct SignalSlot: Sendable {
     /// With fewer holders than this, the slot is looked up again.
     private var holderMinimum: Int = 1
     private var failedLookups: Int = 0
+    private var lastLookup: BootInstant = .zero
     private var nextLookup: BootInstant = .zero
     private var polls: Int = 0
     private var lastPoll: BootInstant = .zero
@@ -40,8 +41,11 @@ struct SignalSlot: Sendable {
     private var writesLeft: Int = 0
     private var nextWrite: BootInstant = .zero
 
-    /// Polls between two lookups. DHT nodes come and go, so the closest ones change.
+    /// DHT nodes come and go, so the closest ones change.
     private static let pollsPerLookup: Int = 90
+    private static let longestLookupPause: Duration = .seconds(1_800)
+    /// A writer with older holders looks them up again, in case the readers have found others.
+    private static let writerLookupAge: Duration = .seconds(15)
     /// Writers store at eight nodes, so the closest four are most likely among them.
     private static let polledHolders: Int = 4
     /// About ten minutes of quick attempts, which covers a modem that starts late.
@@ -197,6 +201,10 @@ struct SignalSlot: Sendable {
             if holders.count < holderMinimum { nextLookup = now }
             hasTokens = hasTokens && isForWrite
         } else {
+            if !responders.prefix(Self.polledHolders / 2).allSatisfy(holders.contains) {
+                stored?.payload = []
+            }
+            lastLookup = now
             holders = responders
             holderMinimum = (responders.count + 1) / 2
             failedLookups = responders.isEmpty ? failedLookups + 1 : 0
@@ -206,7 +214,7 @@ struct SignalSlot: Sendable {
     }
 
     private func lookupPause(_ idleInterval: Duration) -> Duration {
-        if failedLookups == 0 { return idleInterval * Self.pollsPerLookup }
+        if failedLookups == 0 { return min(idleInterval * Self.pollsPerLookup, Self.longestLookupPause) }
         return failedLookups <= Self.quickLookups ? idleInterval / 2 : idleInterval * 3
     }
 
@@ -215,6 +223,7 @@ struct SignalSlot: Sendable {
     ) {
         step = .idle
         if result.conflicts > 0 || result.stored == 0 { stored?.payload = [] }
+        if now - lastLookup > Self.writerLookupAge { nextLookup = now }
         nextWrite = now + random.duration(in: .milliseconds(50)...(.milliseconds(500)))
     }
 

@@ -54,6 +54,16 @@ package struct MeetingRequest: Hashable, Sendable {
     }
 }
 
+extension MeetingRequest: CustomStringConvertible {
+    package var description: String {
+        let parts =
+            ["attempt \(attempt)"] + endpoints.map(\.description)
+            + (hasRandomPorts ? ["random ports"] : [])
+            + replies.map { "\($0.isReady ? "ready for" : "reply to") \($0.attempt)" }
+        return parts.joined(separator: ", ")
+    }
+}
+
 extension MeetingRequest {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
