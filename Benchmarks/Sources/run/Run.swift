@@ -20,6 +20,7 @@ import Foundation
 /// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node,
 /// ``PathsRun`` that of overlays and TLS, ``IdleRun`` that of an idle cluster,
 /// ``HistoryRun`` that of an old mesh, ``ShopsRun`` that of visiting many meshes,
+/// ``MeetingsRun`` how soon sites meet without a hub,
 /// ``UplinkRun`` the Internet traffic of an idle site, and ``SiteRun`` a site that starts at once.
 @main
 enum Run {
@@ -39,6 +40,7 @@ enum Run {
             case "idle": try IdleRun.run(Array(arguments.dropFirst()))
             case "history": try HistoryRun.run(Array(arguments.dropFirst()))
             case "shops": try ShopsRun.run(Array(arguments.dropFirst()))
+            case "meetings": try MeetingsRun.run(Array(arguments.dropFirst()))
             case "uplink": try UplinkRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
             }

@@ -1,0 +1,83 @@
+import Foundation
+import Synchronization
+
+/// A core router with delay and loss, and a DHT of libtorrent nodes. Many meshes share it.
+///
+///     [dht 45.19.N.2] ---- [core] ---- [a home's router 46.X.Y.2]
+///                            |
+///                          link0, benchmark-tools link
+final class Internet: @unchecked Sendable {
+    let lab: Lab
+    /// A hosts file in which the DHT's well-known routers have the first node's address.
+    let hostsFile: String
+    private let lastNetwork: Mutex<Int> = Mutex(0)
+
+    static let dhtNetwork: String = "45.19.0.0/16"
+    static let roundTripMilliseconds: Int = 50
+    static let lossPerMillion: Int = 20_000
+
+    init(dhtNodes: Int, tools: String) throws {
+        lab = try Lab(suffix: "-net", tools: tools)
+        hostsFile = "\(lab.directory)/hosts"
+        do {
+            try startCore()
+            try startDHT(nodes: dhtNodes)
+        } catch {
+            lab.remove()
+            throw error
+        }
+    }
+
+    var core: String { lab.space("core") }
+
+    /// Returns the first three bytes of an unused /24.
+    func newNetwork() -> String {
+        let number = lastNetwork.withLock { last in
+            last += 1
+            return last
+        }
+        return "46.\(number / 256).\(number % 256)"
+    }
+
+    private func startCore() throws {
+        try lab.addNamespace("core")
+        let settings = ["ip_forward=1", "conf.all.rp_filter=0", "conf.default.rp_filter=0"]
+        try execute(lab.inside("core", ["sysctl", "-w"] + settings.map { "net.ipv4.\($0)" }))
+        let link = [10_000, 1_000, Self.roundTripMilliseconds / 2, 0, Self.lossPerMillion, 1]
+        try start(
+            [lab.tools, "link", "link0"] + link.map { "\($0)" }, in: "core", log: "link")
+        try lab.ip("core", "link set link0 gso_max_segs 1 txqueuelen 10000 up")
+        // Every packet passes the emulator once. An opener's TTL ends here, as on a long route.
+        try lab.ip("core", "route add default dev link0 table 7")
+        try lab.ip("core", "rule add not iif link0 table 7")
+        try lab.ip("core", "rule add iif lo table main")
+        let depth =
+            "table ip depth { chain in { type filter hook forward priority 0; ip ttl < 9 drop; }; }"
+        try execute(lab.inside("core", ["nft", depth]))
+    }
+
+    private func startDHT(nodes: Int) throws {
+        try lab.addNamespace("dht")
+        try lab.wire("core", "45.18.0.1", "dht", "45.18.0.2")
+        try lab.ip("dht", "route add default via 45.18.0.1")
+        try lab.ip("core", "route add \(Self.dhtNetwork) via 45.18.0.2")
+        let addresses = (1...nodes).map { "45.19.\($0).2" }
+        for address in addresses { try lab.ip("dht", "address add \(address)/32 dev to-core") }
+        let routers =
+            "dht.libtorrent.org dht.transmissionbt.com router.bt.ouinet.work relay.pkarr.org"
+        try lab.write("127.0.0.1 localhost\n\(addresses[0]) \(routers)\n", to: hostsFile)
+        let script = URL(filePath: #filePath).appending(path: "../../../../dht_swarm.py")
+        try start(
+            ["/usr/bin/python3", script.standardized.path] + addresses, in: "dht", log: "dht")
+    }
+
+    /// Starts a program and waits until it prints "ready".
+    private func start(_ words: [String], in space: String, log: String) throws {
+        _ = try lab.start(lab.inside(space, words), log: log)
+        for _ in 0..<600 {
+            if Machine.text("\(lab.directory)/\(log).log").contains("ready\n") { return }
+            try pause(seconds: 0.2)
+        }
+        throw Failure("\(words[0]) does not start\n" + lab.logs())
+    }
+}
