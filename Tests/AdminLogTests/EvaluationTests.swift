@@ -112,6 +112,36 @@ struct EvaluationTests {
         #expect(site.state.rotation != nil)
     }
 
+    @Test("A machine can be made pending only if nothing else admits it")
+    func exclusion() throws {
+        var site = Site()
+        func command(_ node: NodeID, _ credential: Credential) throws -> AdminCommand? {
+            try site.signer(root).exclude(node, credential: credential, secret: secret("2"))
+        }
+        #expect(try command(a, .token) == nil)
+        try site.run { try $0.close(.token, keeping: everyone, secret: secret("1")) }
+        try site.run { try $0.admit([c]) }
+        #expect(try command(c, .token) == nil)
+        let closing = try #require(try command(a, .token))
+        try site.run { _ in closing }
+        #expect(
+            [a, b].map { site.state.status(of: $0, credential: .token) } == [.pending, .member])
+
+        let (issuer, first, second) = (node("issuer"), node("first"), node("second"))
+        let invitation = Credential.invitation(issuer: issuer)
+        try site.run {
+            try $0.invite(issuer: issuer, uses: 2, lifetime: nil, sponsors: [adminX.publicKey])
+        }
+        _ = site.sponsor(first, issuer: issuer, as: adminX)
+        #expect(try command(first, invitation) == nil)
+        _ = site.sponsor(second, issuer: issuer, as: adminX)
+        let ending = try #require(try command(first, invitation))
+        try site.run { _ in ending }
+        #expect(
+            [first, second].map { site.state.status(of: $0, credential: invitation) }
+                == [.pending, .member])
+    }
+
     @Test("After a transfer, only the listed delegations of the previous owner are the token")
     func delegations() throws {
         var site = Site()

@@ -70,6 +70,7 @@ struct ForgettingTests {
         world.crash(2, downTime: .zero)
         try world.require("it returns", within: 30) { $0.outstandingProblems.isEmpty }
         #expect(world.node(of: 0)?.records.nameRecords.map(\.author) == [gone])
+        #expect(world.trace.contains { $0.contains("forgotten member") })
         world.run(until: world.now + .seconds(5))
         world.shutDown(2)
         world.crash(0, downTime: .zero)

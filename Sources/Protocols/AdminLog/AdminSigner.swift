@@ -123,6 +123,25 @@ package struct AdminSigner: Sendable {
             [.revoke([], closing: closings([credential], keeping: members))], secret: secret)
     }
 
+    /// Makes a member pending, and changes nothing for any other machine.
+    ///
+    /// - Returns: `nil` if that is impossible, because the node was admitted by its ID, or because
+    ///   the token or its invitation can still admit machines.
+    package func exclude(_ node: NodeID, credential: Credential, secret: SecretBytes?)
+        throws(AdminCommandProblem) -> AdminCommand?
+    {
+        let open = state.openCredentials(at: now)
+        guard !state.admitted.contains(node), !open.contains(.token), !open.contains(credential)
+        else { return nil }
+        var kept = state.closings[credential]
+        if kept == nil, case .invitation(let issuer) = credential {
+            kept = state.invitation(issuer: issuer).map(state.joined)
+        }
+        guard let kept else { return nil }
+        return try command(
+            [.revoke([], closing: [credential: kept.subtracting([node])])], secret: secret)
+    }
+
     /// Authorizes a fresh `issuer` key, and divides `uses` evenly among `sponsors`.
     ///
     /// - Parameter lifetime: `nil` for an invitation that never expires.

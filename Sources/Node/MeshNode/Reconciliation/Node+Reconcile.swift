@@ -49,6 +49,9 @@ extension Node {
         if member.certificate != change.before?.certificate { memberAdmitted(member.certificate) }
         relayLimitChanged(change)
         if member.isAway, change.before?.isPresent == true { endVisit(of: member.certificate) }
+        if member.isPresent, change.before?.isPresent != true, isForgotten(id) {
+            context.log(.warning, "forgotten member \(membership.label(of: id)) has returned")
+        }
         if change.hasReturned { records.ledger.markSeenAlive(id) }
         if member.isPresent { reachability.paths.setAbsent(false, id) }
         guard member.isConnected else { return }
@@ -178,14 +181,16 @@ extension Node {
     /// Lets the servers remove forgotten machines from the datastore.
     private mutating func reportForgottenToCluster() {
         guard settings.runsDatastore else { return }
-        let log = trust.rules.state
-        let forgotten = Set(log.forgotten.keys).filter { machine in
-            // Without a machine's ledger entries, this node cannot know whether it has returned.
-            let version = records.ledger.version(of: machine)
-            return machine != id && version > 0 && log.isForgotten(machine, version: version)
-        }
+        let forgotten = Set(trust.rules.state.forgotten.keys).filter(isForgotten)
         guard forgotten != cluster.coordinator.forgotten else { return }
         cluster.stepCoordinator(.forgotten(forgotten), &context)
+    }
+
+    private func isForgotten(_ machine: NodeID) -> Bool {
+        // Without a machine's ledger entries, this node cannot know whether it has returned.
+        guard machine != id, trust.rules.state.forgotten[machine] != nil else { return false }
+        let version = records.ledger.version(of: machine)
+        return version > 0 && trust.rules.state.isForgotten(machine, version: version)
     }
 
     private mutating func forgetAbsentMembers() {

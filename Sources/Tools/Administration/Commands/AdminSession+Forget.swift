@@ -10,7 +10,8 @@ extension AdminSession {
     private static let removalLimit: Duration = .seconds(90)
 
     /// Hides a machine that is gone from lists and DNS until it returns, and hands over its
-    /// invitations. The cluster's servers then remove the machine from the datastore.
+    /// invitations. The cluster's servers then remove the machine from the datastore. With a closed
+    /// token, the machine then becomes pending.
     package func forget(_ machine: String) async throws -> AdminOutcome {
         // After a rebuild, only the admin log knows the sponsors that were lost.
         let isSponsor = trust.invitations.contains { $0.sponsors.contains(machine.lowercased()) }
@@ -25,20 +26,75 @@ extension AdminSession {
         var request = AdminRequest("forgot \(list([member]))", command)
         request.forgotten = [member.id]
         request.otherRisks = handover.risks + Self.routeRisks(of: member, staying)
-        guard let name = member.datastoreName else { return try await perform(request) }
-
+        let excludes = try exclusion(of: member) != nil
+        request.otherRisks.append(Self.returnRisk(of: member, isExcluded: excludes))
         // After a restore, K3s lists lost servers that no longer count toward the quorum.
-        if let risk = trust.lostQuorumRisk, try await !client.ask(ShowStatus()).cluster.works {
+        if member.datastoreName != nil, let risk = trust.lostQuorumRisk,
+            try await !client.ask(ShowStatus()).cluster.works
+        {
             request.otherRisks.append(risk)
         }
         var outcome = try await perform(request)
         guard !prompt.isDryRun else { return outcome }
+        if let name = member.datastoreName {
+            try await awaitRemoval(of: member, name: name, into: &outcome)
+        }
+        // This comes last, because the servers identify the machine by its ledger entries, which
+        // they erase once it is no member.
+        if excludes { outcome.readConfirmations(in: try await exclude(member)) }
+        return outcome
+    }
+
+    /// `nil` if the machine cannot be made pending, or the admin log has no room for that.
+    private func exclusion(of member: TrustMemberModel) throws -> AdminCommand? {
+        guard let credential = try member.credential.map(Credential.init) else { return nil }
+        let node = try nodeID(member.id, "forget")
+        let command = try sign {
+            try $0.exclude(node, credential: credential, secret: $1) ?? AdminCommand(entries: [])
+        }
+        let fits = (try? requireRoom(for: command.entries)) != nil
+        return fits && !command.entries.isEmpty ? command : nil
+    }
+
+    /// - Returns: the node's view after the members have confirmed the change.
+    private func exclude(_ member: TrustMemberModel) async throws -> TrustModel {
+        let latest = try AdminSession(
+            client, trust: await client.trust(), log: await client.ask(ShowAdminLog(isBrief: true)),
+            key: key, prompt: prompt)
+        guard !latest.trust.members.contains(where: { $0.id == member.id && $0.online }),
+            let command = try latest.exclusion(of: member)
+        else {
+            throw CommandFailure.operating(
+                "\(member.label) was forgotten, but it is still a member and can return",
+                fix: Self.lockOutAdvice(for: member))
+        }
+        _ = try await client.ask(SubmitAdminEntries(command))
+        return try await settle(within: .seconds(5))
+    }
+
+    private static func returnRisk(of member: TrustMemberModel, isExcluded: Bool) -> AdminRisk {
+        isExcluded
+            ? AdminRisk(
+                .none, "\(member.label) is pending if it starts again",
+                fix: "to let it return, run `edgevpn-swift admit \(member.id)`")
+            : AdminRisk(
+                .none, "\(member.label) joins again if it starts", fix: lockOutAdvice(for: member))
+    }
+
+    private static func lockOutAdvice(for member: TrustMemberModel) -> String {
+        "to prevent that, wipe its disk or run `edgevpn-swift revoke \(member.id)`"
+    }
+
+    private func awaitRemoval(
+        of member: TrustMemberModel, name: String, into outcome: inout AdminOutcome
+    ) async throws {
         let latest = try await settle(within: Self.removalLimit) { !$0.datastoreMayList(name) }
         guard !latest.datastoreMayList(name) else {
             throw CommandFailure.operating(
                 "\(member.label) is marked as forgotten, but the datastore still lists \(name.printable)",
                 fix:
-                    "the servers keep trying; run `edgevpn-swift doctor` on a server to see the cause"
+                    "the servers keep trying; run `edgevpn-swift doctor` on a server to see the cause. "
+                    + "The machine joins again if it starts; \(Self.lockOutAdvice(for: member))"
             )
         }
         outcome.readConfirmations(in: latest)
@@ -49,7 +105,6 @@ extension AdminSession {
             isVerified
                 ? "removed \(name.printable) from the datastore"
                 : "to verify the removal, run `edgevpn-swift cluster status` on a server")
-        return outcome
     }
 
     /// Keeps the invitations usable after a rebuild.

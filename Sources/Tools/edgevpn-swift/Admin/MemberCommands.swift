@@ -32,8 +32,9 @@ struct ForgetCommand: AsyncParsableCommand {
         discussion: """
             Stop the machine's node, then run this command on any member. The servers remove the \
             machine from the datastore, members stop listing it and free its name and address, \
-            and another machine takes over the invitations that it sponsors. The machine joins \
-            again if its node starts. To lock it out, use `revoke`.
+            and another machine takes over the invitations that it sponsors. If its node starts \
+            again, the machine rejoins, or is pending if the token is closed. To lock it out, use \
+            `revoke`.
 
             Examples:
 
