@@ -175,14 +175,14 @@ struct FalseClaimTests {
         var liar = try Liar(1, token: token)
         let entries =
             try liar.entries(claiming: .v4(0x0A01_0901))
-            + (0..<40).map { try liar.write("dns", "other\($0)", lines) }
+            + (0..<60).map { try liar.write("dns", "other\($0)", lines) }
         var now = world.clock(of: 0)
         var actions: [NodeAction] = []
         var node = Node(
             configuration: try #require(world.node(of: 0)).configuration,
             restored: RestoredState(ledgerEntries: entries.map { $0.encode() }), seed: .zero,
             at: now, into: &actions)
-        for number in 0..<40 {
+        for number in 0..<12 {
             try node.perform(at: now, into: &actions) {
                 try $0.records.put(bucket: "dns", key: "own\(number)", value: lines, &$0.context)
             }
@@ -202,7 +202,7 @@ struct FalseClaimTests {
             now.boot = max(now.boot, due)
             node.receive(.timeout, at: now, into: &actions)
         }
-        #expect(node.records.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
+        #expect(node.records.nameRecords.count { $0.isServed } == (60 + 12) * 64 + 20)
     }
 
     @Test("Rebuilds of a small DNS table are rate limited")

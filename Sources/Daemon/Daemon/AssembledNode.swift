@@ -91,7 +91,7 @@ package struct AssembledNode: Sendable {
         running = node
         let routes = APIRoutes(on: node)
         services += [CallService(node, logger: logger), BackupKeeper(node, logger: logger)]
-        services.append(BackupMonitor(node, logger: logger))
+        services.append(BackupMonitor(node))
         if let settings = self.settings {
             services.append(SettingsService(controller: settings, runtime: service.runtime))
         }

@@ -67,7 +67,8 @@ enum DNSQuerySet: String, CaseIterable {
 /// The records that all servers have.
 enum Zone {
     static let name = "bench.internal"
-    static let hosts = 40
+    /// One node publishes at most 32 names.
+    static let hosts = 30
 
     static func host(_ number: Int) -> String { "host-\(number)" }
     static func address(_ number: Int) -> String { "10.1.5.\(number)" }

@@ -50,7 +50,7 @@ package actor BackupKeeper: Service {
         let own = await node.runtime.read { $0.configuration.identity.node }
         guard await node.runtime.clusterFacts(BackupReport.key).contains(where: { $0.owner == own })
         else { return }
-        await node.runtime.publish(BackupReport.key, BackupReport(.off).encoded, logger)
+        await node.runtime.publish(BackupReport.key, BackupReport(.off).encoded)
     }
 
     private func reset() {
@@ -94,7 +94,7 @@ package actor BackupKeeper: Service {
         let report = BackupReport(
             state, newest: newest?.createdUnixSeconds, series: newest?.series,
             damagedCopies: all.count(where: \.isDamaged))
-        await node.runtime.publish(BackupReport.key, report.encoded, logger)
+        await node.runtime.publish(BackupReport.key, report.encoded)
     }
 
     private func fetch(from servers: [NodeID], into store: BackupStore) async {

@@ -1,7 +1,6 @@
 import ClusterHost
 import ClusterPlan
 import LinuxIO
-import Logging
 import MeshBase
 import MeshNode
 import Runtime
@@ -27,13 +26,11 @@ actor BackupObservations {
 /// also publishes the time of the backup.
 package struct BackupMonitor: Service {
     private let node: RunningNode
-    private let logger: Logger
 
     private static let interval: Duration = .seconds(10)
 
-    package init(_ node: RunningNode, logger: Logger) {
+    package init(_ node: RunningNode) {
         self.node = node
-        self.logger = logger
     }
 
     package func run() async {
@@ -54,7 +51,7 @@ package struct BackupMonitor: Service {
         }
         let found = await host.rebuildOrigin()
         if let origin = found.origin {
-            await node.runtime.publish(RebuildOrigin.key, origin.encoded, logger)
+            await node.runtime.publish(RebuildOrigin.key, origin.encoded)
         }
         return found.cluster == cluster || !node.runtime.options.clusterKind.isRestorable
     }

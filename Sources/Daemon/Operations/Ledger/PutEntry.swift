@@ -110,8 +110,10 @@ extension APIError {
                         + "users, services and files allow 1,024")
             case .ownerFull:
                 APIError(
-                    .unavailable, "this node has reached its limit of 64 entries or 64 KiB",
-                    fix: "delete some of its entries")
+                    .unavailable,
+                    "this machine has reached its limit of \(LedgerShare.entries) entries or "
+                        + "\(LedgerShare.bytes / 1_024) KiB",
+                    fix: "delete some of its ledger entries, DNS records or guests")
             case .ledgerFull:
                 APIError(.unavailable, "the ledger is full", fix: "delete some entries")
             case .certificate, .versionsExhausted:

@@ -130,7 +130,7 @@ package actor FirewallService: Service {
         }
         guard wasPublished || !dropped.isEmpty else { return }
         let report = FirewallReport(dropped: dropped)
-        await runtime.publish(FirewallReport.key, report.encoded, logger)
+        await runtime.publish(FirewallReport.key, report.encoded)
     }
 }
 

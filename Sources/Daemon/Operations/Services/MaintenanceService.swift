@@ -41,7 +41,7 @@ package actor MaintenanceService: Service {
         }
         let found = try? await runBlocking { [host] () throws(HostFailure) in host.report() }
         guard let report = found else { return false }
-        await runtime.publish(MaintenanceReport.key, report.encoded, logger)
+        await runtime.publish(MaintenanceReport.key, report.encoded)
         return true
     }
 }

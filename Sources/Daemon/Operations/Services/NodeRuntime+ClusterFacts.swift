@@ -1,5 +1,4 @@
 import Ledger
-import Logging
 import MeshBase
 import MeshNode
 import Runtime
@@ -11,16 +10,11 @@ extension NodeRuntime {
     }
 
     /// Publishes a value to all current and future nodes, unless it is unchanged.
-    func publish(_ key: String, _ value: [UInt8], _ logger: Logger) {
+    func publish(_ key: String, _ value: [UInt8]) {
         let own = status().id
         if clusterFacts(key).contains(where: { $0.owner == own && $0.value == value }) { return }
-        do throws(LedgerWriteError) {
-            try perform { state throws(LedgerWriteError) in
-                try state.records.put(
-                    bucket: LedgerBucket.cluster, key: key, value: value, &state.context)
-            }
-        } catch {
-            logger.error("cannot publish \(key): \(error)")
+        perform {
+            $0.records.publish(bucket: LedgerBucket.cluster, key: key, value: value, &$0.context)
         }
     }
 }

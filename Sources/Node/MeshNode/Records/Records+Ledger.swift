@@ -75,6 +75,9 @@ extension Records {
     package mutating func put(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
     ) throws(LedgerWriteError) {
+        guard LedgerShare.allows(bucket: bucket, key: key, value: value, in: ledger) else {
+            throw value.count > LedgerEntry.valueLimit ? .value : .ownerFull
+        }
         var results: [LedgerAction] = []
         defer { apply(results, &context) }
         try ledger.put(
@@ -82,13 +85,17 @@ extension Records {
             into: &results)
     }
 
-    /// Writes a node-generated entry if its value changed. Logs failures instead of throwing.
-    mutating func publish(
+    /// Writes a node-generated entry if its value changed. Logs failures instead of throwing, and
+    /// tries again after a deletion if the quota is full.
+    package mutating func publish(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
     ) {
+        let wasPostponed = postponed[bucket]?.removeValue(forKey: key) != nil
         do throws(LedgerWriteError) {
             try put(bucket: bucket, key: key, value: value, &context)
         } catch {
+            if error == .ownerFull { postponed[bucket, default: [:]][key] = value }
+            guard !wasPostponed else { return }
             context.log(.warning, "rejected ledger entry \(bucket)/\(key): \(error)")
         }
     }
@@ -98,10 +105,26 @@ extension Records {
         bucket: String, key: String, _ context: inout StepContext
     ) throws(LedgerWriteError) {
         var results: [LedgerAction] = []
-        defer { apply(results, &context) }
         try ledger.delete(
             bucket: bucket, key: key, at: context.now.boot, random: &context.random,
             into: &results)
+        apply(results, &context)
+        for (bucket, values) in postponed.sorted(by: { $0.key < $1.key }) {
+            for (key, value) in values.sorted(by: { $0.key < $1.key }) {
+                publish(bucket: bucket, key: key, value: value, &context)
+            }
+        }
+    }
+
+    var quotaProblem: Diagnostic? {
+        let names = postponed.flatMap { bucket, values in values.keys.map { "\(bucket)/\($0)" } }
+        guard !names.isEmpty else { return nil }
+        return Diagnostic(
+            .ledgerQuota, .problem,
+            "this machine's ledger quota is full, so the node cannot publish "
+                + names.sorted().joined(separator: ", "),
+            remedy: Remedy(
+                .manual("delete some of this machine's ledger entries, DNS records or guests")))
     }
 
     // MARK: - Admin entries

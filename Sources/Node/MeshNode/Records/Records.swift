@@ -36,6 +36,8 @@ package struct Records: Sendable {
     /// Whether the host has rejected ``ipv6``.
     var lacksIPv6: Bool = false
     package internal(set) var ledger: LedgerState
+    /// The node's own entries that its quota had no room for, by bucket and key.
+    var postponed: [String: [String: [UInt8]]] = [:]
     /// The forgotten machines whose entries are still in the ledger.
     var hidden: [NodeID: ForgetCause] = [:]
 

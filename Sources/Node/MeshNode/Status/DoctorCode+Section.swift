@@ -5,7 +5,8 @@ extension DoctorCode {
         case .nodeUnreachable, .nodeForbidden, .nodeUnresponsive, .nodeRequestFailed, .nodeOutdated,
             .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
-            .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
+            .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .ledgerQuota,
+            .reloadFailed,
             .configIgnored, .addressIgnored, .nodeWarning, .notJoined, .optionFallback,
             .optionAuthorRevoked, .policySettingIgnored, .capacityLow, .endpointUnresolved,
             .stateVolatile:

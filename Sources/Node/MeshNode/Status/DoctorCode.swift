@@ -55,6 +55,8 @@ package enum DoctorCode: String, Hashable, FindingCode {
     case stateVolatile = "state-volatile"
     /// Ledger entries are quarantined after a crash. (problem)
     case ledgerQuarantine = "ledger-quarantine"
+    /// This machine's ledger quota has no room for the node's own entries. (problem)
+    case ledgerQuota = "ledger-quota"
     /// The node could not reload its configuration, and keeps the previous options. (problem)
     case reloadFailed = "reload-failed"
     /// A file in `config.d` is not read, because its name does not end in `.yaml`. (problem)

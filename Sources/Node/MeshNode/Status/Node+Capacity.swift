@@ -41,6 +41,6 @@ extension Node {
                 .capacityLow, $0.percent < Self.urgentPercent ? .note : .problem,
                 "the mesh has used \($0.percent)% of \($0.resource); at 100%, \($0.effect)",
                 remedy: $0.remedy)
-        }
+        } + [records.quotaProblem].compactMap(\.self)
     }
 }
