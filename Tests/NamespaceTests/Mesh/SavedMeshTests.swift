@@ -56,6 +56,50 @@ extension MeshTests {
             }
         }
 
+        @Test("A laptop admits a reinstalled hub, and a machine that it forgets is pending")
+        func admitsReinstalledHub() async throws {
+            try await withLab { lab in
+                let host = try await lab.host("sites")
+                _ = try await lab.lan("lan0", [host])
+                try await host.ip("addr add 192.168.60.1/24 dev lan0")
+                let laptop = try await Visitor("laptop", on: host)
+                let shop = Shop(number: 1, owner: laptop)
+                try await laptop.expect(
+                    "$E token new --no-bootstrap --dht off --peer 192.168.60.1:\(shop.port) >\(shop.token)"
+                )
+                let hub = try await shop.start("hub", "--no-mdns --listen \(shop.port)")
+                try await laptop.expect(
+                    "$E mesh add shop1 --token-file shop1.token --hostname laptop --yes")
+                try await laptop.expect(
+                    "$E doctor --mesh shop1", status: 1, toPrint: "only its hub has joined")
+                var till = try await shop.start("till", "--no-mdns")
+                try await laptop.expect("$E token close --mesh shop1 --keep all --yes")
+                for process in [hub, till] {
+                    process.send(SIGKILL)
+                    try await process.end(within: waitLimit)
+                }
+                try await laptop.expect("rm -r shop1-hub")
+                _ = try shop.launch("hub", "--no-mdns --listen \(shop.port)")
+                try await laptop.waitFor(
+                    "$E doctor --mesh shop1 --mesh-timeout 5", status: 4,
+                    toPrint: "edgevpn-swift admit")
+                till = try shop.launch("till", "--no-mdns")
+                try await laptop.expect(
+                    "$E admit $($E id --api unix:$HOME/shop1-hub.sock) --mesh shop1 --mesh-timeout 90 --yes"
+                )
+
+                till.send(SIGTERM)
+                try await till.end(within: waitLimit)
+                let key = "--admin-key .config/edgevpn/*.key --api unix:$HOME/shop1-hub.sock"
+                try await laptop.waitFor("$E forget till --yes \(key)", toPrint: "is pending")
+                _ = try shop.launch("till", "--no-mdns")
+                try await laptop.waitFor(
+                    "$E peers --pending --json --api unix:$HOME/shop1-hub.sock "
+                        + "| grep -q $($E id --api unix:$HOME/shop1-till.sock) && echo found",
+                    toPrint: "found")
+            }
+        }
+
         private func checkProxy(of laptop: Visitor) async throws {
             let host = laptop.host
             _ = try host.start([
@@ -93,13 +137,18 @@ private struct Shop {
     var port: Int { 7_000 + number }
     var token: String { "\(owner.home)/\(name).token" }
 
-    func start(_ machine: String, _ options: String) async throws -> LabProcess {
+    func launch(_ machine: String, _ options: String) throws -> LabProcess {
         let state = "\(owner.home)/\(name)-\(machine)"
-        let process = try owner.host.start(
+        return try owner.host.start(
             owner.command(
                 "exec $E up --token-file \(token) --interface none --dns off --hostname \(machine) --state-dir \(state) --api unix:\(state).sock \(options)"
             ))
-        try await owner.expect("$E wait-for machine:hub --timeout 90 --api unix:\(state).sock")
+    }
+
+    func start(_ machine: String, _ options: String) async throws -> LabProcess {
+        let process = try launch(machine, options)
+        try await owner.expect(
+            "$E wait-for machine:hub --timeout 90 --api unix:\(owner.home)/\(name)-\(machine).sock")
         return process
     }
 

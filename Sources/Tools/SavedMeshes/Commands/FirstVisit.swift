@@ -51,7 +51,8 @@ package struct FirstVisit {
         }
         guard !keys.isEmpty else {
             return "unless the policy grants this machine access, an admin must run `edgevpn-swift "
-                + "access grant \(id) \(Self.access.joined(separator: " ")) --mesh \(mesh.name)`"
+                + "access grant \(id) \(Self.access.joined(separator: " "))` on a member, or with "
+                + "--mesh on another laptop"
         }
         var prompt = prompt
         prompt.defaultQuestion = "Grant this machine access to \(mesh.name)?"

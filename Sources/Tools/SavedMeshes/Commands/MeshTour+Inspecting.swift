@@ -42,6 +42,9 @@ extension MeshTour {
         return try finish(results, summary: summary)
     }
 
+    private static let emptySite: String =
+        "only its hub has joined; start the site's machines with this mesh's token"
+
     private static func diagnose(_ visit: Visit, on target: String, isVerbose: Bool) async throws
         -> MeshResult
     {
@@ -54,13 +57,17 @@ extension MeshTour {
         guard !lost.isSuperset(of: visit.trust.siteMachines.map(\.id)) else {
             throw visit.onlyHubResponds
         }
-        let problems = FleetText.problems(machines)
+        let isEmpty = await visit.hasOnlyHubs()
+        let problems = FleetText.problems(machines) + (isEmpty ? [Self.emptySite] : [])
         var result = MeshResult(
             visit.mesh.name, problems.isEmpty ? .ok : .problem, problems: problems)
         result.result = AnyJSON(wrapping: machines)
+        // Without output, the problems are printed instead of the hub's own report.
         result.output =
-            FleetText.doctor(machines, isVerbose: isVerbose, TextLayout(isTerminal: false))
-            .nonemptyLines
+            isEmpty
+            ? []
+            : FleetText.doctor(machines, isVerbose: isVerbose, TextLayout(isTerminal: false))
+                .nonemptyLines
         result.notes = try visit.mesh.record().outstanding.map { "outstanding: \($0)" }
         let earlier = visit.trust.residents.filter {
             $0.release ?? 0 < ProtocolRelease.knowsVisitors.rawValue

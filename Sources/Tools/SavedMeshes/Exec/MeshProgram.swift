@@ -9,11 +9,15 @@ import ProcessSupport
 
 /// A program that `mesh exec` runs with access to one mesh. Sites reuse addresses and hostnames, so
 /// everything that a client stores by those is kept apart for each mesh.
-package struct MeshProgram {
+package struct MeshProgram: Sendable {
     private let arguments: [String]
     private let mesh: SavedMesh
     /// Without the wrappers of an enclosing `mesh exec`.
     private let searchPath: [String]
+
+    private static let credentialRetryInterval: Duration = .seconds(2)
+
+    private var kubeconfig: String { "\(mesh.directory)/kubeconfig" }
 
     package init(_ arguments: [String], in mesh: SavedMesh) throws(CommandFailure) {
         self.arguments = arguments
@@ -36,7 +40,12 @@ package struct MeshProgram {
         for name in ["all_proxy", "ALL_PROXY"] { environment[name] = "socks5h://\(proxy)" }
         environment["http_proxy"] = "http://\(proxy)"
         environment["no_proxy"] = "localhost,127.0.0.1,::1"
-        environment["KUBECONFIG"] = try await writeKubeconfig(visit, proxy: proxy)
+        environment["KUBECONFIG"] = kubeconfig
+        // kubectl reads the file each time that it runs, so a script recovers with the cluster.
+        let retries = try await BackgroundRetry(every: Self.credentialRetryInterval) {
+            try await visit.client.ask(GetKubectlCredential())
+        }.start { try writeKubeconfig($0, visit, proxy: proxy) }
+        defer { retries?.cancel() }
         environment["KUBECACHEDIR"] = "\(mesh.directory)/kubectl-cache"
         let status = try await ForegroundProgram.run(
             [try program(in: path)] + arguments.dropFirst(), environment: environment)
@@ -63,16 +72,15 @@ package struct MeshProgram {
 
     /// Without this file, kubectl would use the user's default cluster. So it is also written if the
     /// mesh issues no credential, and the credential plugin then prints the reason.
-    private func writeKubeconfig(_ visit: Visit, proxy: String) async throws -> String {
-        let credential = try? await visit.client.ask(GetKubectlCredential())
+    private func writeKubeconfig(
+        _ credential: KubectlCredentialModel?, _ visit: Visit, proxy: String
+    ) throws {
         let text = KubeconfigText.text(
             credential, context: mesh.name, proxy: "http://\(proxy)",
             plugin: [
                 VisitingNode.program, "cluster", "credential", "--api", "\(visit.client.address)",
             ])
-        let path = "\(mesh.directory)/kubeconfig"
-        try mesh.write(to: path) { Array("\(text)\n".utf8) }
-        return path
+        try mesh.write(to: kubeconfig) { Array("\(text)\n".utf8) }
     }
 
     /// OpenSSH reads no proxy from the environment.

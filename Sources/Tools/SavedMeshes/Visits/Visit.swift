@@ -14,6 +14,8 @@ package struct Visit: Sendable {
     package let client: APIClient
     /// As of the start of the visit.
     let trust: TrustModel
+    /// Set if the visit began without a member, to admit the machine that leads to the others.
+    private var reconnectionLimit: Duration?
 
     /// The time to learn whether the other machines are online, once the site is known to be.
     private static let livenessLimit: Duration = .seconds(3)
@@ -26,16 +28,22 @@ package struct Visit: Sendable {
     /// Runs `body` while a node is in the mesh.
     ///
     /// - Parameter timeout: how long to wait for the first member, and for the state of the site.
+    /// - Parameter admitted: the IDs of the machines that `body` admits. If one of them responds, the
+    ///   visit needs no member, because a reinstalled hub may be the only way to the site.
     package static func run<Value>(
-        _ mesh: SavedMesh, timeout: Duration, ifRejected admit: Admission? = nil,
+        _ mesh: SavedMesh, timeout: Duration, admitting admitted: [String] = [],
+        ifRejected admit: Admission? = nil,
         _ body: (Visit) async throws -> Value
     ) async throws -> Value {
         var node = try VisitingNode(mesh)
         do {
             try await node.acquire()
-            let trust = try await synchronize(mesh, node.client, timeout: timeout, admit)
+            let trust = try await synchronize(
+                mesh, node.client, timeout: timeout, admitting: admitted, admit)
             try mesh.update { $0.hasJoined = true }
-            let visit = Visit(mesh: mesh, client: node.client, trust: trust)
+            let visit = Visit(
+                mesh: mesh, client: node.client, trust: trust,
+                reconnectionLimit: trust.contact == .synchronized ? nil : timeout)
             let value = try await body(visit)
             // The command's result matters more than this record.
             try? await visit.recordContact()
@@ -49,7 +57,8 @@ package struct Visit: Sendable {
 
     /// With an outdated member list, `doctor` would skip new machines and `revoke` would exclude them.
     private static func synchronize(
-        _ mesh: SavedMesh, _ client: APIClient, timeout: Duration, _ admit: Admission?
+        _ mesh: SavedMesh, _ client: APIClient, timeout: Duration, admitting admitted: [String],
+        _ admit: Admission?
     )
         async throws -> TrustModel
     {
@@ -58,11 +67,15 @@ package struct Visit: Sendable {
         while true {
             let trust = try await client.trust()
             if trust.contact == .synchronized { break }
+            if trust.pending.contains(where: { admitted.contains($0.id) }) { return trust }
             stages.insert(trust.contact)
             guard ContinuousClock.now < deadline, trust.status != .revoked else {
-                if let admit, stages.contains(.ignored), !stages.contains(.connected) {
+                if let admit, stages.contains(.ignored), !stages.contains(.connected),
+                    trust.pending.isEmpty
+                {
                     try await admit(client)
-                    return try await synchronize(mesh, client, timeout: timeout, nil)
+                    return try await synchronize(
+                        mesh, client, timeout: timeout, admitting: admitted, nil)
                 }
                 throw await failure(of: mesh, client, trust, stages: stages)
             }
@@ -100,6 +113,12 @@ package struct Visit: Sendable {
         if let finding = findings?.first(where: { $0.has(.notJoined) }) {
             return mesh.unreachable(finding.text)
         }
+        if trust.status == .member, let stranger = trust.pending.first {
+            return mesh.unreachable(
+                "only a machine that is not a member responds; if `edgevpn-swift id` on a "
+                    + "reinstalled hub shows this ID, run `edgevpn-swift admit \(stranger.id) "
+                    + "--mesh \(mesh.name)`")
+        }
         guard stages.contains(.ignored) || trust.status != .member else {
             return mesh.unreachable()
         }
@@ -128,15 +147,31 @@ package struct Visit: Sendable {
         if !trust.reachesSite { throw onlyHubResponds }
     }
 
+    /// Whether every resident only relays. A site's only machine can be a configured peer too, but
+    /// it has an interface or serves something.
+    func hasOnlyHubs() async -> Bool {
+        for resident in trust.residents {
+            guard resident.configuredPeer == true, resident.role == nil,
+                let options = try? await client.on(resident.id).ask(ShowConfig()).options,
+                options.contains(where: { $0.name == "interface" && $0.values == ["none"] }),
+                let status = try? await client.on(resident.id).ask(ShowStatus()),
+                status.exposed == nil, status.proxy == nil
+            else { return false }
+        }
+        return !trust.residents.isEmpty
+    }
+
     var onlyHubResponds: CommandFailure { mesh.unreachable("only its hub responds") }
 
     /// Waits until the site has this node's admin log. No machine can fetch it after the visit.
     func confirmDelivery() async throws {
-        let deadline = ContinuousClock.now + Self.confirmationLimit
+        let deadline = ContinuousClock.now + Self.confirmationLimit + (reconnectionLimit ?? .zero)
         while ContinuousClock.now < deadline {
             let trust = try await client.trust()
             if trust.siteMachines.contains(where: \.confirmed) { return }
-            if !trust.reachesSite, trust.residents.contains(where: \.confirmed) {
+            if reconnectionLimit == nil, !trust.reachesSite,
+                trust.residents.contains(where: \.confirmed)
+            {
                 throw mesh.unreachable("only its hub has the change so far")
             }
             try await Task.sleep(for: VisitingNode.pollInterval * 4)

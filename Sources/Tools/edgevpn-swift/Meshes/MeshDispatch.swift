@@ -35,7 +35,10 @@ struct MeshDispatch {
             if let invite = command as? InviteCommand.New, invite.tokenFile == nil {
                 line.implied += ["--token-file", meshes[0].tokenFile]
             }
-            let end: ProgramExit = try await Visit.run(meshes[0], timeout: options.visit.timeout) {
+            let end: ProgramExit = try await Visit.run(
+                meshes[0], timeout: options.visit.timeout,
+                admitting: (command as? AdmitCommand)?.ids.map { $0.lowercased() } ?? []
+            ) {
                 try await $0.run(line, change: change)
             }
             end.reproduce()
