@@ -255,6 +255,16 @@ struct CloudConfigTests {
         #expect(try settings("hostname: x").plainK3s == nil)
     }
 
+    @Test(
+        "Without a mesh, K3s gets the file of --config through its environment",
+        arguments: ["--config /oem/k3s.yaml", "--config=/oem/k3s.yaml", "-c /oem/k3s.yaml"])
+    func plainConfigFile(flag: String) throws {
+        let files = try settings("k3s: {enabled: true, args: [\(flag), --debug]}").k3s
+        #expect(files.settings[.server] == ["debug: 'true'"])
+        #expect(files.environment[.server] == ["K3S_CONFIG_FILE='/oem/k3s.yaml'"])
+        #expect(files.configFiles == [.server: "/oem/k3s.yaml"])
+    }
+
     @Test("The distribution is the enabled one, else the installed one")
     func distributions() throws {
         let text = "p2p: {network_token: \(networkToken)}\n"

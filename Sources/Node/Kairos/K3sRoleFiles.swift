@@ -14,6 +14,8 @@ package struct K3sRoleFiles: Hashable, Sendable {
     package var settings: [Role: [String]] = [:]
     /// Variables of the service, `NAME='value'` each; secret.
     package var environment: [Role: [String]] = [:]
+    /// The argument of `--config`, which K3s ignores as a key of a file.
+    package var configFiles: [Role: String] = [:]
 
     package init() {}
 
@@ -38,6 +40,11 @@ package struct K3sRoleFiles: Hashable, Sendable {
             .server: environmentLines(config.k3s.environment, reserved: reserved, &notes),
             .agent: environmentLines(agents?.environment ?? [], reserved: reserved, &notes),
         ]
+        configFiles[.server] = server.configFile
+        configFiles[.agent] = agent.configFile
+        for (role, file) in configFiles {
+            environment[role, default: []].insert("K3S_CONFIG_FILE=\(file.shellQuoted)", at: 0)
+        }
     }
 
     /// Variables that would override the settings in the node's drop-in.
@@ -53,6 +60,7 @@ package struct K3sRoleFiles: Hashable, Sendable {
 struct K3sFlags {
     private var keys: [String] = []
     private var values: [String: [String]] = [:]
+    private(set) var configFile: String?
 
     /// Keys that the node sets itself, or that would start another cluster.
     private static let ownKeys: Set = [
@@ -79,7 +87,7 @@ struct K3sFlags {
                 if let key = open { values[key, default: []].append("true") }
                 let parts = word.drop { $0 == "-" }.split(
                     separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-                let key = String(parts.first ?? "")
+                let key = parts.first == "c" ? "config" : String(parts.first ?? "")
                 if isCoordinated, Self.ownKeys.contains(key) {
                     notes.warn(argument, "the mesh controls --\(key)", fix: "remove it")
                 }
@@ -90,6 +98,8 @@ struct K3sFlags {
         }
         if let key = open { values[key, default: []].append("true") }
         if isCoordinated { keys.removeAll { Self.ownKeys.contains($0) } }
+        if keys.contains("config") { configFile = values["config"]?.last }
+        keys.removeAll { $0 == "config" }
     }
 
     mutating func add(_ key: String, _ value: String) {

@@ -126,7 +126,8 @@ package enum KairosProvider {
             try input.storeK0sSettings()
             try input.storeStageHooks()
             if let role = settings.plainK3s {
-                try K3sRoleSettings().choose(DatastoreRole(role))
+                try K3sRoleSettings().choose(
+                    DatastoreRole(role), configFile: settings.k3s.configFiles[role])
                 started.append(role == .server ? "k3s" : "k3s-agent")
             }
             if let role = settings.plainK0s {

@@ -20,14 +20,18 @@ package struct K3sRoleSettings: Sendable {
     }
 
     /// Makes K3s read the file for `role`, if it exists, from its next start.
-    package func choose(_ role: DatastoreRole) throws(HostFailure) {
-        let locations = directory + "/config.yaml.d"
+    ///
+    /// - Parameter configFile: K3s' main configuration file, if it is not the default. K3s reads the
+    ///   drop-ins of that file only.
+    package func choose(_ role: DatastoreRole, configFile: String? = nil) throws(HostFailure) {
+        let locations = (configFile ?? directory + "/config.yaml") + ".d"
         let link = locations + "/" + Self.linkName
         guard fileExists(directory + "/" + file(role)) else { return removeFile(link) }
         let draft = link + ".new"
+        let target = (configFile == nil ? ".." : directory) + "/" + file(role)
         try makeDirectories(locations)
         removeFile(draft)
-        guard symlink("../" + file(role), draft) == 0, rename(draft, link) == 0 else {
+        guard symlink(target, draft) == 0, rename(draft, link) == 0 else {
             throw HostFailure("link \(link): \(errnoText(errno))")
         }
     }
