@@ -11,7 +11,7 @@ import Testing
         var host = try HostState.home()
         host.firewall?.read(iptables: filter, program: "iptables")
         host.firewall?.read(iptables: raw, program: "iptables", table: "raw")
-        host.firewall?.read(nftables: nftables)
+        host.firewall?.read(nftables: nftables) { _ in nftables }
         let (changes, status) = try host.converge(to: .node(routes: [route]))
         return (changes.commandLines, status.findings)
     }
@@ -95,6 +95,28 @@ import Testing
             ])
         let after = try outcome("", nftables: table([opening, state]))
         #expect(after.commands == [] && after.findings == [])
+    }
+
+    @Test("A drop behind a named verdict map is reported", arguments: ["eth0", "docker0"])
+    func namedVerdictMap(link: String) throws {
+        let rules = """
+            table ip docker-bridges { # handle 1
+            \tmap bridges { # handle 2
+            \t\ttype ifname : verdict
+            \t\telements = { "br-1" : accept,
+            \t\t\t     "\(link)" : jump guard }
+            \t}
+            \tchain guard { # handle 3
+            \t\tcounter packets 0 bytes 0 drop # handle 5
+            \t}
+            \tchain forward { # handle 4
+            \t\ttype filter hook forward priority filter; policy accept;
+            \t\toifname vmap @bridges # handle 6
+            \t}
+            }
+            """
+        let found = try outcome("", nftables: rules, route: "192.168.1.0/24").findings
+        #expect(found.contains { $0.has(.forwardingBlocked) } == (link == "eth0"), "\(found)")
     }
 
     @Test("Hosts behind an exit node's user get an opening only if they had Internet access")

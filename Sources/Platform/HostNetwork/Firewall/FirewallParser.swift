@@ -6,14 +6,23 @@ extension HostFirewall {
     /// Adds the chains in the output of `nft -a list ruleset`.
     ///
     /// - Parameter skipped: tables, as `FAMILY NAME`, that were read through iptables.
-    package mutating func read(nftables text: String, except skipped: Set<String> = []) {
+    /// - Parameter listMap: returns the output of `nft list map` for a family, a table and a name.
+    package mutating func read(
+        nftables text: String, except skipped: Set<String> = [],
+        listMap: ([String]) -> String? = { _ in nil }
+    ) {
         var (family, table) = ("", "")
         var chain: FirewallChain?
+        // nft lists the named maps of a table before its chains.
+        var maps: [String: String] = [:]
+        var map: String?
         for line in text.split(separator: "\n") {
             let words = Self.words(in: line)
             switch words.first {
+            case "map" where words.count >= 2: map = words[1]
             case "table" where words.count >= 3:
                 (family, table) = (words[1], words[2])
+                maps = [:]
             case "chain" where words.count >= 3:
                 let isOurs = NFTable.prefixes.contains {
                     table.hasPrefix($0)
@@ -25,7 +34,12 @@ extension HostFirewall {
             case "}":
                 if let chain { add(chain) }
                 chain = nil
+                map = nil
             case "type":
+                // A map with several keys, such as kube-proxy's, is large and cannot be traced.
+                if let map, words.dropFirst(2) == [":", "verdict"] {
+                    maps["@" + map] = listMap([family, table, map]).flatMap(Self.elements)
+                }
                 if words.count >= 4, words[1] == "filter" { chain?.hook = words[3] }
                 chain?.dropsByDefault = words.contains("drop;")
             default:
@@ -33,7 +47,7 @@ extension HostFirewall {
                     words.dropLast().suffix(2) == ["#", "handle"]
                 else { continue }
                 let deletion = ["nft", "delete", "rule", family, table, name, "handle", handle]
-                chain?.rules += Self.expandingMap(words.dropLast(3)).map {
+                chain?.rules += Self.expandingMap(words.dropLast(3), named: maps).map {
                     FirewallRule(nftables: $0, deletion: deletion)
                 }
             }
@@ -62,6 +76,13 @@ extension HostFirewall {
         for chain in chains.values.sorted(by: { $0.name < $1.name }) { add(chain) }
     }
 
+    /// Returns `{ a : accept, b : drop }` from the listing of a map.
+    private static func elements(in listing: String) -> String? {
+        guard let mark = listing.firstRange(of: "elements = ") else { return nil }
+        let list = listing[mark.upperBound...].prefix { $0 != "}" }
+        return list.split(whereSeparator: \.isWhitespace).joined(separator: " ") + " }"
+    }
+
     /// Splits at spaces outside of quotes and braces.
     private static func words(in line: Substring) -> [String] {
         var words: [String] = []
@@ -80,10 +101,12 @@ extension HostFirewall {
         return word.isEmpty ? words : words + [word]
     }
 
-    /// Turns `KEY vmap { a : accept, b : drop }` into one rule for each entry.
-    private static func expandingMap(_ words: ArraySlice<String>) -> [[String]] {
+    /// Turns `KEY vmap { a : accept, b : drop }` or `KEY vmap @NAME` into one rule for each entry.
+    private static func expandingMap(_ words: ArraySlice<String>, named maps: [String: String])
+        -> [[String]]
+    {
         guard let index = words.firstIndex(of: "vmap"),
-            let map = words[index...].dropFirst().first, map.hasPrefix("{")
+            let map = words[index...].dropFirst().first.map({ maps[$0] ?? $0 }), map.hasPrefix("{")
         else { return [Array(words)] }
         return members(of: map).map { entry in
             Array(words[..<index]) + Self.words(in: entry[...]).filter { $0 != ":" }

@@ -65,7 +65,9 @@ extension HostFirewall {
                 isKnown = true
             }
         }
-        firewall.read(nftables: ruleset ?? "", except: readThroughIPTables)
+        firewall.read(nftables: ruleset ?? "", except: readThroughIPTables) {
+            output(of: ["nft", "list", "map"] + $0)
+        }
         // Debian installs /etc/nftables.conf, but does not enable the service that loads it.
         let loadsNFTables = [
             "/etc/systemd/system/sysinit.target.wants/nftables.service",
