@@ -1,5 +1,6 @@
 import ClusterHost
 import ClusterPlan
+import Glibc
 import MeshBase
 import Prerequisites
 import Testing
@@ -63,6 +64,19 @@ struct HostFindingTests {
         #expect(verdict == .refused(reason) && codes == ["datastore-paused"])
 
         machine.daemon.resume(.requested)
+        _ = machine.ask(.restartExisting())
+        #expect(isHealthy() && codes == [])
+    }
+
+    @Test("A pause ends once a release that ignores it has started the datastore")
+    func stalePause() throws {
+        try bootstrap()
+        #expect(isHealthy())
+        try machine.daemon.pause(.requested)
+        #expect(codes == ["datastore-paused"])
+        // Every release does this when it starts the datastore.
+        unlink(machine.scratch.path + "/cluster/permit")
+        _ = machine.box.takeAll()
         _ = machine.ask(.restartExisting())
         #expect(isHealthy() && codes == [])
     }

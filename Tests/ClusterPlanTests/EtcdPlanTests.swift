@@ -53,6 +53,7 @@ struct EtcdPlanTests {
         #expect(
             EtcdPlan.agent(key: key, value: "pi-1a2b3c")
                 == ClusterAgent(name: "pi-1a2b3c", node: node))
+        #expect(EtcdPlan.agent(key: key, value: "a; run `b`")?.name == "a??run??b?")
         #expect(EtcdPlan.agent(key: EtcdPlan.agentPrefix + "zz", value: "x") == nil)
         #expect(EtcdPlan.agent(key: key, value: String(repeating: "x", count: 71)) == nil)
     }

@@ -43,6 +43,26 @@ struct HealthTests {
         }
     }
 
+    @Test("Other machines report a pause, and how to end it")
+    func pausedServer() throws {
+        var evidence = Self.healthy()
+        evidence.machines[Self.node(2)]?.isReady = false
+        evidence.machines[Self.node(2)]?.standing = .init(preference: .auto, obstacle: .paused)
+        let finding = try #require(evidence.findings.first)
+        #expect(finding.text.contains("paused") && finding.remedy.text.contains("cluster resume"))
+    }
+
+    @Test(
+        "A damaged cluster record leads to a rejoin only with a quorum", arguments: [true, false])
+    func damagedRecord(hasQuorum: Bool) {
+        var evidence = Self.healthy()
+        evidence.machines[Self.node(1)]?.isReady = false
+        evidence.condition = .failing
+        evidence.detail = DatastoreFault.damagedRecordText
+        evidence.othersHaveQuorum = hasQuorum
+        #expect(evidence.findings.first?.remedy.text.contains("cluster rejoin") == hasQuorum)
+    }
+
     static let situations = [
         Situation("Everything works", []) { _ in },
         Situation(
@@ -63,6 +83,20 @@ struct HealthTests {
         },
         Situation("The datastore of another server stopped", ["problem server-failing n2"]) {
             $0.machines[node(2)]?.isReady = false
+        },
+        Situation(
+            "Every server has gone back to its K3s from before the adoption",
+            [
+                "outage foreign-datastore n1", "problem foreign-datastore n2",
+                "problem foreign-datastore n3",
+            ]
+        ) {
+            $0.isAdopted = true
+            for index in 1...3 {
+                $0.machines[node(index)]?.isReady = false
+                $0.machines[node(index)]?.standing = .init(
+                    preference: .auto, obstacle: .foreignDatastore)
+            }
         },
         Situation("The datastore of this server stopped", ["outage server-failing n1"]) {
             $0.machines[node(1)]?.isReady = false

@@ -1,4 +1,5 @@
 import AdminLog
+import ClusterHost
 import Configuration
 import HTTPAPI
 import HostNetwork
@@ -83,6 +84,15 @@ struct DiagnosisTests {
         ]
         #expect(levels == [.problem, .note, .note, nil, nil])
         #expect(try finding(.multicastBlocked, in: alone).fix?.contains("--open-firewall") == true)
+    }
+
+    @Test("A paused datastore is not also reported as starting")
+    func pausedDatastore() throws {
+        var diagnosis = try diagnosis()
+        diagnosis.details?.warnings = [Diagnostic(.clusterPending, .starting, "starting")]
+        #expect(diagnosis.report.findings.contains { $0.has(.clusterPending) })
+        diagnosis.details?.warnings.append(HostProblem.paused.diagnostic)
+        #expect(!diagnosis.report.findings.contains { $0.has(.clusterPending) })
     }
 
     @Test("Another process on etcd's port is a problem only where etcd should run")

@@ -76,7 +76,10 @@ extension Installation {
         // Before the gates are removed, so that no interruption leaves an enabled service without one.
         for service in gatedServices(root: root) {
             let wasEnabled = disableService(service, root: root)
-            manager?.stop(service)
+            // Both roles have a gate, but usually only one has a service.
+            if let manager, manager.has(service) || manager.isStarted(service) {
+                manager.stop(service)
+            }
             if wasEnabled {
                 report("disabled \(service), which could start a separate cluster without the mesh")
             }

@@ -79,6 +79,24 @@ import Testing
         }
     }
 
+    @Test("A server with an empty cluster record joins again as doctor advises")
+    func damagedRecord() async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .etcd) { cluster in
+            let node = cluster.nodes[2]
+            try await cluster.start(cluster.nodes)
+            try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(240))
+            node.killAllProcesses()
+            try await node.daemon?.end(within: waitLimit)
+            try "".write(toFile: "\(node.files)/record", atomically: false, encoding: .utf8)
+            try node.start()
+            try await eventually("doctor advises a rejoin", within: .seconds(60)) {
+                try await node.ask(["doctor"]).output.contains("cluster rejoin")
+            }
+            #expect(try await node.ask(["cluster", "rejoin"]).status == 0)
+            try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(240))
+        }
+    }
+
     @Test(
         "A removed server joins again although every server that it knows was replaced",
         arguments: [ClusterLab.Kind.etcd, .k3s])

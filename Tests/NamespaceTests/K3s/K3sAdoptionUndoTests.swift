@@ -68,6 +68,12 @@ import Testing
                 #expect(try await node.mayStart(node === agent ? ["--agent"] : []).status == 0)
                 #expect(!FileManager.default.fileExists(atPath: node.dropIn))
             }
+            for node in cluster.nodes {
+                try await eventually("doctor reports no lost quorum") {
+                    let report = try await node.ask(["doctor"]).output
+                    return report.contains("to run without the mesh") && !report.contains("quorum")
+                }
+            }
             try await runPreviousK3s()
             #expect(FileManager.default.fileExists(atPath: "\(server.k3sData)/server/db/state.db"))
 

@@ -41,17 +41,22 @@ package enum HostConcern: String, FindingCode, Codable {
     case coreDNS = "coredns-zone-failed"
     /// The K3s service has a flag, such as `--node-ip`, that overrides the node's settings. (note)
     case serviceFlags = "k3s-flags-conflict"
+    /// This machine's Kubernetes Node stays `NotReady`, for example without a network plugin.
+    /// `wait-for cluster` does not wait for the Node. (problem)
+    case nodeReadiness = "node-not-ready"
 
     package var section: String { "cluster" }
 
     /// Whether the step runs only while the datastore responds.
     var needsDatastore: Bool {
-        [.apiEndpoints, .nodeMetadata, .siteLabel, .coreDNS].contains(self)
+        [.apiEndpoints, .nodeMetadata, .siteLabel, .coreDNS, .nodeReadiness].contains(self)
     }
 
     /// The consecutive failures from which a finding is reported. A write to the API often conflicts
     /// with that of a kubelet that has just registered, and a compaction can disturb etcd's hashes.
-    var failureThreshold: Int { needsDatastore || self == .etcdData ? 3 : 1 }
+    var failureThreshold: Int {
+        self != .nodeReadiness && needsDatastore || self == .etcdData ? 3 : 1
+    }
 
     var summary: String {
         switch self {
@@ -73,6 +78,7 @@ package enum HostConcern: String, FindingCode, Codable {
         case .siteLabel: "cannot label the Node with its site"
         case .coreDNS: "cannot add the mesh's zone to CoreDNS"
         case .serviceFlags: "flags of the K3s service override the settings for the mesh"
+        case .nodeReadiness: "Kubernetes starts no pods on this machine"
         }
     }
 
@@ -95,6 +101,8 @@ package enum HostConcern: String, FindingCode, Codable {
         case .afterHook: "correct the hook and run it yourself"
         case .serviceFlags:
             "remove them from the service, keep cluster-wide ones in K3s' config.yaml, and restart K3s"
+        case .nodeReadiness:
+            "install your network plugin if the cluster has none yet, or find the cause with `kubectl describe node`"
         case .serviceRoute: "give this machine a default route"
         case .podNetwork: "correct that file, or load the kernel's modules for NAT and bridges"
         case .apiEndpoints: "check etcd's messages in the log of K3s"

@@ -38,6 +38,7 @@ extension DatastoreHost {
             nodes = try observe(record)
         } catch {
             failures.clear(where: \.needsDatastore)
+            nodeReadiness = NodeReadiness()
             if let reason = restartReason(stored, etcd: etcd, servers: servers) {
                 return end(because: reason)
             }
@@ -57,6 +58,13 @@ extension DatastoreHost {
         }
         attend(to: .coreDNS) { () throws(HostFailure) in
             try configureCoreDNS(among: nodes, record)
+        }
+        attend(to: .nodeReadiness) { () throws(HostFailure) in
+            let own = nodes.first { driver.isOwn($0, record) }
+            guard nodeReadiness.observe(own, at: bootTime), let own,
+                driver.kubernetes(record.role) != nil
+            else { return }
+            throw HostFailure("the Node \(own.objectName) is NotReady")
         }
         prepareNextStart(record, stored: stored, among: nodes, servers: servers)
 

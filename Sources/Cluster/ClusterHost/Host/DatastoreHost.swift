@@ -24,8 +24,10 @@ final class DatastoreHost {
         didSet {
             etcdRepairs.noteStart()
             etcdConsistency = EtcdConsistencyCheck()
+            nodeReadiness = NodeReadiness()
         }
     }
+    var nodeReadiness: NodeReadiness = NodeReadiness()
     var etcdConsistency: EtcdConsistencyCheck = EtcdConsistencyCheck()
     var etcdRepairs: EtcdRepairSchedule = EtcdRepairSchedule()
     /// Set from the receipt of a grant until the first start succeeds.

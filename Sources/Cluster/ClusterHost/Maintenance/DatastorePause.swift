@@ -26,7 +26,7 @@ package struct DatastorePause: Codable, Hashable, Sendable {
 
     package static let requested: DatastorePause = DatastorePause(
         .requested,
-        reason: "an operator paused the datastore; to start it, run `edgevpn-swift cluster resume`")
+        reason: "\(DatastoreFault.pauseText); to start it, run `edgevpn-swift cluster resume`")
 
     /// The operator's pause has its own file, so that it outlasts a restore that fails.
     private static func path(_ kind: Kind, in directory: String) -> String {
@@ -37,7 +37,8 @@ package struct DatastorePause: Codable, Hashable, Sendable {
     package init?(in directory: String) {
         let path = Self.path(.held, in: directory)
         guard fileExists(path) else {
-            guard fileExists(Self.path(.requested, in: directory)) else { return nil }
+            guard fileExists(Self.path(.requested, in: directory)), !Self.isStale(in: directory)
+            else { return nil }
             self = .requested
             return
         }
@@ -52,6 +53,22 @@ package struct DatastorePause: Codable, Hashable, Sendable {
             Self.path(kind, in: directory), Array("\(kind.rawValue)\n\(reason)\n".utf8))
     }
 
+    /// Releases before 0.5.0 ignore the operator's pause, which must not apply again after an
+    /// upgrade. Every release deletes the start permit when it starts the datastore, so a stopped
+    /// datastore gets a void permit, and the pause lasts only as long as that file.
+    fileprivate static func tieToPermit(in directory: String) throws(HostFailure) {
+        try StartPermit(directory: directory).issue(until: .zero)
+        let text = "\(Kind.requested.rawValue)\n\(requested.reason)\n\(permitMark)\n"
+        try writeFile(path(.requested, in: directory), Array(text.utf8))
+    }
+
+    private static let permitMark: String = "ends with the permit"
+
+    private static func isStale(in directory: String) -> Bool {
+        (try? readText(path(.requested, in: directory)))?.contains(permitMark) == true
+            && !fileExists(StartPermit(directory: directory).path)
+    }
+
     static func remove(_ kind: Kind, from directory: String) {
         removeFile(path(kind, in: directory))
     }
@@ -62,8 +79,9 @@ package struct DatastorePause: Codable, Hashable, Sendable {
         for letter: CommandMailbox.MailboxMessage, in directory: String,
         report: @escaping @Sendable (HostReport) -> Void
     ) -> CommandMailbox.Substitute? {
-        guard case .command(.restartExisting) = letter, let pause = DatastorePause(in: directory)
-        else { return nil }
+        guard case .command(.restartExisting) = letter else { return nil }
+        if isStale(in: directory) { remove(.requested, from: directory) }
+        guard let pause = DatastorePause(in: directory) else { return nil }
         let failure: StartFailure = pause.kind == .outdated ? .removed : .inProgress
         return (
             .command(.stop(reason: pause.reason)),
@@ -87,6 +105,10 @@ extension ClusterExecutor {
         if pause.kind == .requested { yieldLeadership() }
         // The coordinator then attempts a restart, which fails with the reason for the pause.
         stop(reason: pause.reason)
+        // Without the tie, as on a full disk, the pause still holds.
+        if pause.kind == .requested, DatastorePause(in: directory)?.kind == .requested {
+            try? DatastorePause.tieToPermit(in: directory)
+        }
     }
 
     /// Ends a pause. Unless there is another, the datastore starts again with its current data.

@@ -88,14 +88,17 @@ package struct Diagnosis: Sendable {
         if all.contains(where: { $0.section == cluster && $0.level >= .problem }) {
             broken.insert(cluster)
         }
-        let findings = all.filter { $0.level != .good || !broken.contains($0.section) }.map {
-            var finding = $0
-            finding.remedy = finding.remedy.forService(probes.service)
-                .withFiles(
-                    backup: details?.newestBackup, snapshot: details?.newestSnapshot,
-                    newerSnapshotOn: details?.newerSnapshotOn)
-            return finding
-        }
+        // A datastore that is paused or lacks a precondition does not start by waiting.
+        let isBlocked = all.contains { PreconditionCode(rawValue: $0.code) != nil }
+        let findings = all.filter { $0.level != .good || !broken.contains($0.section) }
+            .filter { !isBlocked || $0.section != cluster || $0.level != .starting }.map {
+                var finding = $0
+                finding.remedy = finding.remedy.forService(probes.service)
+                    .withFiles(
+                        backup: details?.newestBackup, snapshot: details?.newestSnapshot,
+                        newerSnapshotOn: details?.newerSnapshotOn)
+                return finding
+            }
         return DoctorReport(hostname: status.node.hostname, findings: findings)
     }
 

@@ -12,6 +12,9 @@ struct BootstrapAdvice {
     /// A founder that is unresponsive for a shorter time may only be rebooting.
     private static let rebootLimit: Duration = .seconds(180)
 
+    /// Until then, the node may not have found the running cluster, or may still be admitted to it.
+    private var hasJustStarted: Bool = false
+
     init(_ node: Node) {
         self.node = node
         founding = node.cluster.founding.view
@@ -24,7 +27,9 @@ struct BootstrapAdvice {
     /// - Parameter isDiscovering: whether running machines may be unknown yet.
     func diagnostic(_ cluster: ClusterView, isOverdue: Bool, isDiscovering: Bool) -> Diagnostic? {
         guard founding.phase != .ready, cluster.phase != .none else { return nil }
-        let (remedy, reason) = (remedy, cluster.reason.isEmpty ? "" : ": \(cluster.reason)")
+        var advice = self
+        advice.hasJustStarted = !isOverdue
+        let (remedy, reason) = (advice.remedy, cluster.reason.isEmpty ? "" : ": \(cluster.reason)")
         guard ![.refused, .fenced, .alarm].contains(cluster.phase) else {
             return Diagnostic(
                 .clusterRefused, .problem,
@@ -138,12 +143,14 @@ struct BootstrapAdvice {
                     ? ", which created the token" : "")
             let start = Remedy(.start([Remedy.Machine(founder, name: name)]))
             let condition = "if it is permanently lost or was reinstalled"
-            if policy.mode == .designated(founder) { return start.or(replacement(condition)) }
+            if policy.mode == .designated(founder) {
+                return start.or(afterLoss(replacement(condition)))
+            }
             guard founding.timeSinceOwnerSeen ?? .zero > Self.rebootLimit else { return start }
             if founding.takeoverProblem == nil {
                 return start.or(.run(.clusterTakeover, on: .voter), condition)
             }
-            return start.or(replacement(condition))
+            return start.or(afterLoss(replacement(condition)))
         }
         guard node.cluster.founding.appointment == nil else { return wait(for: founder) }
         let changes = changesToVote([founder], policy)
@@ -169,6 +176,9 @@ struct BootstrapAdvice {
                 FoundingTiming().hold,
                 because: "\(target([founder]).text) is \(work) the cluster"))
     }
+
+    /// Guards all advice that replaces a cluster because its machines do not respond.
+    private func afterLoss(_ remedy: Remedy) -> Remedy { hasJustStarted ? Remedy() : remedy }
 
     /// Appoints another founder, with a backup or without.
     private func replacement(_ condition: String) -> Remedy {
@@ -252,7 +262,8 @@ struct BootstrapAdvice {
         let offline = Set(expected).filter { !isOnline($0) }.sorted()
         var remedy = offline.isEmpty ? Remedy() : Remedy(.start(offline.map(named)))
         if needsOfflineVoters(policy) {
-            return remedy.or(replacement("if they are permanently lost or were reinstalled"))
+            return remedy.or(
+                afterLoss(replacement("if they are permanently lost or were reinstalled")))
         }
         let electors = electors
         let agents = online.filter { role(of: $0) == .agent && !electors.contains($0) }
@@ -272,10 +283,10 @@ struct BootstrapAdvice {
         }
         // A backup does not open in a mesh with another token.
         if node.settings.clusterKind.isRestorable {
-            remedy = remedy.or(
+            let rebuild = Remedy(
                 .manual("run `edgevpn-swift cluster restore BACKUP` with the owner key"),
-                "if this machine replaces a lost cluster"
-            )
+                "if this machine replaces a lost cluster")
+            remedy = remedy.or(afterLoss(rebuild))
         }
         return remedy.or(startOver, "if you have no more machines")
     }

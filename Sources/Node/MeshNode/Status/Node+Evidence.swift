@@ -16,7 +16,7 @@ extension Node {
 
     func evidence(in status: NodeStatus, _ health: ClusterHealthState) -> [Diagnostic] {
         let cluster = status.clusterEvidence
-        var reported = Set(cluster.compactMap(\.machine?.id))
+        var reported = Set(cluster.filter { $0.level >= .problem }.compactMap(\.machine?.id))
         if status.cluster.role == .server {
             // etcd keeps dialing a removed server until it restarts.
             reported.formUnion(health.machines.filter { $1.role == .server }.keys)

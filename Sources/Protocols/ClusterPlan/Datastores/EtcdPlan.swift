@@ -160,7 +160,7 @@ extension DatastoreMember {
     /// Bounds what etcd returned, because any holder of a certificate can modify a member.
     package init(id: UInt64, name: String, peerURLs: [String], isLearner: Bool) {
         self.init(
-            id: id, name: EtcdPlan.printable(name, limit: EtcdPlan.listedNameLimit),
+            id: id, name: MemberName.sanitized(name, limit: EtcdPlan.listedNameLimit),
             ipv4: peerURLs.first.flatMap { EtcdPlan.address(inURL: $0) }, isStarted: !name.isEmpty,
             isLearner: isLearner)
     }
@@ -177,15 +177,9 @@ extension EtcdPlan {
         guard key.hasPrefix(agentPrefix),
             let node = Bytes32(hex: key.dropFirst(agentPrefix.count)), value.utf8.count <= nameLimit
         else { return nil }
-        return ClusterAgent(name: printable(value, limit: nameLimit), node: NodeID(node))
+        return ClusterAgent(name: MemberName.sanitized(value, limit: nameLimit), node: NodeID(node))
     }
 
-    fileprivate static func printable(_ name: String, limit: Int) -> String {
-        let bytes = name.utf8.prefix(limit).map {
-            (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?")
-        }
-        return String(decoding: bytes, as: UTF8.self)
-    }
 }
 
 // MARK: - Deciding an admission

@@ -20,6 +20,17 @@ struct MemberName: CustomStringConvertible {
         guard start.last == "-", !hostname.isEmpty, digits != nil else { return nil }
     }
 
+    /// Any client of the datastore can choose a name, which then appears in advice. Only the
+    /// characters of a hostname are kept, so that a name cannot read as a sentence or a command.
+    static func sanitized(_ name: String, limit: Int = .max) -> String {
+        let bytes = name.utf8.prefix(limit).map { byte in
+            let character = Character(Unicode.Scalar(byte))
+            let isKept = character.isLetter || character.isNumber || "-_.".contains(character)
+            return character.isASCII && isKept ? byte : UInt8(ascii: "?")
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
     /// Equals ``NodeID/nameDigits`` of the machine's node.
     var digits: UInt64? { UInt64(suffix, radix: 16) }
 

@@ -166,6 +166,7 @@ extension JoinObstacle {
         case .startFails: "cannot join the datastore: its local datastore process failed to start"
         case .foreignDatastore: "has a datastore that this mesh did not bootstrap"
         case .becomesServer: "is joining as a server"
+        case .paused: "has a paused datastore"
         case .alarm: "stopped bootstrapping: a safety check failed"
         case .other: "cannot join the datastore"
         }

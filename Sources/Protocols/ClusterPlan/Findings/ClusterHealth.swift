@@ -58,7 +58,7 @@ package struct ClusterFinding: Hashable, Sendable {
     package var memberName: String?
     /// Whether the finding is about the local machine.
     package var isOwn: Bool
-    /// The local datastore's last error; empty for other machines.
+    /// The local datastore's last error; empty for other machines, unless they are paused.
     package var detail: String = ""
     package var remedy: Remedy = Remedy()
 }
@@ -87,7 +87,7 @@ extension ClusterHealthState {
         var result: [ClusterFinding] = []
         if revoked.contains(node) { result.append(makeFinding(node, .revoked)) }
         if isFounderStartFailing { result.append(makeFinding(node, .foundingFails)) }
-        if founding == .ready {
+        if founding == .ready, !isAbandoned {
             result +=
                 quorumFindings + members.flatMap(memberFindings) + agentFindings + dutyFindings
             if agentPromotion != .complete {
@@ -134,6 +134,15 @@ extension ClusterHealthState {
             let (a, b) = (left.element, right.element)
             return a.level != b.level ? a.level > b.level : left.offset < right.offset
         }.map(\.element)
+    }
+
+    /// Whether every server has gone back to the K3s from before the adoption. The member list is
+    /// then that of a cluster which no longer exists.
+    var isAbandoned: Bool {
+        isAdopted && !voters.isEmpty
+            && voters.allSatisfy {
+                $0.node.flatMap { machines[$0] }?.standing?.obstacle == .foreignDatastore
+            }
     }
 
     private var quorumFindings: [ClusterFinding] {
@@ -251,7 +260,7 @@ extension ClusterHealthState {
             // Joined machines are evaluated from the member list and their role facts.
             let isReported =
                 switch obstacle {
-                case .none, .becomesServer: false
+                case .none, .becomesServer, .paused: false
                 case .alarm, .foreignDatastore: isCurrent
                 case .startFails: isCurrent && !started.contains(id)
                 case .noServer, .postponed: !machine.mayBeBooting && !inside.contains(id)
@@ -266,7 +275,9 @@ extension ClusterHealthState {
         revoked.contains { $0.matchesDigits(memberName: memberName) }
     }
 
-    private func stranger(_ memberName: String, node: NodeID?) -> ClusterFinding {
+    private func stranger(_ listedName: String, node: NodeID?) -> ClusterFinding {
+        // The name may come from a server of an earlier release.
+        let memberName = MemberName.sanitized(listedName)
         let isRevoked = node.map(revoked.contains) ?? self.isRevoked(memberName: memberName)
         let host = MemberName(memberName)?.hostname ?? memberName
         return ClusterFinding(
@@ -277,7 +288,11 @@ extension ClusterHealthState {
     private func makeFinding(_ id: NodeID, _ issue: ClusterFinding.Issue) -> ClusterFinding {
         ClusterFinding(
             issue: issue, machine: id, name: hostname(id), isOwn: id == node,
-            detail: id == node ? detail : "")
+            detail: id == node ? detail : isPaused(id) ? DatastoreFault.pauseText : "")
+    }
+
+    func isPaused(_ id: NodeID) -> Bool {
+        machines[id].map { $0.presence == .here && $0.standing?.obstacle == .paused } ?? false
     }
 
     private var promotionCandidate: NodeID? {

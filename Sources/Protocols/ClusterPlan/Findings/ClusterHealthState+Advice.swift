@@ -55,6 +55,9 @@ extension ClusterHealthState {
         case .serverAbsent: Remedy(.start([machine]))
         case .agentAbsent: Remedy(.start([machine]), "unless it is off on purpose")
         case .memberUnknown: Remedy(.start([machine]), "if that machine still exists")
+        case .serverFails where finding.machine.map(isPaused) == true,
+            .agentFails where finding.machine.map(isPaused) == true:
+            Remedy(.subcommand("cluster resume", on: target), "if the maintenance is finished")
         case .serverFails where !finding.isOwn:
             Remedy(.run(.doctor, on: target), "unless it is starting")
         case .serverFails, .foundingFails:
@@ -87,6 +90,11 @@ extension ClusterHealthState {
 
     /// For an error of the datastore on this machine.
     private var startRemedy: Remedy {
+        if DatastoreFault(message: detail) == .damagedRecord {
+            return Remedy(
+                .manual("put the file cluster/record back into the state directory"),
+                "if you have a copy of it")
+        }
         if DatastoreFault(message: detail) == .version {
             let text =
                 "install the cluster's version of \(datastore) on this machine, because etcd cannot be downgraded or skip a minor version"
@@ -126,7 +134,7 @@ extension ClusterHealthState {
             ? .addToAccessPolicy(finding.subject, list: "cluster.agents")
             : .configure(.automaticRole, on: target)
         return switch obstacle {
-        case .none, .becomesServer: Remedy()
+        case .none, .becomesServer, .paused: Remedy()
         case .noServer, .postponed: Remedy(.run(.doctor, on: .server))
         case .noPlace:
             Remedy(becomeAgent, "if \(target.text) may be an agent")
@@ -146,6 +154,9 @@ extension ClusterHealthState {
                 "if the member that has the address is permanently lost")
         case .refused: Remedy(.manual("check the node's log on \(target.text)"))
         case .startFails: finding.isOwn ? startRemedy : Remedy(.run(.doctor, on: target))
+        case .foreignDatastore where isAbandoned:
+            Remedy(.configure(.cluster("none"), on: target), "if K3s is to run without the mesh")
+                .or(.subcommand("cluster adopt", on: .server))
         case .foreignDatastore where isAdopted:
             // A second adoption would replace the running cluster.
             Remedy(
@@ -320,7 +331,15 @@ extension ClusterHealthState {
     private var ownRepair: Remedy {
         let fault = DatastoreFault(message: detail)
         // A rejoin would remove this server, which could then not join again.
-        guard fault != .version, fault != .host else { return Remedy() }
+        guard fault != .version, fault != .host, fault != .paused else { return Remedy() }
+        if fault == .damagedRecord {
+            guard othersHaveQuorum else {
+                let text =
+                    "stop the node, rename the directory cluster in its state directory, start the node, and run `edgevpn-swift doctor` to rebuild the cluster"
+                return voters.map(\.node) == [node] ? Remedy(.manual(text)) : Remedy()
+            }
+            return Remedy(.run(.clusterRejoin, on: .thisMachine))
+        }
         if othersHaveQuorum {
             return isCrashLooping || isOutageLong ? rejoin(.thisMachine) : Remedy()
         }

@@ -1,5 +1,5 @@
 /// A cause of a datastore failure that has its own remedy.
-enum DatastoreFault {
+package enum DatastoreFault {
     /// The database or the write-ahead log cannot be read.
     case damagedData
     /// etcd's user authentication is enabled, and the node has no etcd user.
@@ -10,12 +10,22 @@ enum DatastoreFault {
     case version
     /// A port is in use, or the disk is full or read-only. Other data would not help.
     case host
+    case paused
+    /// The node's own record of its membership cannot be parsed.
+    case damagedRecord
+
+    package static let pauseText: String = "an operator paused the datastore"
+    package static let damagedRecordText: String = "the cluster record on disk is damaged"
 
     /// Classifies the datastore's error message; `nil` if the cause is not recognized.
     init?(message: String) {
         // Go writes system errors in lowercase, but the C library capitalizes the node's own.
         let message = message.lowercased()
-        if Self.authenticationErrors.contains(where: { message.contains($0) }) {
+        if message.hasPrefix(Self.pauseText) {
+            self = .paused
+        } else if message == Self.damagedRecordText {
+            self = .damagedRecord
+        } else if Self.authenticationErrors.contains(where: { message.contains($0) }) {
             self = .authentication
         } else if message.contains("the client certificate or its key is not valid") {
             self = .credentials

@@ -24,6 +24,8 @@ package enum JoinObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case becomesServer = 10
     /// The access policy does not allow the role that it requests.
     case deniedByPolicy = 11
+    /// An operator has paused its datastore. Earlier releases ignore unknown codes of members.
+    case paused = 12
     /// An unknown code from a later release.
     case other = 255
 }

@@ -98,9 +98,10 @@ struct HealthMonitor: Sendable {
                 id == mesh.configuration.node
                 ? lifecycle.stage.isLeavingPermanently : fact?.isLeaving == true
         }
-        let condition = condition(lifecycle, view, at: now)
+        let unrecorded = lifecycle.membershipWithoutRecord(mesh)
+        let condition = unrecorded == nil ? condition(lifecycle, view, at: now) : .failing
         if mesh.isParticipating {
-            machines[mesh.configuration.node]?.role = lifecycle.stage.joinedRole
+            machines[mesh.configuration.node]?.role = lifecycle.stage.joinedRole ?? unrecorded?.role
             machines[mesh.configuration.node]?.isReady = condition == .working
             machines[mesh.configuration.node]?.standing = joinStatus
         }
@@ -155,7 +156,8 @@ struct HealthMonitor: Sendable {
         evidence.siteFacts = mesh.siteFacts
         evidence.isCrashLooping = outage?.isCrashLoop ?? false
         evidence.isOutageLong = outage?.isLong(at: now) ?? false
-        evidence.othersHaveQuorum = outage?.othersHaveQuorum ?? false
+        evidence.othersHaveQuorum =
+            outage?.othersHaveQuorum ?? (unrecorded != nil && view.othersHaveQuorum)
         evidence.hasJustStarted = !mesh.hasRun(for: ClusterTiming.bootLimit, at: now)
         evidence.isMemberListReliable =
             switch list.source {

@@ -76,6 +76,8 @@ struct JoinProgress: Sendable {
         if mesh.founding.phase == .alarm { return (.alarm, nil) }
         switch lifecycle.stage {
         case .alarmed: return (.foreignDatastore, nil)
+        case .restarting where DatastoreFault(message: lifecycle.lastErrorMessage) == .paused:
+            return (.paused, nil)
         case .requesting(let attempt) where lifecycle.startFailures == 0:
             switch attempt.answer {
             case .none, .replaces: return (.none, nil)

@@ -49,13 +49,27 @@ extension Lifecycle {
                     .archivingData(generation: departure.cluster.generation, reason: reason),
                     at: now)
             }
+        case .inspecting:
+            guard let fact = membershipWithoutRecord(mesh) else { throw .notInside }
+            guard members(in: mesh).othersHaveQuorum else { throw .noQuorum }
+            beginRejoin(
+                fact.cluster, fact.role, reason: reason, at: now, random: &random, into: &actions)
         case .retired:
             // Archiving also finishes an interrupted leave, and then removes its marker.
             enter(.archivingData(generation: mesh.founding.generation, reason: reason), at: now)
-        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
+        case .empty, .founding, .halted, .requesting, .starting, .archivingData,
             .leaving, .alarmed, .revoked:
             throw .notInside
         }
+    }
+
+    /// What this machine published about its membership, if its record on disk is damaged.
+    func membershipWithoutRecord(_ mesh: MeshView) -> RoleFact? {
+        guard stage == .inspecting, DatastoreFault(message: lastErrorMessage) == .damagedRecord,
+            let fact = mesh.roleFacts[mesh.configuration.node],
+            fact.cluster == mesh.founding.readyCluster
+        else { return nil }
+        return fact
     }
 
     /// Whether a member whose data is lost may start to rejoin by itself.

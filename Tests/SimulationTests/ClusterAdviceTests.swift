@@ -1,0 +1,45 @@
+import Consensus
+import MeshBase
+import MeshNode
+import Prerequisites
+import Simulator
+import Testing
+
+@Suite("Findings about a cluster's machines", .needsReleaseBuild)
+struct ClusterAdviceTests {
+    private func findings(in world: Simulation) throws -> [Diagnostic] {
+        var status = try #require(world.status(of: 0))
+        world.node(of: 0)?.addFindings(to: &status)
+        return status.diagnostics
+    }
+
+    @Test("The note about a dead agent does not hide that traffic to it fails")
+    func trafficToDeadAgent() throws {
+        var options = SimulationOptions(seed: 1, machines: 2, policy: GenesisPolicy(voterLimit: 1))
+        options.agents = 1
+        let world = Simulation(options: options)
+        try world.require("the agent joins", within: 240) {
+            $0.status(of: 0)?.cluster.agents.count == 1
+                && $0.status(of: 1)?.cluster.isServing == true
+        }
+        let agent = try world.id(of: 1)
+        world.crash(1)
+        world.run(until: world.now + .seconds(100))
+        #expect(
+            try findings(in: world).allSatisfy { $0.level <= .note || $0.has(.peersUnreachable) })
+        world.sendWithoutResponse(from: 0, to: agent)
+        world.run(until: world.now + .seconds(1))
+        #expect(try findings(in: world).contains { $0.has(.peerOffline) })
+    }
+
+    @Test("A machine that has just started is not advised to replace the cluster")
+    func newMachine() throws {
+        let world = Simulation(
+            options: SimulationOptions(seed: 1, machines: 1, policy: GenesisPolicy(voterLimit: 3)))
+        for (seconds, isAdvised) in [(20, false), (300, true)] {
+            world.run(until: world.now + .seconds(seconds))
+            let advice = try findings(in: world).map(\.remedy.text).joined()
+            #expect(advice.contains("cluster restore") == isAdvised, "\(advice)")
+        }
+    }
+}
