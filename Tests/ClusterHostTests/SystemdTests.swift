@@ -86,9 +86,24 @@ struct SystemdTests {
         try machine.service.installStartGates(of: ["k3s", "k3s-agent"])
         let server = machine.read("\(machine.etc)/k3s.service.d/90-edgevpn.conf")
         let agent = machine.read("\(machine.etc)/k3s-agent.service.d/90-edgevpn.conf")
-        #expect(server.contains("ExecCondition=\"/bin/true\" \"cluster\" \"may-start\""))
+        #expect(server.contains("\"/bin/true\" \"cluster\" \"may-start\""))
         #expect(!server.contains("--agent") && agent.contains("\"--agent\""))
         #expect(machine.calls == ["daemon-reload"])
+    }
+
+    @Test("The start gate passes on its verdict, and is open once the binary is gone")
+    func gateWithoutBinary() throws {
+        let machine = Machine()
+        let program = machine.scratch.path + "/a gate"
+        let command =
+            ["/usr/bin/env", "PATH=/nonexistent"] + UnitGate.tolerating(removalOf: [program, "3"])
+        #expect(run(command).status == 0)
+        write(program, "#!/bin/sh\nexit $1\n")
+        chmod(program, 0o755)
+        #expect(run(command).status == 3)
+        try machine.service.installStartGates(of: ["k3s"])
+        let dropIn = machine.read("\(machine.etc)/k3s.service.d/90-edgevpn.conf")
+        #expect(dropIn.contains(#"ExecCondition="/bin/sh" "-c" "#))
     }
 
     @Test("The unit is bound to the daemon until READY, and released afterward")
@@ -97,7 +112,7 @@ struct SystemdTests {
         try machine.service.start(order(bootTime() + .seconds(300)))
         #expect(machine.calls == ["daemon-reload", "start --no-block k3s.service"])
         let gate = machine.read(machine.etc + "/k3s.service.d/90-edgevpn.conf")
-        #expect(gate.contains(#"ExecCondition="/bin/true" "cluster" "may-start""#), "\(gate)")
+        #expect(gate.contains(#""/bin/true" "cluster" "may-start""#), "\(gate)")
         #expect(gate.contains(#""/a b/100%%""#), "\(gate)")
         let bound = machine.read(machine.bound)
         #expect(bound.contains("BindsTo=edgevpn.service"))

@@ -33,16 +33,18 @@ struct OpenRCFiles {
             """
             #!/bin/sh
             # Written by edgevpn-swift.
-            \((gate + role).map(\.shellQuoted).joined(separator: " ")) || exit 3
+            \(UnitGate.tolerating(removalOf: gate + role).map(\.shellQuoted).joined(separator: " ")) || exit 3
             echo "$$ $(cat /proc/sys/kernel/random/boot_id)" >\(processFile(unit).shellQuoted)
             exec "$@"
 
             """, mode: 0o700)
         // OpenRC evaluates the variable once more, so the path is quoted twice.
         let known = "\"${supervise_daemon_args:-} \""
+        // The script may disappear together with the binary.
         let line =
-            "case \(known) in */gate-\(unit)*) ;; *) supervise_daemon_args=\(known)"
-            + "\(script.shellQuoted.shellQuoted) ;; esac \(Self.gateMark)"
+            "if \(UnitGate.isInstalledCondition(gate)); then "
+            + "case \(known) in */gate-\(unit)*) ;; *) supervise_daemon_args=\(known)"
+            + "\(script.shellQuoted.shellQuoted) ;; esac; fi \(Self.gateMark)"
         try MarkedLines.write([line], into: "/etc/conf.d/\(unit)")
         try MarkedLines.write([line], into: Self.environmentFile(unit)) {
             !$0.hasSuffix(Self.gateMark)

@@ -78,7 +78,9 @@ package final class SystemdService: InitSystem {
     private func installGate(_ unit: String, otherRolesCommand: String?) throws(HostFailure) {
         let role = otherRolesCommand == nil ? unit : otherUnit(unit)
         let condition = gate + (role.hasSuffix("-agent") ? ["--agent"] : [])
-        var lines = ["[Service]", "ExecCondition=" + commandLine(condition)]
+        var lines = [
+            "[Service]", "ExecCondition=" + commandLine(UnitGate.tolerating(removalOf: condition)),
+        ]
         if let otherRolesCommand {
             // An agent's installation sets K3S_URL, which would make a founder join that server.
             lines += [

@@ -14,6 +14,23 @@ package enum UnitGate {
         case refused(String)
     }
 
+    /// Wraps the command that queries the gate. A gate outlives the binary when a system falls back
+    /// to an image without it, and must then let K3s start. The binary may also have moved.
+    package static func tolerating(removalOf command: [String]) -> [String] {
+        let script =
+            #"for gate in "$0" \#(programName); do command -v "$gate" >/dev/null && exec "$gate" "$@"; done; "#
+            + #"echo "$0 is not installed, so its start gate is open""#
+        return ["/bin/sh", "-c", script] + command
+    }
+
+    /// A shell condition that holds unless ``tolerating(removalOf:)`` would open the gate.
+    static func isInstalledCondition(_ command: [String]) -> String {
+        (command.prefix(1) + [programName]).map { "command -v \($0.shellQuoted) >/dev/null" }
+            .joined(separator: " || ")
+    }
+
+    private static let programName: String = "edgevpn-swift"
+
     /// - Parameters:
     ///   - directory: the executor's directory, `state-dir/cluster`.
     ///   - role: the role of the unit that is starting.
