@@ -1,4 +1,5 @@
 import ClusterHost
+import ClusterPlan
 import Cryptography
 import Glibc
 import MeshBase
@@ -22,7 +23,7 @@ struct K3sUpgradeTests {
         upgrade = K3sUpgrade(
             k3s: K3sSettings(
                 program: scratch.path + "/bin/k3s", dataDirectory: scratch.path, interface: ""),
-            directory: scratch.path)
+            directory: scratch.path, cgroups: Cgroups(root: scratch.path))
         mkdir(bin, 0o755)
         makeK3s(bin + "/k3s", version: "v1.32.4+k3s1")
     }
@@ -78,6 +79,35 @@ struct K3sUpgradeTests {
         // K3s checks the key usage only in a chain.
         run(["/bin/sh", "-c", "cd \(scratch.path); cp plain.crt server/tls/server-ca.crt"])
         _ = try upgrade.check(candidate, expecting: nil)
+    }
+
+    @Test("K3s 1.35 is installed on cgroup v1 only if a kubelet drop-in allows it")
+    func cgroupV1() throws {
+        let dropIns = scratch.path + "/agent/etc/kubelet.conf.d"
+        run(["/bin/mkdir", "-p", scratch.path + "/sys/fs/cgroup/memory", dropIns])
+        let hash = makeK3s(candidate, version: "v1.35.1+k3s1")
+        let failure = #expect(throws: HostFailure.self) {
+            try upgrade.replace(with: candidate, hash: hash)
+        }
+        #expect(failure?.description.contains("cgroup v1") == true)
+        #expect(upgrade.obstacleToStart == nil && directoryEntries(bin) == ["k3s"])
+        write(dropIns + "/10-cgroups.conf", "failCgroupV1: false\n")
+        _ = try upgrade.replace(with: candidate, hash: hash)
+        #expect(upgrade.obstacleToStart == nil)
+        unlink(dropIns + "/10-cgroups.conf")
+        #expect(upgrade.obstacleToStart?.cause.contains("cgroup v1") == true)
+    }
+
+    @Test("A revert installs only the version that was replaced, and can be repeated")
+    func revert() throws {
+        let previous = try upgrade.installed()
+        let hash = makeK3s(candidate, version: "v1.33.0+k3s1")
+        let next = try upgrade.replace(with: candidate, hash: hash)
+        let other = try #require(K3sVersion("v1.31.0+k3s1"))
+        #expect(throws: HostFailure.self) { try upgrade.revert(to: other) }
+        #expect(try upgrade.installed() == next)
+        for _ in 0..<2 { try upgrade.revert(to: previous) }
+        #expect(try upgrade.installed() == previous)
     }
 
     @Test("Only a copy in a private directory is run, and the directory is removed afterwards")

@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test(
-        "etcd 3.6 needs 3.5.26 first, and an earlier etcd needs a snapshot",
+        "A new etcd needs a recent patch release first, and an earlier etcd needs a snapshot",
         arguments: [
             ("v1.33.7+k3s1", "v1.34.2+k3s1", "unsupported"),
             ("v1.33.7+k3s3", "v1.34.2+k3s1", "fine"),
@@ -114,6 +114,8 @@ import Testing
             ("v1.38.0+k3s1", "v1.37.1+k3s1", "snapshot"), ("v1.38.2+k3s1", "v1.38.1+k3s1", "fine"),
             ("v1.36.5+k3s1", "v1.35.9+k3s1", "unsupported"),
             ("v1.33.10+k3s1", "v1.37.1+k3s1", "skips"),
+            ("v1.36.1+k3s1", "v1.37.1+k3s1", "unsupported"),
+            ("v1.36.2+k3s1", "v1.37.1+k3s1", "fine"),
         ])
     func etcdVersions(from: String, to: String, expected: String) throws {
         let (old, new) = (try #require(K3sVersion(from)), try #require(K3sVersion(to)))
@@ -123,6 +125,28 @@ import Testing
             ("unsupported", old.objection(to: new) != nil), ("fine", true),
         ]
         #expect(verdicts.first(where: \.applies)?.name == expected)
+    }
+
+    @Test(
+        "A release is rejected on a machine with a flag or a cgroup version that it has dropped",
+        arguments: [
+            (34, "", "", "cgroup v1"), (33, "", "", nil), (35, "", "", nil),
+            (34, "fail-cgroupv1=false", "", nil), (34, "", "failCgroupV1: false", nil),
+            (34, "", #"{"kind":"x","failCgroupV1":false}"#, nil),
+            (34, "", "# failCgroupV1: false", "cgroup v1"),
+            (34, "fail-cgroupv1", "failCgroupV1: false", "cgroup v1"),
+            (33, "--cloud-config=/a", "", "cloud-config"),
+            (34, "pod-infra-container-image=a", "failCgroupV1: false", "pod-infra"),
+            (36, "machine_id_file=/a", "", "machine-id-file"),
+        ] as [(Int, String, String, String?)])
+    func hostPreconditions(minor: Int, flag: String, file: String, cause: String?) throws {
+        var host = K3sHost(configuration: K3sConfig(key: "kubelet-arg", items: [flag]))
+        host.hasCgroupV1 = true
+        host.kubeletFiles = [file]
+        let next = try #require(K3sVersion("v1.\(minor + 1).0+k3s1"))
+        let found = K3sPrecondition.obstacle(
+            to: next, after: K3sVersion("v1.\(minor).0+k3s1"), on: host)
+        #expect(found?.cause.contains(cause ?? "") == cause.map { _ in true })
     }
 
     @Test("A read-only K3s binary is published, and changes the advice about versions")

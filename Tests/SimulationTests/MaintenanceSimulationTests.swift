@@ -151,6 +151,23 @@ struct MaintenanceSimulationTests {
         #expect(reports.map(\.version) == Array(repeating: version, count: 4))
     }
 
+    @Test("A server whose new K3s does not start returns to its previous one, and no other changes")
+    func failedUpgradeIsReverted() throws {
+        let world = try cluster()
+        var installed: [Int] = []
+        world.maintenanceObserver = { machine, task in
+            if case .install = task { installed.append(machine) }
+        }
+        world.upgrade(on: 0, isBroken: true)
+        guard case .failed(let reason) = outcome(world, on: 0) else {
+            Issue.record("the upgrade did not fail: \(world.traceTail())")
+            return
+        }
+        #expect(reason.contains("v1.30.0+k3s1 is installed again") && installed == [1])
+        try settle(world)
+        #expect((0..<4).allSatisfy { world.kubeletVersion(of: $0) == "v1.30.0+k3s1" })
+    }
+
     @Test("An interrupted upgrade is closed at the next start, and can be repeated")
     func interruptedUpgrade() throws {
         let world = try cluster()

@@ -48,6 +48,8 @@ package struct SimulatedDatastores {
     var grantBytes = 0
     var needsQuorum: Bool = false
     var rejectsLeaderMoves: Bool = false
+    /// A version of K3s that fails to start.
+    var brokenVersion: String?
     private(set) var clusters: [ClusterIdentity: Cluster] = [:]
     /// Every node that has bootstrapped a datastore or been admitted to one.
     private(set) var known: Set<NodeID> = []
@@ -200,6 +202,9 @@ package struct SimulatedDatastores {
         case .restartExisting:
             if let failure = self[node].pause ?? (isRemoved(node, from: data) ? .removed : nil) {
                 return .startFailed(failure, reason: "paused or removed")
+            }
+            if self[node].version == brokenVersion {
+                return .startFailed(.transient, reason: "this version exits")
             }
             self[node].hasOutdatedToken = false
             return restart(data, isRunning: &isRunning)

@@ -37,7 +37,9 @@ extension Simulation {
     }
 
     /// Runs `cluster upgrade` on a machine. All machines begin with `v1.30.0+k3s1`.
-    package func upgrade(on index: Int, to version: String = "v1.31.0+k3s1") {
+    package func upgrade(on index: Int, to version: String = "v1.31.0+k3s1", isBroken: Bool = false)
+    {
+        datastores.brokenVersion = isBroken ? version : nil
         submit(.upgrade(UpgradeCommand(file: "/" + version, allowsAnyVersion: false)), on: index)
     }
 
@@ -154,6 +156,7 @@ extension Simulation {
         case .readInstalledVersion:
             return K3sVersion(datastores[node].version).map { .version($0) }
                 ?? .failed("no version")
+        case .revert(let version): datastores[node].install(version.text, at: now)
         case .proveUpgrade(let request, let owner):
             return cluster == nil
                 ? .servers(datastores[node].servers)

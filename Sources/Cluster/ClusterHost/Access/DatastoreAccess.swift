@@ -166,6 +166,7 @@ package struct DatastoreAccess: Sendable {
             return .snapshot(path: saved.path)
         case .install(let path, let hash):
             return .version(try query(.upgrade(path: path, hash: hash)))
+        case .revert(let version): try send(.revertUpgrade(to: version))
         case .restart(let reason): try send(.restart(reason: reason))
         case .readKubelet: return .kubelet(try query(.kubeletStatus))
         case .readReport: return .report(try query(.maintenanceReport))

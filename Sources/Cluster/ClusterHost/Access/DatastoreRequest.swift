@@ -48,6 +48,7 @@ package enum DatastoreRequest: Codable, Sendable {
     case upgradeProof(number: UInt64, hash: Bytes32, path: String, owner: NodeID)
     case checkUpgrade(path: String, hash: Bytes32?)
     case upgrade(path: String, hash: Bytes32)
+    case revertUpgrade(to: K3sVersion)
 
     /// Whether every text is safe where it ends up: in a configuration file, a certificate, a
     /// `key=value` line or an argument list.
@@ -71,7 +72,7 @@ package enum DatastoreRequest: Codable, Sendable {
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .checkReadiness, .serves, .checkpoint,
             .restoreProof,
-            .commit, .installedVersion, .kubeletStatus:
+            .commit, .installedVersion, .kubeletStatus, .revertUpgrade:
             true
         }
     }

@@ -64,7 +64,7 @@ package struct DatastoreServer: Sendable {
         case .saveSnapshot: return try snapshotStore().saveManual(at: UInt64(clamping: time(nil)))
         case .listSnapshots: return maintenance.snapshots
         case .listPreviousData: return previousData
-        case .listProblems: return executor.problems + missingCgroups
+        case .listProblems: return executor.problems + unmetPreconditions
         case .maintenanceReport: return maintenance.report()
         case .updateCertificate(let node, let ipv6, let name):
             return try updateEtcdCertificate(in: directory, node: node, ipv6: ipv6, dnsName: name)
@@ -115,12 +115,16 @@ package struct DatastoreServer: Sendable {
             let found = try upgrade().check(path, expecting: hash)
             return DatastoreAccess.UpgradeFile(version: found.version, hash: found.hash)
         case .upgrade(let path, let hash): return try upgrade().replace(with: path, hash: hash)
+        case .revertUpgrade(let version): try upgrade().revert(to: version)
         }
         return true
     }
 
-    private var missingCgroups: [HostProblem] {
-        adminKubeconfig == nil ? [] : [Cgroups.installed.problem].compactMap(\.self)
+    private var unmetPreconditions: [HostProblem] {
+        guard adminKubeconfig != nil else { return [] }
+        let obstacle = (try? upgrade())?.obstacleToStart
+        return [Cgroups.installed.problem, obstacle.map(HostProblem.unmetPrecondition)]
+            .compactMap(\.self)
     }
 
     private var renamedDataDirectories: [String] {

@@ -1,3 +1,4 @@
+import ClusterPlan
 import MeshBase
 
 /// A finding about the datastore's host, in the form in which the root helper passes it to the node.
@@ -10,9 +11,15 @@ package enum HostProblem: Codable, Hashable, Sendable {
     case paused
     /// `bootFile` holds the kernel command line of a Raspberry Pi.
     case missingCgroups([String], bootFile: String?)
+    case unmetPrecondition(K3sPrecondition.Obstacle)
 
     /// Whether the datastore cannot start with this problem.
-    var isPrerequisite: Bool { if case .missingCgroups = self { true } else { false } }
+    var isPrerequisite: Bool {
+        switch self {
+        case .missingCgroups, .unmetPrecondition: true
+        case .failedStep, .failedHook, .paused: false
+        }
+    }
 
     package var diagnostic: Diagnostic {
         switch self {
@@ -38,6 +45,10 @@ package enum HostProblem: Codable, Hashable, Sendable {
                 "Kubernetes cannot start, because the kernel lacks these cgroup controllers: "
                     + names.joined(separator: ", "),
                 remedy: Cgroups.remedy(for: names, bootFile: bootFile))
+        case .unmetPrecondition(let obstacle):
+            Diagnostic(
+                code: PreconditionCode.k3s, .problem, obstacle.cause,
+                remedy: Remedy(.manual(obstacle.fix)))
         }
     }
 }

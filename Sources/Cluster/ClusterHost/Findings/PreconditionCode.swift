@@ -7,6 +7,9 @@ package enum PreconditionCode: String, FindingCode {
     /// The kernel lacks a cgroup controller that Kubernetes needs, as on a Raspberry Pi by default.
     /// (problem)
     case missingCgroups = "cgroups-missing"
+    /// The installed K3s does not start on this machine, for example because it has cgroup v1.
+    /// (problem)
+    case k3s = "k3s-precondition"
 
     package var section: String { "cluster" }
 }

@@ -48,6 +48,9 @@ extension K3sSettings {
         (services.map(configuration) + [configuration(nil)]).compactMap { $0[key] }.first
     }
 
+    /// The operator's configuration, with the flags of the service that runs K3s.
+    var operatorConfiguration: K3sConfig { configuration(services.first) }
+
     /// Leaves out the node's own drop-ins, and files that cannot be read.
     private func configuration(_ launch: K3sLaunch?) -> K3sConfig {
         let files = K3sConfig(readableAmong: operatorPaths(launch?.configFile ?? mainConfiguration))

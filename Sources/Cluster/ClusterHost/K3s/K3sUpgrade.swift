@@ -16,12 +16,17 @@ package struct K3sUpgrade: Sendable {
     private let k3s: K3sSettings
     private let directory: String
     private let inputPolicy: InputFilePolicy?
+    private let cgroups: Cgroups
 
     private static let stagingPrefix = ".k3s-upgrade-"
     /// Held while a copy exists, so that any other staging directory is left over from a crash.
     private static let staging = Mutex(())
 
-    package init(k3s: K3sSettings, directory: String, inputPolicy: InputFilePolicy? = nil) {
+    package init(
+        k3s: K3sSettings, directory: String, inputPolicy: InputFilePolicy? = nil,
+        cgroups: Cgroups = .installed
+    ) {
+        self.cgroups = cgroups
         self.inputPolicy = inputPolicy
         self.k3s = k3s
         self.directory = directory
@@ -90,6 +95,27 @@ package struct K3sUpgrade: Sendable {
         }.version
     }
 
+    /// Puts the binary back that ``replace(with:hash:)`` kept.
+    package func revert(to version: K3sVersion) throws(HostFailure) {
+        let program = try program()
+        guard DatastoreMaintenance.version(of: program) != version else { return }
+        let previous = program + ".previous"
+        guard DatastoreMaintenance.version(of: previous) == version else {
+            throw HostFailure("\(previous) is not the binary that the upgrade replaced")
+        }
+        try move(previous, to: program)
+    }
+
+    /// Why the installed K3s cannot start, as after an upgrade of the system image.
+    package var obstacleToStart: K3sPrecondition.Obstacle? {
+        let host = host
+        // Running the binary takes long, and most machines meet every precondition.
+        guard K3sPrecondition.mayHaveObstacle(host), let version = try? installed() else {
+            return nil
+        }
+        return K3sPrecondition.obstacle(to: version, after: nil, on: host)
+    }
+
     private func withVerifiedCopy(
         of path: String, expecting expected: Bytes32?,
         _ body: (_ copy: String) throws(HostFailure) -> Void
@@ -109,19 +135,34 @@ package struct K3sUpgrade: Sendable {
             guard let version = DatastoreMaintenance.version(of: copy) else {
                 throw HostFailure("\(path) is not a K3s binary for this machine")
             }
-            try checkCA(for: version)
+            let host = host
+            if K3sPrecondition.mayHaveObstacle(host),
+                let obstacle = K3sPrecondition.obstacle(
+                    to: version, after: try? installed(), on: host)
+            {
+                throw HostFailure("\(obstacle.cause); \(obstacle.fix)")
+            }
             try body(copy)
             return (version, hash)
         }
     }
 
-    private func checkCA(for version: K3sVersion) throws(HostFailure) {
-        guard version.requiresCertificateSigning, fileExists(k3s.authority),
-            K3sServerCA(try readFile(k3s.authority)).lacksCertificateSigning
-        else { return }
-        throw HostFailure(
-            "\(version.text) does not start with \(k3s.authority), whose chain lacks the key usage "
-                + "keyCertSign; first rotate the CA")
+    private var host: K3sHost {
+        var host = K3sHost(configuration: k3s.operatorConfiguration)
+        host.hasCgroupV1 = cgroups.isVersion1
+        host.lacksCertificateSigning =
+            (try? readFile(k3s.authority)).map { K3sServerCA($0).lacksCertificateSigning } ?? false
+        func dropIns(_ directory: String?) -> [String] {
+            guard let directory else { return [] }
+            return directoryEntries(directory).filter { $0.hasSuffix(".conf") }.sorted()
+                .map { "\(directory)/\($0)" }
+        }
+        let paths =
+            dropIns(k3s.dataDirectory + "/agent/etc/kubelet.conf.d")
+            + [host.flag("config", of: "kubelet-arg")].compactMap(\.self)
+            + dropIns(host.flag("config-dir", of: "kubelet-arg"))
+        host.kubeletFiles = paths.compactMap { try? readText($0) }
+        return host
     }
 
     private func makeStagingDirectory(

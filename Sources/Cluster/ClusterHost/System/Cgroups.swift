@@ -5,7 +5,7 @@ package struct Cgroups {
     /// The file system's root; empty for the running system.
     private let root: String
 
-    static var installed: Cgroups { Cgroups(root: "") }
+    package static var installed: Cgroups { Cgroups(root: "") }
 
     package init(root: String) { self.root = root }
 
@@ -16,6 +16,12 @@ package struct Cgroups {
         // Since Debian 12, the second file is only a note about the first.
         let files = ["/boot/firmware/cmdline.txt", "/boot/cmdline.txt"].map { root + $0 }
         return .missingCgroups(missing, bootFile: files.first(where: fileExists))
+    }
+
+    /// Version 1 has a directory for each controller, also in systemd's hybrid layout.
+    var isVersion1: Bool {
+        let base = root + "/sys/fs/cgroup/"
+        return !fileExists(base + "cgroup.controllers") && fileExists(base + "memory")
     }
 
     private var missing: [String] {

@@ -175,6 +175,7 @@ extension Cluster {
         _ machines: MachineDirectory, _ records: Records, at now: BootInstant
     ) -> MaintenanceView {
         var view = MaintenanceView(node: node, cluster: coordinator.view, at: now)
+        view.isCrashLooping = coordinator.isCrashLooping
         view.hostnames = machines.hostnames
         view.addresses = machines.members.compactMapValues(\.ipv4)
         view.addresses[node] = machines.ipv4

@@ -50,6 +50,8 @@ extension ClusterCoordinator {
         members.lists(node, at: address)
     }
 
+    package var isCrashLooping: Bool { health.outage?.isCrashLoop ?? false }
+
     /// Collects this node's inputs for evaluating cluster health.
     ///
     /// - Parameters:

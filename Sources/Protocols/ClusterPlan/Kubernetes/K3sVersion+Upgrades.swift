@@ -7,28 +7,15 @@ extension K3sVersion {
         return [minor, Int(patch ?? "") ?? 0, Int(revision ?? "") ?? 0]
     }
 
-    private func isAtLeast(_ other: Int...) -> Bool { !release.lexicographicallyPrecedes(other) }
+    func isAtLeast(_ other: Int...) -> Bool { !release.lexicographicallyPrecedes(other) }
 
     /// The minor version of the embedded etcd 3, which `k3s --version` does not print.
-    private var etcdMinor: Int {
+    var etcdMinor: Int {
         isAtLeast(37) ? 7 : isAtLeast(33, 11) ? 6 : isAtLeast(22) ? 5 : 4
     }
 
     /// The newest minor version whose etcd is known.
     private static let lastKnownMinor: Int = 37
-
-    /// etcd 3.5.26 repairs the member list from which 3.6 would bring removed members back. The node
-    /// replaces members routinely.
-    private var needsMemberRepair: Bool {
-        etcdMinor == 5 && !isAtLeast(33, 7, 3) && !(minor == 32 && isAtLeast(32, 11, 3))
-    }
-
-    /// Whether this K3s drops the certificates without the key usage `keyCertSign` from its CA file,
-    /// and then fails to start (K3s pull request 14699 and its backports).
-    package var requiresCertificateSigning: Bool {
-        let firstPatch = [34: 12, 35: 9, 36: 5, 37: 1][minor]
-        return firstPatch.map { isAtLeast(minor, $0) } ?? (minor > 37)
-    }
 
     /// Returns why a rolling change to `next` is not supported, or `nil` if it is.
     package func objection(to next: K3sVersion) -> String? {
@@ -39,15 +26,7 @@ extension K3sVersion {
         if next.minor > minor + 1 {
             return "Kubernetes must be upgraded from \(text) one minor version at a time"
         }
-        return etcdObjection(to: next)
-    }
-
-    /// The part of ``objection(to:)`` that applies to every server, not only to the one that decides.
-    package func etcdObjection(to next: K3sVersion) -> String? {
-        guard needsMemberRepair, next.etcdMinor > 5 else { return nil }
-        return
-            "\(next.text) has etcd 3.6, which can lose its quorum after an upgrade from \(text); "
-            + "first upgrade to a release with etcd 3.5.26 or later, such as v1.33.10+k3s1"
+        return K3sPrecondition.objection(to: next, whileServerRuns: self)
     }
 
     /// Whether `next` cannot open this version's data, so that only a snapshot leads back to it.

@@ -35,6 +35,8 @@ package enum MaintenanceTask: Hashable, Sendable {
     case saveUpgradeSnapshot
     /// Results in `version`.
     case install(path: String, hash: Bytes32)
+    /// Undoes `install`, which replaced this version.
+    case revert(to: K3sVersion)
     case restart(reason: String)
     /// Reads this machine's Kubernetes Node. Results in `kubelet`.
     case readKubelet

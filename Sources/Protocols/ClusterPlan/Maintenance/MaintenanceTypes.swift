@@ -82,6 +82,8 @@ package struct MaintenanceView: Sendable {
     package var hostnames: [NodeID: String] = [:]
     package var addresses: [NodeID: IPAddress] = [:]
     package var alive: Set<NodeID> = []
+    /// Whether this machine's datastore has exited or failed to start several times in a row.
+    package var isCrashLooping: Bool = false
     /// The ledger bucket `cluster`, by key and owner.
     package var entries: [String: [NodeID: [UInt8]]] = [:]
 

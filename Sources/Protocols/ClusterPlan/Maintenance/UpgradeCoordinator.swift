@@ -208,7 +208,8 @@ package struct UpgradeCoordinator: Sendable {
         let others = view.cluster.members.compactMap(\.node).filter { $0 != view.node }
             .compactMap { reports[$0].flatMap { K3sVersion($0.version) } }
         let objection =
-            installed.objection(to: next) ?? others.compactMap { $0.etcdObjection(to: next) }.first
+            installed.objection(to: next)
+            ?? others.compactMap { K3sPrecondition.objection(to: next, whileServerRuns: $0) }.first
         if let objection, !isForced {
             throw MaintenanceRejection(
                 .refused, objection + " (pass --any-version to override)", fix: Self.otherFile)

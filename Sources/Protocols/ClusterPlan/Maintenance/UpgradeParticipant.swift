@@ -6,6 +6,7 @@ import NetAddress
 ///     check:     verify the sender -> verify the file
 ///     replace:   verify the sender -> read the Node -> install -> restart -> publish the version
 ///                -> wait until the Node has the new version
+///     not ready: put the previous binary back -> restart -> publish the version -> fail
 ///
 /// A new request ends the wait, so that a rollback does not wait for a K3s that cannot start.
 package struct UpgradeParticipant: Sendable {
@@ -14,10 +15,13 @@ package struct UpgradeParticipant: Sendable {
         var request: ClusterUpgradeRequest
         /// A Node that was not ready before, for example without a network plugin, need not become so.
         var wasReady: Bool = false
-        var version: String = ""
+        var previous: K3sVersion?
+        var version: K3sVersion?
         /// The end of the wait; `nil` until K3s has been restarted.
         var limit: BootInstant?
         var obstacle: String = ""
+        /// The response to send once the previous K3s is back.
+        var failure: String?
     }
 
     /// How long K3s may take to become ready again; shorter than the coordinator's timeout.
@@ -77,12 +81,39 @@ package struct UpgradeParticipant: Sendable {
             return run(.proveUpgrade(request, owner: owner), into: &actions)
         }
         guard let job, let limit = job.limit else { return }
-        if limit <= view.now {
-            let reason = view.cluster.isServing ? job.obstacle : view.cluster.reason
-            respond(.failed, "K3s did not become ready: \(reason)", into: &actions)
+        if limit <= view.now || view.isCrashLooping {
+            giveUp(job, view, into: &actions)
         } else if view.cluster.isServing {
             run(view.cluster.role == .server ? .checkReady : .readKubelet, into: &actions)
         }
+    }
+
+    /// Returns to the previous binary. It never restores the snapshot, because the cluster has
+    /// accepted writes since.
+    private mutating func giveUp(
+        _ failed: Job, _ view: MaintenanceView, into actions: inout [MaintenanceAction]
+    ) {
+        let reason = view.cluster.isServing ? failed.obstacle : view.cluster.reason
+        guard let previous = failed.previous, let version = failed.version, previous != version,
+            !Self.hasConvertedData(from: previous, to: version, view)
+        else { return respond(.failed, "K3s did not become ready: \(reason)", into: &actions) }
+        job?.failure = "K3s did not become ready, so \(previous.text) is installed again: \(reason)"
+        run(.revert(to: previous), into: &actions)
+    }
+
+    /// etcd converts its data once every member runs the new minor version. An only server that is
+    /// down may not have got that far, and loses nothing by trying the previous binary.
+    private static func hasConvertedData(
+        from previous: K3sVersion, to version: K3sVersion, _ view: MaintenanceView
+    ) -> Bool {
+        guard view.cluster.role == .server, version.needsSnapshot(toReturnTo: previous) else {
+            return false
+        }
+        let reports = view.decoded(MaintenanceReport.key, MaintenanceReport.init(decoding:))
+        let others = view.cluster.members.compactMap(\.node).filter { $0 != view.node }
+        guard !others.isEmpty else { return view.cluster.isServing }
+        return !others.compactMap { reports[$0].flatMap { K3sVersion($0.version) } }
+            .contains(where: version.needsSnapshot)
     }
 
     /// Handles the result of the outstanding task.
@@ -99,27 +130,34 @@ package struct UpgradeParticipant: Sendable {
         case (.checkBinary, .binary(let version, _)): respond(.done, version.text, into: &actions)
         case (.readKubelet, _) where current.limit == nil:
             if case .kubelet(let status) = result { job?.wasReady = status.isReady }
+            run(.readInstalledVersion, into: &actions)
+        case (.readInstalledVersion, _):
+            if case .version(let previous) = result { job?.previous = previous }
             run(.install(path: current.request.path, hash: current.request.hash), into: &actions)
-        case (.install, .version(let version)):
-            job?.version = version.text
+        case (.install, .version(let version)), (.revert(let version), .done):
+            job?.version = version
             actions.append(.notice("installed K3s \(version.text); restarting it"))
             run(.restart(reason: "K3s was replaced by \(version.text)"), into: &actions)
+        case (.revert, _):
+            let text = "K3s did not become ready, and the rollback failed: \(result.problem ?? "")"
+            respond(.failed, text, into: &actions)
         case (.restart, .done): run(.readReport, into: &actions)
         case (.readReport, _):
             if case .report(let report) = result {
                 actions.append(.publish(key: MaintenanceReport.key, value: report.encoded))
             }
+            if let failure = current.failure { return respond(.failed, failure, into: &actions) }
             job?.limit = view.now + Self.readyLimit
             checkAt = view.now + MaintenanceView.retryInterval
         case (.checkReady, .done): run(.readKubelet, into: &actions)
         case (.readKubelet, .kubelet(let status)):
             // The Node keeps the previous kubelet's status until the new one reports.
-            if status.version != current.version {
+            if status.version != current.version?.text {
                 job?.obstacle = "its Node still has version \(status.version)"
             } else if current.wasReady, !status.isReady {
                 job?.obstacle = "its Node is not ready"
             } else {
-                respond(.done, current.version, into: &actions)
+                respond(.done, status.version, into: &actions)
             }
         case (.checkReady, _), (.readKubelet, _): job?.obstacle = result.problem ?? ""
         default: respond(.failed, result.problem ?? "", into: &actions)

@@ -4,7 +4,7 @@ import MeshBase
 /// machine at a time, servers first, and only while all servers are ready.
 ///
 ///     checking -> waiting -> replacing -> waiting -> ... -> done
-///     any -> failed           upgraded machines are not rolled back
+///     any -> failed           the machines that are ready again keep the new K3s
 package struct UpgradeRun: Hashable, Sendable {
     package struct Machine: Hashable, Sendable {
         package var node: NodeID

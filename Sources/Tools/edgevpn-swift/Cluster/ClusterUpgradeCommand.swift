@@ -44,7 +44,7 @@ extension ClusterCommand {
                 begun,
                 fix:
                     "the upgrade stopped at that machine; fix it and run this command "
-                    + "again, or pass the k3s.previous file to --k3s to roll back"
+                    + "again, or pass the previous binary to --k3s to roll back the machines before it"
             ) {
                 try await client.ask(ShowUpgrade())
             }
