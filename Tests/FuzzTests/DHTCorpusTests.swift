@@ -7,6 +7,23 @@ import Testing
 /// the test run.
 @Suite("DHT fuzz corpus", .needsReleaseBuild)
 struct DHTCorpusTests {
+    @Test("DHT invariants hold for every truncation and bit flip of a list of signals")
+    func signalsKeepInvariants() {
+        let endpoints: [UInt8] = [2, 4, 45, 18, 1, 2, 0x1A, 0xE1, 4, 192, 168, 1, 2, 0x1A, 0xE1]
+        let request: [UInt8] =
+            [UInt8](repeating: 9, count: 36) + [2] + endpoints + [1, 0, 0, 0, 5, 1, 0xC3, 0x50]
+        let list: [UInt8] =
+            [1, 1] + [UInt8](repeating: 9, count: 12) + [UInt8(request.count)] + request
+        for index in list.indices {
+            fuzzDHT([3] + list[...index])
+            for bit in 0..<8 {
+                var changed = list
+                changed[index] ^= 1 << bit
+                fuzzDHT([3] + changed)
+            }
+        }
+    }
+
     @Test("DHT invariants hold for the corpus and its mutations")
     func dhtCorpusKeepsInvariants() throws {
         let seeds = try Corpus.seeds(of: "dht")

@@ -235,6 +235,35 @@ func upnp() {
     #expect(request.contains("#DeletePortMapping"))
 }
 
+@Test(
+    "The mapper skips a UPnP service that is not connected",
+    arguments: [
+        ["500 Error\r\n\r\n"], ["200 OK\r\n\r\n<NewExternalIPAddress></NewExternalIPAddress>"],
+        ["200 OK\r\n\r\n<NewExternalIPAddress>0.0.0.0</NewExternalIPAddress>"],
+        [
+            "200 OK\r\n\r\n<NewExternalIPAddress>45.18.9.9</NewExternalIPAddress>",
+            "500 Error\r\n\r\n<errorCode>501</errorCode>",
+        ],
+    ])
+func idleUPnPService(responses: [String]) {
+    var bench = Bench()
+    bench.wait(6)
+    bench.receive(
+        Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/root.xml\r\n\r\n".utf8),
+        from: SocketAddress(ip: gateway, port: 1_900))
+    let services = ["IP", "PPP"].map {
+        "<service>urn:schemas-upnp-org:service:WAN\($0)Connection:1<controlURL>/\($0)</controlURL></service>"
+    }
+    let connected = "200 OK\r\n\r\n<NewExternalIPAddress>45.18.2.2</NewExternalIPAddress>"
+    for response in ["200 OK\r\n\r\n" + services.joined()] + responses + [connected] {
+        bench.answer(bench.request().0, "HTTP/1.1 " + response)
+    }
+    let (number, request) = bench.request()
+    #expect(request.hasPrefix("POST /PPP ") && request.contains("#AddPortMapping"))
+    bench.answer(number, "HTTP/1.1 200 OK\r\n\r\n")
+    #expect(bench.mapper.mapped?.ip == .v4(0x2D12_0202))
+}
+
 /// Returns a bench with an established UPnP mapping.
 private func benchWithUPnP() -> Bench {
     var bench = Bench()

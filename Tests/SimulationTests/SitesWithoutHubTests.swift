@@ -108,6 +108,16 @@ struct SitesWithoutHubTests {
         }
     }
 
+    /// From ten machines on, a node has sessions only with its neighbors.
+    @Test("Any two machines of a larger mesh connect on demand")
+    func largerMesh() throws {
+        let world = simulate(Array(repeating: (.portRestricted, 4), count: 4), seed: 6)
+        start(4..<16, in: world, after: 30)
+        try requireMeeting([4, 8, 12], [0], in: world)
+        world.run(until: world.now + .seconds(400))
+        try requireMeeting([1, 2, 3], [7, 10, 13, 15], in: world)
+    }
+
     @Test("Three homes meet after a power cut from which the modems return late", arguments: seeds)
     func powerCut(seed: UInt64) throws {
         let world = simulate(

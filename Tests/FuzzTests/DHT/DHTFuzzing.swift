@@ -15,7 +15,9 @@ package func fuzzDHT(_ input: [UInt8]) {
     case 0: fuzzBencode(bytes)
     case 1: fuzzKRPCQuery(bytes)
     case 2: fuzzKRPCResponse(bytes)
-    case 3: fuzzSlot(bytes)
+    case 3:
+        fuzzSlot(bytes)
+        fuzzSignals(bytes)
     case 4: fuzzEnvelope(bytes)
     default: fuzzContact(bytes)
     }
@@ -134,6 +136,28 @@ private func fuzzSlot(_ bytes: [UInt8]) {
     }
 }
 
+/// Fuzzes the plaintext of the signal slot and a punch request in it, as written by a token holder.
+private func fuzzSignals(_ bytes: [UInt8]) {
+    let listed = (try? Signal.decode(list: bytes))?.map(\.payload) ?? []
+    // Behind a valid node ID and attempt, short inputs reach the later fields.
+    for payload in [bytes, [UInt8](repeating: 7, count: 36) + bytes] + listed {
+        guard let request = try? MeetingRequest(decoding: payload) else { continue }
+        precondition((try? MeetingRequest(decoding: request.encoded)) == request)
+        var random = SeededGenerator(seed: 5)
+        var finder = PathFinder(configuration: contactConfiguration)
+        var actions: [PathAction] = []
+        finder.receive(
+            request, isUnderRotatedSecret: false, at: start, random: &random, into: &actions)
+        while let due = finder.deadline, due < start + .seconds(70) {
+            finder.timeout(at: max(due, start), random: &random, into: &actions)
+        }
+        // A request without a reply causes only openers, and knocks at private addresses.
+        for case .send(_, let target) in actions { precondition(target.ip.isInternal) }
+        precondition(
+            actions.count <= 40 && finder.deadline ?? .distantFuture > start + .seconds(60))
+    }
+}
+
 /// Fuzzes the member DHT's envelope, with raw input and with input sealed by a member.
 private func fuzzEnvelope(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 7)
@@ -151,13 +175,11 @@ private func fuzzEnvelope(_ bytes: [UInt8]) {
     }
 }
 
-/// Fuzzes first-contact datagrams, both raw and sealed by a token holder.
-private func fuzzContact(_ bytes: [UInt8]) {
-    var random = SeededGenerator(seed: 9)
-    let signer = SigningKey(seed: secret(10))
-    let configuration = PathConfiguration(
+private var contactConfiguration: PathConfiguration {
+    PathConfiguration(
         meshID: [UInt8](repeating: 1, count: 16), discoverySecret: secret(11),
-        admissionSecret: secret(12), signingKey: signer, staticKey: StaticPrivateKey(secret(13)),
+        admissionSecret: secret(12), signingKey: SigningKey(seed: secret(10)),
+        staticKey: StaticPrivateKey(secret(13)),
         credential: [1], suites: 1, capabilities: 0, bootNonce: 1,
         verifyCredential: { bytes in
             guard bytes.count == 64, let node = Bytes32(bytes.prefix(32)),
@@ -165,9 +187,15 @@ private func fuzzContact(_ bytes: [UInt8]) {
             else { return nil }
             return PeerCredential(node: NodeID(node), staticKey: StaticPublicKey(key))
         })
+}
+
+/// Fuzzes first-contact datagrams, both raw and sealed by a token holder.
+private func fuzzContact(_ bytes: [UInt8]) {
+    var random = SeededGenerator(seed: 9)
+    let configuration = contactConfiguration
     let keys = ContactKeys(discoverySecret: secret(11))
     var datagrams = [bytes]
-    for kind in [EnvelopeKind.hello, .welcome] {
+    for kind in [EnvelopeKind.hello, .welcome, .knock] {
         datagrams.append(keys.sealContact(kind, bytes, random: &random))
     }
     for datagram in datagrams {

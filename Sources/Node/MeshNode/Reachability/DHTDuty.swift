@@ -20,7 +20,7 @@ struct DHTDuty: Equatable, Sendable {
         var hasUnmeteredConnection: Bool = false
         /// Whether another node on the LAN represents the site, and should go on doing so.
         var isRepresented: Bool = false
-        /// Whether the node needs a member that is online, and has no path to it.
+        /// Whether the node has no path to an online member, and one of the two needs it.
         var lacksPath: Bool = false
     }
 
@@ -75,4 +75,20 @@ extension MachineFacts {
         get { DiscoveryRole(rawValue: self[.discoveryRole]?.first ?? 0) }
         set { self[.discoveryRole] = newValue.isEmpty ? nil : [newValue.rawValue] }
     }
+
+    /// A member that finds itself here listens for requests, even if another node represents its site.
+    var soughtMembers: [UInt64] {
+        get {
+            var reader = ByteReader(self[.soughtMembers] ?? [])
+            return Array(AnyIterator { try? reader.readUInt64() })
+        }
+        set {
+            var writer = ByteWriter()
+            for tag in newValue.prefix(Self.soughtLimit) { writer.write(tag) }
+            self[.soughtMembers] = newValue.isEmpty ? nil : writer.bytes
+        }
+    }
+
+    /// As many as can reply to one request.
+    private static let soughtLimit: Int = 6
 }

@@ -28,11 +28,10 @@ struct DHTParticipant: Sendable {
     var duty: DHTDuty = DHTDuty()
     var requests: RequestSchedule = RequestSchedule()
     var sightings: Sightings = Sightings()
-    /// As of the last update of ``duty``: the members without a path, those with only a relayed one,
-    /// and ``Members/isMissingPeers``.
-    var missing: Set<NodeID> = []
-    var relayed: Set<NodeID> = []
-    var isMissingPeers: Bool = true
+    /// As of the last update of ``duty``.
+    var needs: PathNeeds = PathNeeds()
+    /// The online members that this node's requests are for.
+    var sought: Set<NodeID> = []
 
     /// Contacts go stale slowly, and each save writes a disk block.
     static let saveInterval = Duration.seconds(600)

@@ -11,18 +11,17 @@ extension Reachability {
         _ membership: Members, _ settings: NodeSettings, at now: BootInstant
     ) {
         guard let former = dht?.duty else { return }
-        let missing = missingMembers(of: membership, at: now)
+        let needs = PathNeeds(membership, paths, at: now)
         var situation = situation(in: membership, settings, at: now)
-        situation.lacksPath = missing.contains { membership.known[$0]?.isPresent == true }
+        situation.lacksPath = !needs.online.isEmpty
         let duty = DHTDuty(situation)
+        let formerNeeds = dht?.needs ?? PathNeeds()
+        dht?.needs = needs
+        dht?.sought.formIntersection(duty.listens ? needs.wanted : [])
         dht?.duty = duty
         dht?.agent.setEffort(duty.effort, at: now)
 
-        let isMissingMore =
-            dht?.missing.isSuperset(of: missing) == false
-            || membership.isMissingPeers && dht?.isMissingPeers == false
-        dht?.missing = missing
-        dht?.isMissingPeers = membership.isMissingPeers
+        let isMissingMore = needs.exceeds(formerNeeds)
         if !duty.listens {
             dht?.requests.stop()
         } else if !former.listens, duty.role.contains(.representsSite) || isIsolated {
@@ -32,23 +31,11 @@ extension Reachability {
         }
 
         // A node that does not poll learns of a new address late, and hole punching needs it.
-        let relayed = Set(membership.connected.filter { paths.address(of: $0)?.isRelayed == true })
-        let isNewlyRelayed = dht?.relayed.isSuperset(of: relayed) == false
-        dht?.relayed = relayed
         if situation.canSignal, !duty.listens, !situation.hasReachableRelay,
-            isNewlyRelayed || isMissingMore
+            isMissingMore || !needs.relayed.isSubset(of: formerNeeds.relayed)
         {
             dht?.agent.refreshExternalAddress(at: now)
         }
-    }
-
-    /// The members that this node needs, and has no path to.
-    private func missingMembers(of membership: Members, at now: BootInstant) -> Set<NodeID> {
-        let missing = membership.known.all.filter { id, member in
-            member.state != .left && !paths.hasUsablePath(to: id, at: now)
-                && (membership.wantsSession(with: id) || member.hasQueuedPackets)
-        }
-        return Set(missing.keys)
     }
 
     private func situation(
@@ -82,6 +69,14 @@ extension Reachability {
         return situation
     }
 
+    /// The machines that reply through the DHT, but that this node cannot connect to although it should.
+    func unreachedMachines(at now: BootInstant) -> [UnreachedMachine] {
+        paths.unreachedMachines(at: now).filter {
+            !paths.hasUsablePath(to: $0.node, at: now)
+                && dht?.needs.others.contains($0.node) == false
+        }
+    }
+
     // MARK: - Requests
 
     mutating func runRequestTimer(_ context: inout StepContext) {
@@ -97,12 +92,14 @@ extension Reachability {
             return
         }
         let isMissingMembers =
-            dht?.isMissingPeers == true || !paths.unreachedMachines(at: now).isEmpty
-            || dht?.missing.contains { !paths.hasUsablePath(to: $0, at: now) } == true
+            dht?.needs.isMissingPeers == true || !unreachedMachines(at: now).isEmpty
+            || dht?.needs.missing.contains { !paths.hasUsablePath(to: $0, at: now) } == true
         guard
             dht?.requests.beginRequest(
                 isMissingMembers: isMissingMembers, at: now, random: &context.random) == true
         else { return }
+        let sought = Set((dht?.needs.wanted ?? []).filter { !paths.hasUsablePath(to: $0, at: now) })
+        dht?.sought = sought
         var results: [PathAction] = []
         paths.requestMeetings(at: now, random: &context.random, into: &results)
         apply(results, &context)
@@ -116,7 +113,8 @@ extension Reachability {
         context.log(.debug, "writing a punch request to the DHT: \(request)")
         // A node that has found nobody after two requests may have a wrong clock.
         let coversAdjacentHours = isIsolated && dht?.requests.count ?? 0 > 2
-        dht?.agent.sendSignal(request.encoded, coversAdjacentHours: coversAdjacentHours, at: context.now.boot)
+        dht?.agent.sendSignal(
+            request.encoded, coversAdjacentHours: coversAdjacentHours, at: context.now.boot)
     }
 
     mutating func receiveSignal(
@@ -125,6 +123,7 @@ extension Reachability {
         guard let request = try? MeetingRequest(decoding: payload) else {
             return context.drop("dht \(DHTDropReason.foreignSlot.rawValue)")
         }
+        guard dht?.needs.others.contains(request.node) == false else { return }
         context.log(.debug, "read a punch request of \(request.node.short) in the DHT: \(request)")
         var results: [PathAction] = []
         paths.receive(

@@ -58,6 +58,7 @@ struct DerivationInputs: Sendable {
     let isLinkCrowded: Bool
     let isDHTOnline: Bool
     let discoveryRole: DiscoveryRole?
+    let soughtMembers: Set<NodeID>?
     let isHeld: Bool
     let isLogSaved: Bool
     let host: Host
@@ -92,6 +93,7 @@ struct DerivationInputs: Sendable {
         isLinkCrowded = node.reachability.isLinkCrowded
         isDHTOnline = node.reachability.dht?.agent.node.isOnline == true
         discoveryRole = node.reachability.dht?.duty.role
+        soughtMembers = node.reachability.dht?.sought
         isHeld = node.cluster.hold != nil
         isLogSaved = node.trust.isLogSaved
         host = Host(

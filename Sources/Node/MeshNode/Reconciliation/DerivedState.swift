@@ -64,6 +64,7 @@ extension StaleState {
                 insert(.probePlan)
             }
         }
+        if !old.hasQueuedPackets, new.hasQueuedPackets { insert(.discovery) }
         if old.facts != new.facts {
             insert(.guestRemovals, .addressRange, .routes, .discovery, .forgotten)
             if isFullMesh || new.isConnected { insert(.probePlan) }
@@ -142,6 +143,7 @@ extension StaleState {
         }
         if old.forwardedEndpoints != new.forwardedEndpoints || old.homeRelay != new.homeRelay
             || old.isLogSaved != new.isLogSaved || old.discoveryRole != new.discoveryRole
+            || old.soughtMembers != new.soughtMembers
         {
             insert(.ownFacts)
         }

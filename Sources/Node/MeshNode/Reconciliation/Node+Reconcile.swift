@@ -235,6 +235,7 @@ extension Node {
         facts.isVisitor = settings.isVisitor
         facts.lacksIPv6 = records.lacksIPv6
         facts.discoveryRole = reachability.dht?.duty.role ?? []
+        facts.soughtMembers = reachability.dht?.sought.map(\.bytes.prefix64).sorted() ?? []
         routes.describe(in: &facts, settings)
         describeRelayLimit(in: &facts)
         records.publish(facts, &context)

@@ -47,6 +47,8 @@ package struct MachineFacts: Hashable, Sendable {
         case withoutIPv6 = 17
         /// A ``DiscoveryRole``. Default: none.
         case discoveryRole = 18
+        /// The ID prefixes of online members that the machine needs and has no path to. Default: none.
+        case soughtMembers = 19
     }
 
     private var values: [UInt8: [UInt8]] = [:]
@@ -85,7 +87,9 @@ package struct MachineFacts: Hashable, Sendable {
     }
 
     /// The longest lists of routes and resolvers fill the entry. It then omits these, in order.
-    private static let expendable: [Tag] = [.hostnameClaim, .withoutIPv6, .discoveryRole]
+    private static let expendable: [Tag] = [
+        .hostnameClaim, .withoutIPv6, .soughtMembers, .discoveryRole,
+    ]
 
     package var encoded: [UInt8] {
         var kept = values

@@ -15,9 +15,7 @@ struct UnreachedMachines: Sendable {
     init(_ node: Node, _ status: NodeStatus) {
         let (paths, now) = (node.reachability.paths, status.takenAt)
         port = node.reachability.listenPort
-        failed = paths.unreachedMachines(at: now).filter {
-            !paths.hasUsablePath(to: $0.node, at: now)
-        }.map { unreached in
+        failed = node.reachability.unreachedMachines(at: now).map { unreached in
             let name = status.names[unreached.node] ?? "the machine"
             return (Remedy.Machine(nil, name: "\(name) at \(unreached.address)"), unreached.failure)
         }

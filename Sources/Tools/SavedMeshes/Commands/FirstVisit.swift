@@ -25,7 +25,7 @@ package struct FirstVisit {
     }
 
     /// - Returns: the result, or the next step, for the operator.
-    package func run(timeout: Duration) async throws -> String {
+    package func run(timeout: Duration?) async throws -> String {
         try await Visit.run(mesh, timeout: timeout, ifRejected: keys.isEmpty ? nil : admit, grant)
     }
 

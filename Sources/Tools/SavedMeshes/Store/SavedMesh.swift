@@ -32,6 +32,12 @@ package struct SavedMesh: Hashable, Sendable {
         return token
     }
 
+    /// Without a hub, a visit begins when the site next polls the DHT.
+    func defaultTimeout() throws(CommandFailure) -> Duration {
+        let token = try token()
+        return .seconds(token.dht == .public && token.peerHints.isEmpty ? 60 : 15)
+    }
+
     package func record() throws(CommandFailure) -> MeshRecord {
         guard access(recordFile, F_OK) == 0 || errno != ENOENT else { return MeshRecord() }
         guard let bytes = try? readFile(recordFile, limit: 1 << 20),

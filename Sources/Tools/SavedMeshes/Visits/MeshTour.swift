@@ -4,13 +4,13 @@ import ProcessSupport
 
 /// Visits many meshes, a few at a time, and prints the results as they arrive.
 package struct MeshTour: Sendable {
-    let timeout: Duration
+    let timeout: Duration?
     let printsJSON: Bool
 
     /// Each visit runs a node, so this bounds the memory.
     private static let concurrency: Int = 8
 
-    package init(timeout: Duration, printsJSON: Bool) {
+    package init(timeout: Duration?, printsJSON: Bool) {
         self.timeout = timeout
         self.printsJSON = printsJSON
     }

@@ -31,11 +31,12 @@ package struct Visit: Sendable {
     /// - Parameter admitted: the IDs of the machines that `body` admits. If one of them responds, the
     ///   visit needs no member, because a reinstalled hub may be the only way to the site.
     package static func run<Value>(
-        _ mesh: SavedMesh, timeout: Duration, admitting admitted: [String] = [],
+        _ mesh: SavedMesh, timeout: Duration?, admitting admitted: [String] = [],
         ifRejected admit: Admission? = nil,
         _ body: (Visit) async throws -> Value
     ) async throws -> Value {
         var node = try VisitingNode(mesh)
+        let timeout = try timeout ?? mesh.defaultTimeout()
         do {
             try await node.acquire()
             let trust = try await synchronize(

@@ -11,10 +11,13 @@ struct MeshOptions: ParsableArguments {
 }
 
 struct VisitOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Wait this long for a saved mesh to respond.", valueName: "seconds"))
-    var meshTimeout: UInt16 = 15
+    @Option(
+        help: ArgumentHelp(
+            "Wait this long for a saved mesh to respond. (default: 15, or 60 through the public DHT)",
+            valueName: "seconds"))
+    var meshTimeout: UInt16?
 
-    var timeout: Duration { .seconds(meshTimeout) }
+    var timeout: Duration? { meshTimeout.map { .seconds($0) } }
 }
 
 private protocol AnyOptionGroup {
