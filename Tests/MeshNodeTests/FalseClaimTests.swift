@@ -175,14 +175,14 @@ struct FalseClaimTests {
         var liar = try Liar(1, token: token)
         let entries =
             try liar.entries(claiming: .v4(0x0A01_0901))
-            + (0..<60).map { try liar.write("dns", "other\($0)", lines) }
+            + (0..<40).map { try liar.write("dns", "other\($0)", lines) }
         var now = world.clock(of: 0)
         var actions: [NodeAction] = []
         var node = Node(
             configuration: try #require(world.node(of: 0)).configuration,
             restored: RestoredState(ledgerEntries: entries.map { $0.encode() }), seed: .zero,
             at: now, into: &actions)
-        for number in 0..<12 {
+        for number in 0..<28 {
             try node.perform(at: now, into: &actions) {
                 try $0.records.put(bucket: "dns", key: "own\(number)", value: lines, &$0.context)
             }
@@ -193,7 +193,7 @@ struct FalseClaimTests {
         actions = []
         for number in 0..<20 {
             _ = try node.perform(at: now, into: &actions) {
-                try $0.publish(name: "www\(number)", type: "TXT", data: "a", ttl: nil)
+                try $0.publish(name: "www\(number % 4)", type: "TXT", data: "a\(number)", ttl: nil)
             }
         }
         #expect(actions.count { if case .namesChanged = $0 { true } else { false } } == 1)
@@ -202,7 +202,7 @@ struct FalseClaimTests {
             now.boot = max(now.boot, due)
             node.receive(.timeout, at: now, into: &actions)
         }
-        #expect(node.records.nameRecords.count { $0.isServed } == (60 + 12) * 64 + 20)
+        #expect(node.records.nameRecords.count { $0.isServed } == (40 + 28) * 64 + 20)
     }
 
     @Test("Rebuilds of a small DNS table are rate limited")

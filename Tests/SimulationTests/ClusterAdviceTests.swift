@@ -15,18 +15,18 @@ struct ClusterAdviceTests {
 
     @Test("The note about a dead agent does not hide that traffic to it fails")
     func trafficToDeadAgent() throws {
-        var options = SimulationOptions(seed: 1, machines: 2, policy: GenesisPolicy(voterLimit: 1))
+        var options = SimulationOptions(seed: 1, machines: 4, policy: GenesisPolicy(voterLimit: 3))
         options.agents = 1
         let world = Simulation(options: options)
-        try world.require("the agent joins", within: 240) {
-            $0.status(of: 0)?.cluster.agents.count == 1
-                && $0.status(of: 1)?.cluster.isServing == true
+        try world.require("the agent joins", within: 240) { world in
+            (0..<4).allSatisfy { world.status(of: $0)?.cluster.isServing == true }
+                && world.status(of: 0)?.cluster.agents.count == 1
         }
-        let agent = try world.id(of: 1)
-        world.crash(1)
+        let agent = try world.id(of: 3)
+        world.crash(3)
         world.run(until: world.now + .seconds(100))
-        #expect(
-            try findings(in: world).allSatisfy { $0.level <= .note || $0.has(.peersUnreachable) })
+        #expect(try findings(in: world).contains { $0.code == "agent-down" })
+        #expect(try !findings(in: world).contains { $0.has(.peerOffline) })
         world.sendWithoutResponse(from: 0, to: agent)
         world.run(until: world.now + .seconds(1))
         #expect(try findings(in: world).contains { $0.has(.peerOffline) })

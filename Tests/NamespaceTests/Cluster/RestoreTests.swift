@@ -99,7 +99,7 @@ import Testing
             count: 2, policy: ["--nodes", "2", "--servers", "1"], kind: .k3s
         ) { cluster in
             let nodes = cluster.nodes
-            let first = try cluster.k3s(version: "v1.36.0+standin")
+            let first = try cluster.k3s(version: "v1.36.2+standin")
             for node in nodes { try node.start(["--k3s-binary", try await node.ownK3s(first)]) }
             try await cluster.settle(nodes, servers: 1, agents: 1, within: .seconds(240))
             let next = try cluster.k3s(version: "v1.37.0+standin")
@@ -118,7 +118,7 @@ import Testing
             ])
             #expect(kubelets.output == "v1.37.0+standin\nv1.37.0+standin\n")
             let doctor = try await server.ask(["doctor", "--verbose"]).output
-            #expect(!doctor.contains("v1.36.0+standin"), "\(doctor)")
+            #expect(!doctor.contains("v1.36.2+standin"), "\(doctor)")
             let executed = server.text(of: "\(cluster.lab.directory)/executed")
             #expect(!executed.isEmpty && !executed.contains(next), "only copies run: \(executed)")
             for (node, old) in zip(nodes, before) {

@@ -87,6 +87,8 @@ extension MeshTests {
                 try await laptop.expect(
                     "$E admit $($E id --api unix:$HOME/shop1-hub.sock) --mesh shop1 --mesh-timeout 90 --yes"
                 )
+                try await laptop.expect(
+                    "$E wait-for machine:till --timeout 120 --api unix:$HOME/shop1-hub.sock")
 
                 till.send(SIGTERM)
                 try await till.end(within: waitLimit)
