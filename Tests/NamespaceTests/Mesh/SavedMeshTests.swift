@@ -85,7 +85,7 @@ extension MeshTests {
                     toPrint: "edgevpn-swift admit")
                 till = try shop.launch("till", "--no-mdns")
                 try await laptop.expect(
-                    "$E admit $($E id --api unix:$HOME/shop1-hub.sock) --mesh shop1 --mesh-timeout 90 --yes"
+                    "$E admit $($E id --state-dir shop1-hub --api unix:$HOME/shop1-hub.sock) --mesh shop1 --mesh-timeout 90 --yes"
                 )
                 try await laptop.expect(
                     "$E wait-for machine:till --timeout 120 --api unix:$HOME/shop1-hub.sock")
@@ -97,7 +97,7 @@ extension MeshTests {
                 _ = try shop.launch("till", "--no-mdns")
                 try await laptop.waitFor(
                     "$E peers --pending --json --api unix:$HOME/shop1-hub.sock "
-                        + "| grep -q $($E id --api unix:$HOME/shop1-till.sock) && echo found",
+                        + "| grep -q $($E id --state-dir shop1-till --api unix:$HOME/shop1-till.sock) && echo found",
                     toPrint: "found")
             }
         }

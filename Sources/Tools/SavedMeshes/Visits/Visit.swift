@@ -115,7 +115,7 @@ package struct Visit: Sendable {
         }
         if trust.status == .member, let stranger = trust.pending.first {
             return mesh.unreachable(
-                "only a machine that is not a member responds; if `edgevpn-swift id` on a "
+                "only a machine that is not a member responds; if `edgevpn-swift status --json` on a "
                     + "reinstalled hub shows this ID, run `edgevpn-swift admit \(stranger.id) "
                     + "--mesh \(mesh.name)`")
         }
