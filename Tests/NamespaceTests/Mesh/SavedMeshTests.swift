@@ -85,8 +85,10 @@ extension MeshTests {
                     toPrint: "edgevpn-swift admit")
                 till = try shop.launch("till", "--no-mdns")
                 try await laptop.expect(
-                    "$E admit $($E id --api unix:$HOME/shop1-hub.sock) --mesh shop1 --mesh-timeout 90 --yes"
+                    "$E admit $($E id --state-dir shop1-hub --api unix:$HOME/shop1-hub.sock) --mesh shop1 --mesh-timeout 90 --yes"
                 )
+                try await laptop.expect(
+                    "$E wait-for machine:till --timeout 120 --api unix:$HOME/shop1-hub.sock")
 
                 till.send(SIGTERM)
                 try await till.end(within: waitLimit)
@@ -95,7 +97,7 @@ extension MeshTests {
                 _ = try shop.launch("till", "--no-mdns")
                 try await laptop.waitFor(
                     "$E peers --pending --json --api unix:$HOME/shop1-hub.sock "
-                        + "| grep -q $($E id --api unix:$HOME/shop1-till.sock) && echo found",
+                        + "| grep -q $($E id --state-dir shop1-till --api unix:$HOME/shop1-till.sock) && echo found",
                     toPrint: "found")
             }
         }
