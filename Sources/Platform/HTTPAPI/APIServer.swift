@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Glibc
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -204,8 +205,9 @@ private func prepareSocket(_ path: String, _ permissions: SocketPermissions) asy
                 fix: "choose another path with --api unix:PATH, or pass --api off")
         }
     }
-    guard let attributes = try? files.attributesOfItem(atPath: path) else { return }
-    guard attributes[.type] as? FileAttributeType == .typeSocket else {
+    var status = stat()
+    guard lstat(path, &status) == 0 else { return }
+    guard status.st_mode & S_IFMT == S_IFSOCK else {
         throw APIListenError(
             message: "\(path) exists and is not a socket",
             fix: "choose another path with --api unix:PATH, or pass --api off")
