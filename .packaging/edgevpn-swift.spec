@@ -35,6 +35,10 @@ if [ "$1" -eq 1 ]; then
     ! command -v systemctl >/dev/null || systemctl --no-reload preset edgevpn-swift.service
     echo "To join a mesh, run: edgevpn-swift install --token-file FILE"
 fi
+if [ -e /etc/edgevpn/installed-files ] && [ -e /usr/local/bin/edgevpn-swift ]; then
+    echo "warning: an earlier installation in /usr/local stays in use instead of this package;" \
+        "for the steps to switch, run: /usr/bin/edgevpn-swift install" >&2
+fi
 exit 0
 
 %preun
