@@ -51,7 +51,8 @@ import Testing
 
     @Test func hostEnvironmentAffectsIntegration() {
         let file = "nameserver 192.0.2.53\n"
-        #expect(objection(to: file) { $0.writers = ["dhclient"] }?.contains("dhclient") == true)
+        #expect(
+            objection(to: file) { $0.clients.running = ["dhclient"] }?.contains("dhclient") == true)
         #expect(objection(to: file) { $0.isProxmox = true }?.contains("containers") == true)
         #expect(objection(to: file) { $0.view = .own } != nil)
         // systemd-resolved is told by a message, wherever this node's files are.

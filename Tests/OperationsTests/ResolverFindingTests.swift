@@ -62,6 +62,35 @@ import Testing
         #expect(isReported == (upstream != "127.0.0.11:53"))
     }
 
+    @Test(
+        "Docker's default bridge is reported under systemd-resolved until Docker lists the node",
+        arguments: [
+            ("systemd-resolved", "[]", true), ("systemd-resolved", #"["10.1.0.1"]"#, false),
+            ("systemd-resolved", "null", false), ("edgevpn", "[]", false),
+        ])
+    func defaultBridge(owner: String, addresses: String, isReported: Bool) throws {
+        let status = """
+            {"node": {"id": "1", "hostname": "a", "version": "0.1", "ipv4": "10.1.0.1"},
+             "peers": [], "cluster": {"phase": "none"}}
+            """
+        let report = """
+            {"owner": "\(owner)", "path": "p", "nameServers": [], "search": [],
+             "hasResolvconf": false, "hasMessageBus": true, "dockerAddresses": \(addresses)}
+            """
+        var details = Diagnosis.NodeDetails()
+        details.resolver = [
+            Diagnostic(code: "hostname-resolves", level: .good, text: "t", remedy: Remedy())
+        ]
+        var diagnosis = Diagnosis(
+            status: try decodeJSON(StatusModel.self, from: Array(status.utf8)), details: details)
+        let names = #"[{"name": "a", "addresses": ["10.1.0.1"], "id": "1"}]"#
+        diagnosis.names = try decodeJSON([NameModel].self, from: Array(names.utf8))
+        diagnosis.dnsUpstreams = ["192.0.2.53:53"]
+        diagnosis.probes.resolver = try decodeJSON(ResolverReport.self, from: Array(report.utf8))
+        let codes = diagnosis.report.findings.map(\.code)
+        #expect(codes.contains("docker-without-mesh-names") == isReported)
+    }
+
     @Test("An unresolved mesh name is a problem only if the integration should resolve it")
     func unresolvedName() throws {
         let configured = Diagnostic(

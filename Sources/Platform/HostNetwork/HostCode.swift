@@ -13,8 +13,13 @@ package enum HostCode: String, FindingCode {
     case standbyUplinkFiltered = "standby-uplink-filtered"
     /// A machine that uses an exit node cannot accept TCP or pings from the Internet. (note)
     case inboundTCPBlocked = "inbound-tcp-blocked"
+    /// Containers on Docker's default bridge bypass systemd-resolved, so they cannot resolve mesh
+    /// names. (note)
+    case dockerWithoutMeshNames = "docker-without-mesh-names"
 
-    package var section: String { HostSection.interface.rawValue }
+    package var section: String {
+        self == .dockerWithoutMeshNames ? "names" : HostSection.interface.rawValue
+    }
 }
 
 /// The sections of `doctor` that list findings about the host. One code can appear in several.

@@ -1,32 +1,96 @@
+// The real scripts of dhclient and dhcpcd, run as their daemons run them for a lease.
+
 import Foundation
 import Testing
 
 extension MeshTests {
     @Suite("A DHCP client that writes resolv.conf")
     struct DHCPClientTests {
-        @Test("Mesh names resolve by default, and a new lease reaches both resolv.conf files")
-        func newLease() async throws {
+        private static let ownHook = "echo $reason >>/run/reasons\n"
+
+        /// Installs the client's package, and starts a process with the client's name.
+        private func start(_ client: String, in world: ResolverLab) async throws -> LabProcess {
+            let packages = ResolverLab.packages
+            let script = """
+                mount -t overlay none /usr/lib -o lowerdir=\(packages)/dhcpcd-base/usr/lib:/usr/lib
+                mount -t overlay none /usr/sbin -o lowerdir=\(packages)/isc-dhcp-client/sbin:/usr/sbin
+                disk=\(world.machine.directory)/state-var-lib
+                mkdir -p $disk/dhcp $disk/dhcpcd /etc/dhcp/dhclient-enter-hooks.d
+                mount --bind $disk /var/lib
+                touch /etc/fstab
+                cp /bin/sleep /run/\(client)
+                echo started; exec /run/\(client) infinity
+                """
+            let process = try world.start(["sh", "-ec", script])
+            try await process.waitForOutput("started")
+            return process
+        }
+
+        private func run(
+            _ client: String, _ reason: String, domain: String, in world: ResolverLab
+        ) async throws {
+            let script =
+                client == "dhcpcd" ? "/usr/lib/dhcpcd/dhcpcd-run-hooks" : "/sbin/dhclient-script"
+            let result = try await world.run([
+                "env", "reason=\(reason)", "interface=net0", "protocol=dhcp", "if_configured=true",
+                "if_up=\(reason != "PREINIT")", "if_down=false", "skip_hooks=hostname",
+                "old_ip_address=192.0.2.53", "new_ip_address=192.0.2.53",
+                "new_domain_name=\(domain)", "new_domain_name_servers=192.0.2.53", script,
+            ])
+            #expect(result.status == 0, "\(result.output)")
+        }
+
+        @Test(
+            "A lease never replaces the node's file, and the host gets it after a kill or a power cut",
+            arguments: ["dhclient", "dhcpcd"])
+        func leases(_ client: String) async throws {
             try await withMesh { mesh in
-                let world = try await ResolverLab(.file, try await mesh.machine("alpha"))
-                let client = """
-                    mount -t tmpfs none /usr/local/sbin; cd /usr/local/sbin
-                    echo 'cat $new_resolv_conf > $resolv_conf' >dhclient-script
-                    chmod 755 dhclient-script; cp /bin/sleep dhclient
-                    echo nameserver 192.0.2.98 >/etc/resolv.conf
-                    echo bound; exec ./dhclient infinity
-                    """
-                try await world.start(["sh", "-ec", client]).waitForOutput("bound")
-                let node = try await world.upWithDefaultIntegration()
+                var world = try await ResolverLab(.file, try await mesh.machine("alpha"))
+                let daemon = try await start(client, in: world)
+                _ = try await world.run([
+                    "sh", "-c", "printf '\(Self.ownHook)' >/etc/dhcpcd.enter-hook",
+                ])
+                try await run(client, "RENEW", domain: "home.example", in: world)
+                var node = try await world.upWithDefaultIntegration()
                 try await node.waitForOutput("configured the system resolver (file)")
                 let own = try #require(try await world.machine.status().node.ipv6)
-                // No network event accompanies a renewal.
-                let lease = "search cafe.example\nnameserver 192.0.2.99\n"
-                _ = try await world.run(["sh", "-c", "printf '\(lease)' >/etc/resolv.conf"])
+                #expect(try await world.run(["mountpoint", "/etc/resolv.conf"]).status != 0)
+
+                // The root helper would repair the file, so it must not run meanwhile.
+                let before = try await world.resolvConf
+                let helpers = try await world.descendants(of: node)
+                _ = try await world.run(["kill", "-STOP"] + helpers)
+                try await run(client, "RENEW", domain: "cafe.example", in: world)
+                #expect(try await world.resolvConf == before)
+                _ = try await world.run(["kill", "-CONT"] + helpers)
                 try await eventually("the node's file has the new domain", within: .seconds(10)) {
                     try await world.resolvConf.contains("search lab.internal cafe.example")
                 }
-                #expect(try await world.onDisk("resolv.conf") == lease)
                 #expect(try await world.lookUp("alpha") == own)
+                #expect(try await world.lookUp("www.example.com") == ResolverLab.elsewhere)
+
+                node.send(SIGKILL)
+                try await node.end(within: waitLimit)
+                try await eventually("the hook is gone") {
+                    try await world.run(["ls", "/var/lib/dhcp", "/var/lib/dhcpcd"]).output
+                        .contains("edgevpn") == false
+                }
+                let lease = try await world.resolvConf
+                #expect(lease.contains("cafe.example") && !lease.contains("edgevpn"))
+                #expect(try await world.onDisk("dhcpcd.enter-hook") == Self.ownHook)
+
+                node = try await world.upWithDefaultIntegration()
+                try await node.waitForOutput("configured the system resolver (file)")
+                node.send(SIGSTOP)
+                _ = try await world.run(["kill", "-KILL"] + world.descendants(of: node))
+                for process in [node, daemon] {
+                    process.send(SIGKILL)
+                    try await process.end(within: waitLimit)
+                }
+                world = try await world.rebooted()
+                _ = try await start(client, in: world)
+                try await run(client, "PREINIT", domain: "", in: world)
+                #expect(try await world.resolvConf == lease)
             }
         }
     }

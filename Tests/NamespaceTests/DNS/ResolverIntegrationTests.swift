@@ -223,8 +223,7 @@ extension MeshTests {
             }
         }
 
-        /// NetworkManager replaces resolv.conf by renaming, which the node's mount prevents. The
-        /// node therefore follows NetworkManager's own server list.
+        /// While the node runs, NetworkManager writes only its own copy of resolv.conf.
         @Test("The node follows NetworkManager's upstream changes", arguments: [SIGTERM, SIGKILL])
         func networkManagersNewUpstreamsAreFollowed(_ end: Int32) async throws {
             try await withMesh { mesh in
@@ -236,6 +235,7 @@ extension MeshTests {
                     "--listen-address=127.0.0.54", "--address=/#/2001:db8::54",
                 ])
                 let node = try await world.up("auto")
+                #expect(try await world.run(["mountpoint", "/etc/resolv.conf"]).status != 0)
                 try await eventually("the first network's server is asked") {
                     try await world.lookUp("a.example.com") == ResolverLab.elsewhere
                 }
@@ -258,7 +258,6 @@ extension MeshTests {
                 #expect([own.ipv4, own.ipv6].contains(found))
                 node.send(end)
                 try await node.end(within: waitLimit)
-                // NetworkManager could not write this while the node's file was mounted over it.
                 try await eventually("NetworkManager's file is up to date") {
                     try await world.resolvConf.contains("nameserver 127.0.0.54")
                 }

@@ -39,7 +39,27 @@ extension Diagnosis {
             return [resolver, systemResolver(servedName)]
         }
         return [resolver, upstreams(dnsUpstreams), systemResolver(servedName)]
-            + dockerFindings(upstreams: dnsUpstreams)
+            + dockerFindings(upstreams: dnsUpstreams) + defaultBridgeFindings(servedName)
+    }
+
+    /// Docker replaces systemd-resolved's stub with its upstream servers, which exclude the node.
+    private func defaultBridgeFindings(_ own: NameModel) -> [Diagnostic] {
+        guard let resolver = probes.resolver, resolver.owner == .systemdResolved,
+            details?.resolver.first?.level == .good, let listed = resolver.dockerAddresses,
+            let address = status.node.ipv4, !listed.contains(where: own.addresses.contains)
+        else { return [] }
+        let setting = #""dns": ["\#(address)"]"#
+        return [
+            Diagnostic(
+                code: HostCode.dockerWithoutMeshNames, .note,
+                "containers on Docker's default bridge cannot resolve mesh names, because Docker "
+                    + "bypasses systemd-resolved there",
+                remedy: Remedy(
+                    .manual(
+                        "add \(setting) to \(ResolverReport.dockerConfigFile) and restart Docker"),
+                    "if they need mesh names"
+                ).or(.manual("run them on a network from `docker network create`")))
+        ]
     }
 
     /// Docker's DNS server forwards unknown names, so the node must not send it those by default:

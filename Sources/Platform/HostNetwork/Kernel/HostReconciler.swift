@@ -87,8 +87,10 @@ package final class HostReconciler: Sendable {
         guard let resolver, let outcome = resolver.converge() else { return nil }
         shared.withLock { if $0.resolver === resolver { $0.status.resolver = [outcome.finding] } }
         if outcome == .success(.file) {
-            resolverFiles?.add(ResolvConf.path)
-            resolverFiles?.add(ResolvConf.networkManagerDirectory)
+            // Only its directory reports that resolv.conf was replaced.
+            for path in [ResolvConf.path, "/etc"] + ResolvConfWriter.outputDirectories {
+                resolverFiles?.add(path)
+            }
         }
         guard case .failure(let problem) = outcome else { return nil }
         return problem.retryDelay

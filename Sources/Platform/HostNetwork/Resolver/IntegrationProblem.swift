@@ -16,7 +16,7 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
     case unasked(String)
     /// The node runs in a container, and the operator did not request the integration.
     case isolated(String)
-    /// A DHCP client that writes resolv.conf may still start.
+    /// ifupdown may still start a DHCP client that a mount over resolv.conf would block.
     case booting
     /// The guard of another process holds the lock.
     case locked

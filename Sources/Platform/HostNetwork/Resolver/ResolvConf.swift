@@ -39,6 +39,21 @@ package struct ResolvConf: Hashable, Sendable {
     /// The first words of the first line of files that this program writes.
     static let marker = "# edgevpn-swift"
 
+    /// The second line of the node's file.
+    static func note(diverting writer: ResolvConfWriter?) -> String {
+        guard let writer else {
+            return "# This file is mounted over the host's resolv.conf while the node runs."
+        }
+        return "# While the node runs, \(writer.rawValue) writes \(writer.outputFile) instead."
+    }
+
+    /// The text without the lines that list `servers`.
+    func text(without servers: [IPAddress]) -> String {
+        text.split(separator: "\n", omittingEmptySubsequences: false).filter {
+            !ResolvConf(String($0), realPath: path).nameServers.contains(where: servers.contains)
+        }.joined(separator: "\n")
+    }
+
     /// The file that programs see now; `nil` when there is none.
     static var current: ResolvConf? {
         guard let real = SystemFile.realPath(path) else { return nil }
@@ -99,7 +114,7 @@ package struct ResolvConf: Hashable, Sendable {
         -> String
     {
         var lines = [
-            header, "# This file is mounted over the host's resolv.conf while the node runs.",
+            header,
             "search "
                 + (zones + search.filter { !zones.contains($0) && $0 != "." })
                 .joined(separator: " "),

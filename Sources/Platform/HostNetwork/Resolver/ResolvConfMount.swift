@@ -1,9 +1,9 @@
 import Glibc
 import LinuxIO
 
-/// The node's own resolv.conf, bind-mounted over the host's.
+/// The node's own resolv.conf, bind-mounted over the host's where no program can be diverted.
 package struct ResolvConfMount: Sendable {
-    /// A copy of the covered file or link, where the DNS server finds its upstreams.
+    /// A copy of the host's file, or a link to it, where the DNS server finds its upstreams.
     package static let originalFile = "\(RunDirectory.path)/resolv.conf.original"
 
     let tag: String
@@ -31,7 +31,8 @@ package struct ResolvConfMount: Sendable {
 
     private func isMounted(on path: String) -> Bool {
         if let own = FileStamp(ownFile), own == FileStamp(path) { return true }
-        return SystemFile.text(path)?.hasPrefix(header + "\n") ?? false
+        let start = "\(header)\n\(ResolvConf.note(diverting: nil))"
+        return SystemFile.text(path)?.hasPrefix(start) ?? false
     }
 
     func mount(_ text: String, original: String) throws(IntegrationProblem) {
@@ -63,7 +64,7 @@ package struct ResolvConfMount: Sendable {
 
     func rewrite(_ text: String) throws(IntegrationProblem) {
         do throws(SystemCallError) {
-            try SystemFile.write(text, to: ResolvConf.path)
+            try DurableFile.overwrite(ResolvConf.path, with: text)
         } catch {
             throw .system(error)
         }

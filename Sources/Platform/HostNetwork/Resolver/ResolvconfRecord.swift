@@ -32,6 +32,17 @@ struct ResolvconfRecord: Sendable {
         return text.flatMap { $0.isEmpty ? nil : ResolvConf($0, realPath: name) }
     }
 
+    /// Both programs back up the resolv.conf that they find, and Debian's also makes it a record until
+    /// the next boot. Replaces the copies that begin with the line `header`.
+    static func replaceCopies(of header: String, with original: String) throws(SystemCallError) {
+        let record = "/run/resolvconf/interface/original.resolvconf"
+        let copies = [ResolverReport.resolvconfBackup, "\(ResolvConf.path).bak", record].filter {
+            SystemFile.text($0)?.hasPrefix(header + "\n") == true
+        }
+        for path in copies { try DurableFile.overwrite(path, with: original) }
+        if copies.contains(record), let program { _ = try? ChildCommand.run([program, "-u"]) }
+    }
+
     func add(_ text: String) throws(IntegrationProblem) { try run("-a", input: text) }
 
     func delete() throws(IntegrationProblem) { try run("-d", input: "") }

@@ -19,12 +19,12 @@ package struct ResolverEnvironment: Hashable, Sendable {
 
     package var view = View.machine
     package var isRoot = true
-    /// Whether the host booted less than a minute ago, so that ``writers`` may still start.
+    /// Whether the host booted less than a minute ago, so that ``clients`` may still start.
     package var isBooting = false
     package var addresses: Set<IPAddress> = []
-    /// Running programs that replace resolv.conf when they learn of other name servers.
-    package var writers: [String] = []
-    /// Running DHCP clients that write into the file instead, which a mount does not prevent.
+    package var clients: NetworkClients = NetworkClients()
+    /// Running DHCP clients that write into resolv.conf, which a mount does not prevent. Others
+    /// rename a file over it.
     package var inPlaceWriters: [String] = []
     /// Proxmox VE copies the host's DNS servers into containers, which it bridges to the LAN.
     package var isProxmox: Bool = false
@@ -38,7 +38,11 @@ package struct ResolverEnvironment: Hashable, Sendable {
     }
 
     /// Why the resolver that `file` describes is left alone; `nil` when it can be joined.
-    package func objection(to file: ResolvConf) -> IntegrationProblem? {
+    ///
+    /// - Parameter writer: the program that the node diverts, instead of mounting its file.
+    package func objection(to file: ResolvConf, diverting writer: ResolvConfWriter? = nil)
+        -> IntegrationProblem?
+    {
         switch file.owner {
         // They are told, and put the machine's resolver together themselves.
         case .systemdResolved: return nil
@@ -64,10 +68,14 @@ package struct ResolverEnvironment: Hashable, Sendable {
         if file.path != ResolvConf.path {
             return .unasked("resolv.conf is a symlink to \(file.path)")
         }
-        if let origin = file.origin, !inPlaceWriters.contains(where: { origin.contains($0) }) {
+        let supported = inPlaceWriters + [writer?.rawValue].compactMap { $0 }
+        if let origin = file.origin, !supported.contains(where: { origin.contains($0) }) {
             return .unasked("resolv.conf has the comment \"\(origin)\"")
         }
-        return writers.first.map { .unasked("\($0) manages resolv.conf") }
+        let others = clients.running.subtracting(
+            supported + [ResolvConf.Owner.networkManager.rawValue])
+        if let other = others.min() { return .unasked("\(other) manages resolv.conf") }
+        return isBooting && clients.startsDHCP && supported.isEmpty ? .booting : nil
     }
 
     /// Whether a DHCP client writes into resolv.conf. That depends on the distribution's script for
@@ -91,9 +99,10 @@ extension ResolverEnvironment {
         found.addresses = Set((interfaces ?? []).flatMap { $0.addresses.map(\.ip) })
         found.isBooting = SystemClock.boot() < BootInstant(nanoseconds: 60_000_000_000)
         let script = ChildCommand.find("dhclient-script").flatMap { SystemFile.text($0) }
-        let writers = observeWriters()
-        found.inPlaceWriters = writers.filter { writesInPlace($0, dhclientScript: script) }
-        found.writers = writers.filter { !found.inPlaceWriters.contains($0) }
+        found.clients = NetworkClients.observe(isMachine: found.view == .machine)
+        found.inPlaceWriters = found.clients.running.sorted().filter {
+            writesInPlace($0, dhclientScript: script)
+        }
         return found
     }
 
@@ -124,22 +133,5 @@ extension ResolverEnvironment {
         }
         guard first.mounts != own.mounts else { return .machine }
         return first.network == own.network ? .own : .apart
-    }
-
-    /// DHCP and PPP clients that write the file themselves where no manager does.
-    private static let knownWriters: Set<String> = [
-        "dhclient", "dhcpcd", "udhcpc", "udhcpc6", "connmand", "wickedd", "pppd",
-    ]
-
-    private static func observeWriters() -> [String] {
-        let network = SystemFile.linkTarget("/proc/self/ns/net")
-        return SystemFile.names(in: "/proc").filter { $0.allSatisfy(\.isNumber) }.compactMap {
-            let text = SystemFile.text("/proc/\($0)/comm")
-            guard let name = text?.split(separator: "\n").first.map(String.init),
-                knownWriters.contains(name),
-                SystemFile.linkTarget("/proc/\($0)/ns/net") == network
-            else { return nil }
-            return name
-        }
     }
 }

@@ -7,20 +7,21 @@ import Synchronization
 
 /// Points the host's resolver at this node, and undoes that.
 ///
-///     observe    ResolvConfMount, ResolvconfRecord, ResolvedLink, LocalZone, ResolverEnvironment
+///     observe    ResolvConfMount, ResolvConfDiversion, ResolvconfRecord, ResolvedLink, LocalZone,
+///                ResolverEnvironment
 ///     decide     ResolverPlan
-///     apply      the first four again
+///     apply      the first five again
 ///     verify     a query to the first server in resolv.conf
 ///
-/// The mount and the record would outlive a killed node, so a child process (the guard) removes them
-/// when the node exits. systemd-resolved forgets a link when the interface is deleted.
+/// The files would outlive a killed node, so a child process (the guard) restores them when the node
+/// exits. systemd-resolved forgets a link when the interface is deleted.
 package final class ResolverIntegration: Sendable {
     /// The guard's first argument; the interface name follows.
     package static let guardArgument = "internal-resolver-guard"
 
     private let reverseZones: [String]
-    private let isAutomatic: Bool
     private let mount: ResolvConfMount
+    private let diversion: ResolvConfDiversion
     private let record: ResolvconfRecord
     private let link: ResolvedLink
     private let tell: @Sendable (String, _ isProblem: Bool) -> Void
@@ -34,7 +35,7 @@ package final class ResolverIntegration: Sendable {
     private struct Session {
         var endGuard: CleanupGuard?
         /// Observing it scans /proc, so it is kept until resolv.conf changes.
-        var environment: (value: ResolverEnvironment, file: ResolvConf?)?
+        var environment: (value: ResolverEnvironment, file: ResolvConf?, isCovered: Bool)?
         /// Only keeps the log from repeating itself.
         var logged: (goal: ResolverGoal, outcome: Result<DNSIntegrationMode, IntegrationProblem>)?
         /// The other nodes in the last pass; also only for the log.
@@ -44,6 +45,7 @@ package final class ResolverIntegration: Sendable {
         var verified: (goal: ResolverGoal, method: DNSIntegrationMode)?
         var failedLookups: Int = 0
         var fallsBack: Bool = false
+        var needsMount: Bool = false
         var hasLink: Bool = false
     }
 
@@ -57,13 +59,14 @@ package final class ResolverIntegration: Sendable {
         reverseZones: [String],
         tell: @escaping @Sendable (String, _ isProblem: Bool) -> Void
     ) {
-        let goal = ResolverGoal(
+        var goal = ResolverGoal(
             choice: choice, interface: interface, zone: zone, domains: [], servers: [])
+        goal.isAutomatic = isAutomatic
         desired = Mutex((goal, false))
         mount = ResolvConfMount(interface: interface)
+        diversion = ResolvConfDiversion(mount: mount)
         record = ResolvconfRecord(interface: interface)
         link = ResolvedLink(interface: interface)
-        self.isAutomatic = isAutomatic
         self.reverseZones = reverseZones
         self.tell = tell
     }
@@ -102,7 +105,9 @@ package final class ResolverIntegration: Sendable {
             var hasChanged = false
             var outcome: Result<DNSIntegrationMode, IntegrationProblem>?
             _ = ResolverLock.holding(ResolverLock.hostPath, waiting: 2) {
-                for _ in 0..<2 where outcome == nil {
+                // A failed diversion takes the most rounds: unmount, divert, undo that, and mount.
+                for _ in 0..<4 where outcome == nil {
+                    goal.needsMount = session.needsMount
                     let host = observe(goal, &session)
                     let plan = ResolverPlan(goal, host)
                     outcome = apply(plan, goal, &session)
@@ -154,7 +159,7 @@ package final class ResolverIntegration: Sendable {
         guard session.failedLookups >= 3 else { return nil }
         // Unless the operator requests it, a local DNS server behind resolvconf is not bypassed.
         guard goal.choice == .auto, method != .file,
-            !(isAutomatic && method == .resolvconf && server?.isLoopback == true),
+            !(goal.isAutomatic && method == .resolvconf && server?.isLoopback == true),
             goal.servers.contains(where: { DNSQuery.resolves(zone: goal.zone, at: $0) })
         else { return .failure(.lookupFails) }
         tell("mesh names do not resolve with \(method.rawValue); overriding resolv.conf", false)
@@ -165,6 +170,7 @@ package final class ResolverIntegration: Sendable {
     private func observe(_ goal: ResolverGoal, _ session: inout Session) -> ResolverState {
         let (others, stopping) = Self.observeOtherNodes(than: goal.interface)
         var host = mount.observe()
+        diversion.observe(&host)
         (host.others, host.stopping) = (others, stopping)
         host.hasDnsmasq = ChildCommand.find("dnsmasq") != nil
         host.record = record.observe(host.file)
@@ -178,12 +184,14 @@ package final class ResolverIntegration: Sendable {
             host.link = link.observe()
             session.hasLink = true
         }
-        guard isAutomatic else { return host }
-        if let known = session.environment, known.file == host.file, !known.value.isBooting {
+        let isCovered = host.mounted != nil || host.diversion != nil
+        if let known = session.environment, (known.file, known.isCovered) == (host.file, isCovered),
+            !known.value.isBooting
+        {
             host.environment = known.value
         } else {
             host.environment = ResolverEnvironment.observe()
-            session.environment = host.environment.map { ($0, host.file) }
+            session.environment = (host.environment, host.file, isCovered)
         }
         return host
     }
@@ -228,6 +236,17 @@ package final class ResolverIntegration: Sendable {
                 case .mount(let text, let original): try mount.mount(text, original: original)
                 case .rewriteMounted(let text): try mount.rewrite(text)
                 case .unmount(let replacement): try mount.unmount(replacement: replacement)
+                case .divert(let writer, let text, let original):
+                    do throws(IntegrationProblem) {
+                        try diversion.begin(writer, text: text, original: original)
+                    } catch {
+                        tell(
+                            "cannot configure \(writer.rawValue), so using a mount: \(error)", false
+                        )
+                        session.needsMount = true
+                        return nil
+                    }
+                case .endDiversion: try diversion.end()
                 case .addRecord(let text): try record.add(text)
                 case .deleteRecord: try record.delete()
                 case .setLink(let settings): try link.set(settings)
@@ -279,11 +298,13 @@ package final class ResolverIntegration: Sendable {
 
     /// Returns whether it succeeded. The caller holds the host's lock.
     private static func removeFiles(interface: String) -> Bool {
-        let isUnmounted = (try? ResolvConfMount(interface: interface).unmount()) != nil
+        let mount = ResolvConfMount(interface: interface)
+        let isUnmounted = (try? mount.unmount()) != nil
+        let isRestored = (try? ResolvConfDiversion(mount: mount).end()) != nil
         let record = ResolvconfRecord(interface: interface)
         let isDeleted = record.observe(ResolvConf.current) == nil || (try? record.delete()) != nil
         LocalZone.remove(interface: interface)
-        return isDeleted && isUnmounted
+        return isDeleted && isUnmounted && isRestored
     }
 
     /// The guard's main function: waits for the node to exit, cleans up, and returns an exit code.

@@ -1,4 +1,6 @@
+import Glibc
 import LinuxIO
+import NetAddress
 
 /// How this machine resolves names, for people who wonder why.
 package struct ResolverReport: Codable, Hashable, Sendable {
@@ -13,6 +15,10 @@ package struct ResolverReport: Codable, Hashable, Sendable {
     /// Whether ``resolvconfBackup`` is a copy of a node's file. The package then tried to replace
     /// resolv.conf while that file was mounted, which fails.
     package var blockedResolvconf: Bool?
+    /// The addresses in Docker's configuration; `nil` without Docker's default bridge.
+    package var dockerAddresses: [String]?
+
+    package static let dockerConfigFile: String = "/etc/docker/daemon.json"
 
     /// Where Debian's resolvconf package saves resolv.conf before it replaces the file with a link.
     package static let resolvconfBackup = "/etc/resolvconf/resolv.conf.d/original"
@@ -27,5 +33,9 @@ package struct ResolverReport: Codable, Hashable, Sendable {
         hasResolvconf = ResolvconfRecord.program != nil
         hasMessageBus = (try? SystemBus()) != nil
         blockedResolvconf = SystemFile.text(Self.resolvconfBackup)?.hasPrefix(ResolvConf.marker)
+        if if_nametoindex("docker0") != 0 {
+            let strings = (SystemFile.text(Self.dockerConfigFile) ?? "").split(separator: "\"")
+            dockerAddresses = strings.compactMap { IPAddress(String($0))?.description }
+        }
     }
 }
