@@ -54,6 +54,21 @@ import Testing
         let unit = try read("/etc/systemd/system/edgevpn-swift.service")
         #expect(unit.contains("\nRequiresMountsFor=/var/lib/edgevpn\n"))
         #expect(!unit.contains("StateDirectory"))
+        #expect(unit.contains("\nWants=remote-fs-pre.target\nBefore=remote-fs-pre.target\n"))
+        let wait = try read("/etc/systemd/system/edgevpn-swift-wait@.service")
+        #expect(wait.contains("\nExecStart=/usr/local/bin/edgevpn-swift wait-for %i\n"))
+    }
+
+    @Test("install rejects an edgevpn token that lost its end")
+    func truncatedToken() throws {
+        var random = SystemRandomNumberGenerator()
+        let token = Data(EdgevpnToken.newFile(random: &random).utf8).base64EncodedString()
+        let failure = #expect(throws: CommandFailure.self) {
+            try Installation(root: root, layout: .local)
+                .install(
+                    flags: [.token: [String(token.prefix(400))]], configFile: nil, k3s: K3sFiles())
+        }
+        #expect(failure?.description.contains("lost its end") == true)
     }
 
     @Test("The generated configuration file sets the given options and comments out the others")

@@ -131,6 +131,19 @@ struct CloudConfigTests {
         #expect(try EdgevpnToken.token(from: networkToken)?.meshID == token?.meshID)
     }
 
+    @Test("An edgevpn token that is cut anywhere is rejected, warned about, or the same mesh")
+    func truncatedToken() throws {
+        let whole = try EdgevpnToken.token(from: networkToken)?.meshID
+        #expect(!EdgevpnToken.isTruncated(networkToken))
+        for length in 0..<networkToken.count {
+            let text = String(networkToken.prefix(length))
+            guard let token = try EdgevpnToken.token(inAnyStyle: text) else { continue }
+            #expect(EdgevpnToken.isTruncated(text) == (token.meshID != whole), "\(length)")
+        }
+        let cut = try settings("p2p:\n  network_token: \(networkToken.prefix(400))\n")
+        #expect(cut.warnings.map(\.line) == [2])
+    }
+
     @Test("A native token keeps its policy, and conflicting keys get warnings")
     func nativeTokenKeepsPolicy() throws {
         var request = TokenRequest()

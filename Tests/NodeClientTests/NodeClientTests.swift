@@ -41,6 +41,19 @@ func rows(_ text: String) -> [String] {
         #expect(text.contains("via gamma") && !text.contains("\u{1B}"))
     }
 
+    @Test("wait-for node waits until the node has started")
+    func waitsForStart() throws {
+        var status: StatusModel = try model(
+            """
+            {"node": {"id": "aa", "hostname": "alpha", "version": "1"}, "peers": [],
+             "cluster": {"phase": "none"}, "starting": true}
+            """)
+        let wait = try ConditionWait("node", timeout: 0)
+        #expect(try wait.obstacle(in: status) != nil)
+        status.starting = nil
+        #expect(try wait.obstacle(in: status) == nil)
+    }
+
     @Test("The etcdctl environment quotes paths for a shell")
     func environment() throws {
         let client: EtcdClientModel = try model(

@@ -20,6 +20,7 @@ package struct AssembledNode: Sendable {
     /// `nil` if the options do not come from flags and files.
     let settings: SettingsController?
     let running: RunningNode
+    let readiness: Readiness
     private let renewal: IdentityRenewal.Watch
     private let services: [any Service]
 
@@ -71,8 +72,10 @@ package struct AssembledNode: Sendable {
         node.sandbox = sandboxModel
         node.proxy = service.proxy
         node.ciphers = ciphers.map(PacketCipherModel.init)
+        readiness = Readiness(service.runtime)
+        node.readiness = readiness
         let renewal = IdentityRenewal.Watch(service.runtime)
-        var services: [any Service] = [service, renewal]
+        var services: [any Service] = [service, renewal, readiness]
         if let firewall = FirewallService(config, service, logger) {
             node.firewall = firewall
             services.append(firewall)

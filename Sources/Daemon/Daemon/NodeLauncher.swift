@@ -9,14 +9,25 @@ import Runtime
 /// Runs a node as the process's only job: sets limits, handles signals, notifies the service
 /// manager and restarts the process.
 package enum NodeLauncher {
+    /// How long a missing state directory delays the boot. Network mounts and logins wait for the
+    /// service, and that directory may be on such a mount.
+    private static let diskPatience: Duration = .seconds(10)
+
     /// - Throws: ``CommandFailure``.
     package static func run(_ loader: SettingsLoader, enteringSandbox enter: SandboxEntry)
         async throws
     {
         let isService = loader.usesInstalledFiles && ServiceCommands.current != .manual
         let record = isService ? StartRecord() : nil
+        let notification = ServiceNotification(
+            socket: ProcessInput.current.environment["NOTIFY_SOCKET"])
         do {
-            try await run(try await loader.prepareStart(recordingIn: record), record, enter)
+            let start = try await loader.prepareStart(recordingIn: record) { waited in
+                guard waited >= diskPatience else { return }
+                notification?.ready()
+                notification?.alive()
+            }
+            try await run(start, record, notification, enter)
             // A second `up` may have failed meanwhile.
             record?.clear()
         } catch {
@@ -25,9 +36,10 @@ package enum NodeLauncher {
         }
     }
 
-    private static func run(_ start: StartSettings, _ record: StartRecord?, _ enter: SandboxEntry)
-        async throws
-    {
+    private static func run(
+        _ start: StartSettings, _ record: StartRecord?, _ notification: ServiceNotification?,
+        _ enter: SandboxEntry
+    ) async throws {
         let config = start.config
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler(write: ProcessLog.log) }
         logger.logLevel = config.logLevel
@@ -38,8 +50,6 @@ package enum NodeLauncher {
         // A reload must not terminate a node that is still starting.
         signal(SIGHUP, SIG_IGN)
         let ciphers = try choosePacketCiphers(config.cipherLibrary, allowsAES: config.allowsAES)
-        let notification = ServiceNotification(
-            socket: ProcessInput.current.environment["NOTIFY_SOCKET"])
         let (sandbox, model) = try enter(start, logger)
         defer { sandbox?.stopHelper() }
         // The sandbox leaves this to the root helper.
@@ -100,7 +110,7 @@ private struct NotificationService: Service {
     let pause: Duration?
 
     func run() async throws {
-        notification.ready()
+        if (try? await node.readiness.wait()) != nil { notification.ready() }
         while (try? await Task.sleep(for: pause ?? .seconds(86_400))) != nil {
             guard pause != nil else { continue }
             // Blocks if the control thread is hung, which trips the watchdog.

@@ -1,5 +1,7 @@
 import Glibc
 import LinuxIO
+import MeshBase
+import Operations
 import ProcessSupport
 
 /// The service manager of the running system.
@@ -14,8 +16,22 @@ package enum ServiceManager {
     }
 
     /// Reloads the service's files, then starts or restarts it.
+    ///
+    /// - Throws: the cause that the node has recorded, or else the manager's failure.
     package func start(_ name: String) throws(CommandFailure) {
         reload()
+        let isNode = name == InstalledService.name
+        if isNode { StartRecord()?.clear() }
+        let result = Result { () throws(CommandFailure) in try restart(name) }
+        // OpenRC reports success as soon as its supervisor runs.
+        if isNode, let failure = StartRecord.failures().first {
+            throw .operating(
+                "the service cannot start: \(failure.cause.printable)", fix: failure.fix.printable)
+        }
+        try result.get()
+    }
+
+    private func restart(_ name: String) throws(CommandFailure) {
         switch self {
         case .systemd:
             try run(["systemctl", "restart", name], fix: "run `journalctl -u \(name)` for details")

@@ -25,6 +25,7 @@ package struct RunningNode: Sendable {
     /// `nil` if the node's options cannot be changed through the API.
     package var settings: (any SettingsManager)?
     package let webPage = WebPageServer()
+    package var readiness: Readiness?
     /// `nil` without an interface.
     package var firewall: FirewallService?
     /// `nil` unless the node has no interface and a proxy is configured.

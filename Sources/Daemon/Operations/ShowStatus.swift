@@ -29,6 +29,7 @@ extension RunningNode {
             + options.map(\.message)
         if !warnings.isEmpty { model.node.warnings = warnings }
         model.sandbox = sandbox
+        if readiness?.isReady == false { model.starting = true }
         model.node.site =
             runtime.options.site
             ?? cluster.sites?.first { $0.machines.contains(model.node.id) }?.name
@@ -75,6 +76,8 @@ package struct StatusModel: Codable, Hashable, Sendable {
     package var host: [HostFindingModel]?
     /// Absent unless the node was started as root.
     package var sandbox: SandboxModel?
+    /// Present until the mesh addresses can be bound and the system resolver is configured.
+    package var starting: Bool?
 
     package init(_ status: NodeStatus, version: String, cluster: ClusterModel) {
         node = NodeModel(status, version: version)

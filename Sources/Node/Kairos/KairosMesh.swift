@@ -49,6 +49,10 @@ struct KairosMesh {
                 network: network == Self.defaultNetworkID ? "" : network,
                 request: request)
             if var derived {
+                if EdgevpnToken.isTruncated(source.value.text) {
+                    notes.warn(
+                        source, EdgevpnToken.truncationProblem, fix: EdgevpnToken.truncationFix)
+                }
                 if isAutomatic { derived.hasLocalPolicy = true }
                 return derived
             }

@@ -1,7 +1,9 @@
 import Configuration
 import Daemon
 import Glibc
+import Kairos
 import MeshBase
+import MeshNode
 import ProcessSupport
 
 extension Installation {
@@ -82,6 +84,11 @@ extension Installation {
         }
     }
 
+    /// The mesh of the installed token.
+    package var meshID: [UInt8]? {
+        installedToken.flatMap { try? NetworkToken(anyFormat: $0) }?.meshID
+    }
+
     /// `nil` also for the empty file that a power cut can leave of a manual copy.
     private var installedToken: String? {
         let text = (try? readFile(root + InstalledService.tokenFile, limit: 65_536)).map(
@@ -101,6 +108,12 @@ extension Installation {
                 "--token-file", "no token was provided",
                 fix: "pass --token-file FILE; to create a token, run `edgevpn-swift token new "
                     + "--nodes 3 > token`")
+        }
+        if installed == nil, EdgevpnToken.isTruncated(text) {
+            throw CommandFailure.usageError(
+                "token", EdgevpnToken.truncationProblem,
+                fix: "\(EdgevpnToken.truncationFix); if your mesh does use this token, save it to "
+                    + "\(root)\(InstalledService.tokenFile) yourself")
         }
         _ = try parseToken(text, path: "token")
         let given = trimmedText(Array(text.utf8))

@@ -23,6 +23,8 @@ package struct Installation {
     private static let packageUnits = "/usr/lib/systemd/system"
     private static let packageUnit = "\(packageUnits)/edgevpn-swift.service"
     private static let localUnit = "/etc/systemd/system/edgevpn-swift.service"
+    private static let waitUnitName = "edgevpn-swift-wait@.service"
+    private static let localWaitUnit = "/etc/systemd/system/\(waitUnitName)"
     private static let script = "/etc/init.d/edgevpn-swift"
     private static let unitLink =
         "/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service"
@@ -89,8 +91,11 @@ package struct Installation {
     func checkPackageIsInUse() throws(CommandFailure) {
         let binary = "/usr/local/bin/edgevpn-swift"
         guard hasPackage, isPresent, exists(binary) else { return }
-        let files = [Installation.unitLink, Installation.localUnit, Installation.list, binary]
-            .filter { exists($0) }.map { root + $0 }.joined(separator: " ")
+        let files = [
+            Installation.unitLink, Installation.localUnit, Installation.localWaitUnit,
+            Installation.list, binary,
+        ]
+        .filter { exists($0) }.map { root + $0 }.joined(separator: " ")
         throw .refused(
             "an earlier installation in /usr/local takes precedence over the package",
             fix: "to switch to the package, run `rm \(files)`, and then `\(program) install`")
@@ -211,6 +216,7 @@ package struct Installation {
             return [
                 Part(Installation.packageUnit, systemdUnit), script,
                 Part("\(Installation.packageUnits)/edgevpn-swift-pair.service", pairingUnit),
+                Part("\(Installation.packageUnits)/\(Installation.waitUnitName)", waitUnit),
                 Part("\(scripts)/edgevpn-swift-pair", pairingOpenRCScript, mode: 0o755),
                 Part("/usr/share/edgevpn-swift/kairos.yaml", KairosLayout.text),
             ] + (exists(Installation.providers) ? kairos : [])
@@ -219,6 +225,7 @@ package struct Installation {
         if hasSystemd {
             parts += enabling(
                 Part(Installation.localUnit, systemdUnit), by: Installation.unitLink)
+            parts.append(Part(Installation.localWaitUnit, waitUnit))
         }
         if hasOpenRC {
             parts += enabling(script, by: Installation.scriptLink)

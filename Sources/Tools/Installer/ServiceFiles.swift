@@ -15,6 +15,9 @@ extension Installation {
         Description=edgevpn-swift peer-to-peer mesh VPN
         Documentation=man:edgevpn-swift(1)
         After=network.target
+        # Network file systems are mounted after the node is ready, and unmounted before it stops.
+        Wants=remote-fs-pre.target
+        Before=remote-fs-pre.target
         RequiresMountsFor=\(StateLocation.defaultStatePath)
         ConditionPathExists=\(InstalledService.tokenFile)
         StartLimitIntervalSec=0
@@ -46,6 +49,25 @@ extension Installation {
 
         [Install]
         WantedBy=multi-user.target
+
+        """
+    }
+
+    /// A template that other units require to wait for a condition of `wait-for`.
+    var waitUnit: String {
+        """
+        # Waits for the condition after the @, such as machine:NAME, peers:2 or cluster.
+
+        [Unit]
+        Description=Wait for %i in the edgevpn-swift mesh
+        Documentation=man:edgevpn-swift(1)
+        Wants=edgevpn-swift.service
+        After=edgevpn-swift.service
+
+        [Service]
+        Type=oneshot
+        ExecStart=\(program) wait-for %i
+        TimeoutStartSec=5min
 
         """
     }
@@ -92,6 +114,7 @@ extension Installation {
 
         depend() {
             after localmount bootmisc net firewall
+            before netmount nfsmount
         }
 
         start_pre() {
@@ -101,6 +124,11 @@ extension Installation {
             fi
             # Inherited by the node.
             echo -900 >/proc/self/oom_score_adj || true
+        }
+
+        # Dependent services start when this returns. A node that fails must not hold up the boot.
+        start_post() {
+            \(program) wait-for node --timeout 20 || true
         }
 
         reload() {

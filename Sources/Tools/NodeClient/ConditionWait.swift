@@ -100,6 +100,7 @@ package struct ConditionWait {
     ///
     /// - Throws: if only an operator can make the condition true.
     package func obstacle(in status: StatusModel) throws(CommandFailure) -> String? {
+        if status.starting == true { return "the node is configuring its addresses and DNS" }
         switch condition {
         case .node, .ledger: return nil
         case .peers(let count):

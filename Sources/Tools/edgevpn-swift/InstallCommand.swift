@@ -1,3 +1,4 @@
+import Administration
 import ArgumentParser
 import Daemon
 import Glibc
@@ -37,9 +38,10 @@ struct InstallCommand: AsyncParsableCommand {
     var k3sImages: [String] = []
     @Option(
         help: ArgumentHelp(
-            "Wait up to this long for the first contact. The node keeps searching afterward.",
+            "Wait up to this long for the first contact. The node keeps searching afterward. "
+                + "(default: 10, or 1 on the machine that created the token)",
             valueName: "seconds"))
-    var wait: UInt16 = 10
+    var wait: UInt16?
     @OptionGroup var node: StartOptions
 
     func run() async throws {
@@ -49,7 +51,10 @@ struct InstallCommand: AsyncParsableCommand {
         let isJoining = try installation.install(
             flags: node.flags, configFile: node.config,
             k3s: K3sFiles(k3s: k3s, k3sImages: k3sImages))
-        guard isJoining, wait > 0 else { return }
+        guard isJoining, wait != 0 else { return }
+        // The machine with the admin key is usually the first, and has no peer to wait for.
+        let keys = installation.meshID.map(AdminKeyStore.current.keys) ?? []
+        let wait = wait ?? (keys.isEmpty ? 10 : 1)
         fflush(nil)
         let address = installation.apiAddress
         let client = APIClient(

@@ -65,6 +65,7 @@ struct KairosImageTests {
                 output.split(separator: "\n") == [
                     "/usr/bin/edgevpn-swift",
                     "root/usr/lib/systemd/system/edgevpn-swift-pair.service",
+                    "root/usr/lib/systemd/system/edgevpn-swift-wait@.service",
                     "root/usr/lib/systemd/system/edgevpn-swift.service", "root/usr/bin/kairos",
                     #"PERSISTENT_STATE_PATHS="/etc/cni /opt /etc/edgevpn/config.d /etc/edgevpn/hooks""#,
                 ])

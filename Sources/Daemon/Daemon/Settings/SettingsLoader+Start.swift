@@ -64,13 +64,16 @@ extension SettingsLoader {
 
     /// Returns the options and the token to start a node with. Waits for a state directory whose
     /// disk is not mounted yet, because it holds the stored values.
-    package func prepareStart(recordingIn record: StartRecord? = nil) async throws -> StartSettings
-    {
+    ///
+    /// - Parameter whileWaiting: called every second of that wait, with its length so far.
+    package func prepareStart(
+        recordingIn record: StartRecord? = nil, whileWaiting: (Duration) -> Void = { _ in }
+    ) async throws -> StartSettings {
         var inputs = try readFiles()
         ProcessLog.selectFormat(from: inputs.sources)
         warnAboutIgnoredVariables()
         let location = try stateLocation(inputs)
-        try await waitUntilMounted(location, record)
+        try await waitUntilMounted(location, record, whileWaiting)
         do throws(CommandFailure) {
             inputs.sources.stored = try StoredOptions(inDirectory: location.path)
         } catch {
@@ -85,9 +88,10 @@ extension SettingsLoader {
         ProcessLog.selectFormat(from: inputs.sources)
         let resolved = try resolve(inputs.sources)
         var config = resolved.options
+        // A warning may explain why there is no token.
+        inputs.cloud?.warn()
         var token = try readToken(config)
         if let cloud = inputs.cloud {
-            cloud.warn()
             cloud.restrictForLiveBoot(&config)
             if cloud.boot != .installed { token = token.grown() }
             // The datastore's check reports this, and tries again.
@@ -131,12 +135,18 @@ extension SettingsLoader {
             + inputs.skippedFiles.map { ConfigFiles.finding(aboutSkipped: $0).message }
     }
 
-    private func waitUntilMounted(_ location: StateLocation, _ record: StartRecord?) async throws {
+    private func waitUntilMounted(
+        _ location: StateLocation, _ record: StartRecord?, _ report: (Duration) -> Void
+    ) async throws {
         guard let marker = location.marker, (try? location.exists()) == false else { return }
         let problem = StorageError.notMountedYet(path: location.path, marker: marker)
         ProcessLog.log(.warning, "\(problem); waiting")
         record?.note(NodeServiceError.storage(problem))
         defer { record?.clear() }
-        while (try? location.exists()) == false { try await Task.sleep(for: .seconds(1)) }
+        let begin = ContinuousClock.now
+        while (try? location.exists()) == false {
+            report(ContinuousClock.now - begin)
+            try await Task.sleep(for: .seconds(1))
+        }
     }
 }

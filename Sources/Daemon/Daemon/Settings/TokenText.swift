@@ -15,10 +15,13 @@ extension NetworkToken {
     }
 }
 
-/// Parses a token. `path` identifies its source in error messages.
+/// Parses a token, and warns if it seems truncated. `path` identifies its source in messages.
 package func parseToken(
     _ text: String, path: String, fix: String = "copy the whole line that `token new` printed"
 ) throws(CommandFailure) -> NetworkToken {
+    if EdgevpnToken.isTruncated(text) {
+        ProcessLog.log(.warning, "\(EdgevpnToken.truncationProblem); \(EdgevpnToken.truncationFix)")
+    }
     do throws(TokenProblem) {
         return try NetworkToken(anyFormat: text)
     } catch {

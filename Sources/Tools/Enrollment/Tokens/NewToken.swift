@@ -78,6 +78,9 @@ package struct NewToken {
                 fix: "specify a file with the output of `edgevpn -g -b` or `kairosctl "
                     + "generate-token`")
         }
+        if EdgevpnToken.isTruncated(text) {
+            printError("warning: \(EdgevpnToken.truncationProblem); \(EdgevpnToken.truncationFix)")
+        }
         return token
     }
 

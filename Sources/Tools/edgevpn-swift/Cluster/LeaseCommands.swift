@@ -107,7 +107,7 @@ struct WaitForCommand: AsyncParsableCommand {
             condition is met, or 1 on timeout. On a node that runs no cluster, `cluster` fails \
             at once. Conditions:
 
-              node               the local node responds
+              node               the local node's addresses and DNS are set up
               peers:N            at least N peers are reachable
               machine:NAME       the machine NAME is reachable
               cluster            the datastore has responded since it started,
