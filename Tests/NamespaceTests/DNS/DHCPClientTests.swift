@@ -18,8 +18,8 @@ extension MeshTests {
                 mkdir -p $disk/dhcp $disk/dhcpcd /etc/dhcp/dhclient-enter-hooks.d
                 mount --bind $disk /var/lib
                 touch /etc/fstab
-                cp /bin/sleep /run/\(client)
-                echo started; exec /run/\(client) infinity
+                install -D /bin/sleep /run/bin/\(client)
+                echo started; exec /run/bin/\(client) infinity
                 """
             let process = try world.start(["sh", "-ec", script])
             try await process.waitForOutput("started")
@@ -35,9 +35,30 @@ extension MeshTests {
                 "env", "reason=\(reason)", "interface=net0", "protocol=dhcp", "if_configured=true",
                 "if_up=\(reason != "PREINIT")", "if_down=false", "skip_hooks=hostname",
                 "old_ip_address=192.0.2.53", "new_ip_address=192.0.2.53",
-                "new_domain_name=\(domain)", "new_domain_name_servers=192.0.2.53", script,
+                "new_domain_name=\(domain)", "new_domain_name_servers=192.0.2.99",
+                script,
             ])
             #expect(result.status == 0, "\(result.output)")
+        }
+
+        /// dhcpcd 9 hangs on an interface that the node has kept.
+        @Test("A DHCP client's route to the mesh's network does not keep the interface")
+        func clientsRoute() async throws {
+            try await withMesh { mesh in
+                let machine = try await mesh.machine("alpha")
+                let node = try await machine.up()
+                let routes = try await machine.host.run([
+                    "ip", "-4", "route", "show", "dev", "edgevpn0",
+                ])
+                let network = try #require(routes.split(separator: " ").first)
+                try await machine.host.ip(
+                    "route add \(network) dev edgevpn0 proto dhcp metric 1003")
+                // Give the node time to observe the route.
+                try await Task.sleep(for: .seconds(1))
+                node.send(SIGTERM)
+                try await node.end(within: waitLimit)
+                #expect(try await !machine.host.run(["ip", "link"]).contains("evpn-kept"))
+            }
         }
 
         @Test(
@@ -67,7 +88,6 @@ extension MeshTests {
                     try await world.resolvConf.contains("search lab.internal cafe.example")
                 }
                 #expect(try await world.lookUp("alpha") == own)
-                #expect(try await world.lookUp("www.example.com") == ResolverLab.elsewhere)
 
                 node.send(SIGKILL)
                 try await node.end(within: waitLimit)

@@ -27,7 +27,9 @@ extension MeshTests {
             try await withMesh { mesh in
                 let world = try await ResolverLab(.file, try await mesh.machine("alpha"))
                 let manager = try world.start(
-                    ["python3", "-c", Self.manager] + world.machine.plainCommand + ["--no-mdns"])
+                    ["python3", "-c", Self.manager] + world.machine.plainCommand + [
+                        "--no-mdns", "--dns-integration", "auto",
+                    ])
                 #expect(try await manager.end(within: .seconds(90)) == 0, "\(manager.output)")
             }
         }

@@ -10,7 +10,9 @@ package struct DeviceDependents: Hashable, CustomStringConvertible {
     package init(_ topology: LinkTopology, _ links: [NetworkInterface], _ routes: [NetworkRoute]) {
         let resting = topology.dependentLinks
         devices = links.filter { resting.contains($0.index) }.map(\.name)
-        self.routes = topology.dependentRoutes(among: routes)
+        // dhcpcd replaces the kernel's route to the network of an address with its own.
+        let networks = links.filter { $0.kind == "tun" }.flatMap(\.addresses).map(\.prefix)
+        self.routes = topology.dependentRoutes(among: routes).filter { !networks.contains($0) }
     }
 
     package init(of index: UInt32, _ netlink: Netlink) throws(NetlinkError) {
