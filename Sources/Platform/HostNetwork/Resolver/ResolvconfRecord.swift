@@ -32,11 +32,15 @@ struct ResolvconfRecord: Sendable {
         return text.flatMap { $0.isEmpty ? nil : ResolvConf($0, realPath: name) }
     }
 
-    /// Both programs back up the resolv.conf that they find, and Debian's also makes it a record until
-    /// the next boot. Replaces the copies that begin with the line `header`.
+    /// The installation of either program or of systemd-resolved backs up resolv.conf, and Debian's
+    /// resolvconf also makes it a record. Replaces the copies that begin with the line `header`.
     static func replaceCopies(of header: String, with original: String) throws(SystemCallError) {
         let record = "/run/resolvconf/interface/original.resolvconf"
-        let copies = [ResolverReport.resolvconfBackup, "\(ResolvConf.path).bak", record].filter {
+        let backups = [
+            ResolverReport.resolvconfBackup, "/etc/resolv.conf.bak",
+            "/etc/.resolv.conf.systemd-resolved.bak",
+        ]
+        let copies = (backups + [record]).filter {
             SystemFile.text($0)?.hasPrefix(header + "\n") == true
         }
         for path in copies { try DurableFile.overwrite(path, with: original) }
