@@ -5,6 +5,7 @@ Each keeps its changes to one unpacked root for itself, and is gone without a tr
 import contextlib, ctypes, fcntl, json, os, pathlib, re, select, shutil, signal, socket, struct, subprocess, sys, tempfile, threading, time
 
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
+ROOTS = pathlib.Path(os.environ.get("MACHINE_ROOTS", CHECKOUT / ".build/roots"))
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 # Runs as the first process of a machine: $1 is its root, $2 its name, $3 a terminal for its console,
@@ -127,6 +128,53 @@ class Site:
         return str(program)
 
 
+class DHCPServer:
+    """Serves short leases, frequent router advertisements and DNS. It resolves example.com to its own address."""
+
+    def __init__(self, site):
+        self.site, self.number = site, 240
+        self.file = site.directory / "dnsmasq.log"
+
+    def __enter__(self):
+        run("ip", "-n", self.site.lan, "address", "add", "fd77::1/64", "dev", "lan", "nodad")
+        self.router = self.dnsmasq("--port=0", "--interface=lan", "--enable-ra", "--dhcp-range=fd77::,ra-only,64,1h", "--ra-param=lan,4")
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        for process in (self.router, self.server):
+            process.kill()
+            process.wait()
+
+    def dnsmasq(self, *options):
+        with open(self.file, "a") as log:
+            return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "ip", "netns", "exec", self.site.lan, "dnsmasq", "--no-daemon",
+                                     "--conf-file=/dev/null", *options], stderr=log)
+
+    def start(self):
+        self.address = "192.168.77.%d" % self.number
+        run("ip", "-n", self.site.lan, "address", "add", self.address + "/24", "dev", "lan")
+        options = ["router,192.168.77.254", "dns-server," + self.address, "T1,5"]
+        self.server = self.dnsmasq(
+            "--no-resolv", "--no-hosts", "--no-ping", "--bind-interfaces", "--listen-address=" + self.address, "--local=/#/",
+            "--address=/example.com/" + self.address, "--log-queries", "--dhcp-authoritative",
+            "--dhcp-range=192.168.77.100,192.168.77.150,2m", "--dhcp-leasefile=%s/leases" % self.site.directory,
+            *["--dhcp-option=option:" + option for option in options])
+
+    def move(self):
+        """Serves DNS only at the next address."""
+        self.server.kill()
+        self.server.wait()
+        self.number += 1
+        self.start()
+
+    def log(self):
+        return self.file.read_text()
+
+    def clear_log(self):
+        self.file.write_text("")
+
+
 class Machine:
     def __init__(self, site, name, number, root, hostname):
         self.site, self.name, self.number = site, name, number
@@ -149,12 +197,16 @@ class Machine:
         self.write("/etc/machine-id", "%032x\n" % (0x1000 + number))
         self.first_process = None
         self.clock = []
+        self.has_static_address = True
         self.is_up = next(test for file, test in IS_UP.items() if (self.files / file).exists())
 
     def write(self, path, text):
         place = self.files / path.lstrip("/")
         place.parent.mkdir(parents=True, exist_ok=True)
         place.write_text(text)
+
+    def prepare(self, command):
+        prepare(self, command)
 
     def boot(self):
         self.start()
@@ -192,9 +244,8 @@ class Machine:
         run("ip", "-n", self.site.lan, "link", "add", "to-" + self.name, "type", "veth",
             "peer", "name", "eth0", "netns", self.namespace)
         run("ip", "-n", self.site.lan, "link", "set", "to-" + self.name, "master", "lan", "up")
-        for words in ("link set lo up", "link set eth0 up",
-                      "address add 192.168.77.%d/24 dev eth0" % self.number,
-                      "route add default via 192.168.77.254"):
+        static = ["link set eth0 up", "address add 192.168.77.%d/24 dev eth0" % self.number, "route add default via 192.168.77.254"]
+        for words in ["link set lo up"] + static * self.has_static_address:
             run("ip", "-n", self.namespace, *words.split())
         for group in self.groups():
             group.mkdir(exist_ok=True)
@@ -316,13 +367,21 @@ class Machine:
         run("umount", "--recursive", "--lazy", str(self.files))
 
 
+def prepare(machine, command):
+    """Runs a command in the files of a machine or a guest that has not booted yet."""
+    done = subprocess.run(["unshare", "--mount", "chroot", str(machine.files), "sh", "-ec", command], env={"PATH": PATH}, text=True,
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    if done.returncode != 0:
+        raise SystemExit("%s: `%s` exited with %d:\n%s" % (machine.name, command, done.returncode, done.stdout[-3000:]))
+
+
 def make_root(suite, init="systemd", *packages):
     """The files of a release of Debian with an init system and further packages, unpacked once.
 
     They are kept in .build/roots, or in the directory that MACHINE_ROOTS specifies.
     """
     words = [suite] + [init] * (init != "systemd") + list(packages)
-    directory = pathlib.Path(os.environ.get("MACHINE_ROOTS", CHECKOUT / ".build/roots")) / "-".join(words)
+    directory = ROOTS / "-".join(words)
     run(str(CHECKOUT / "Tests/FreshMachines/make-root"), suite, str(directory), init, *packages)
     return directory / "root"
 

@@ -4,17 +4,18 @@ Emulation is slow, so a guest's files are prepared in a chroot, and its peers ar
 """
 import contextlib, os, re, shlex, shutil, socket, subprocess, time
 
-from machines import CHECKOUT, PATH, Site, run, wait
+from machines import ROOTS, Site, prepare, run, wait
 
 PACKAGES = """systemd-sysv udev dbus kmod e2fsprogs zstd procps iproute2 iputils-ping nftables iptables etcd-server etcd-client
     ifupdown isc-dhcp-client network-manager firewalld ufw wireguard-tools selinux-policy-default policycoreutils""".split()
+TRIXIE_PACKAGES = "systemd-sysv udev dbus kmod e2fsprogs zstd procps iproute2 iputils-ping nftables ifupdown dhcpcd-base".split()
 # Each scenario enables the services that it is about.
 OPTIONAL_SERVICES = "NetworkManager NetworkManager-wait-online firewalld ufw nftables etcd".split()
 # These would only use up emulated CPU time.
 UNUSED_UNITS = """getty.target e2scrub_reap.service e2scrub_all.timer fstrim.timer apt-daily.timer apt-daily-upgrade.timer
     dpkg-db-backup.timer""".split()
 UNUSED_FILES = ["/usr/share/locale/*", "/usr/share/man/*"] + [
-    "/lib/modules/*/kernel/%s/*" % part
+    "*/lib/modules/*/kernel/%s/*" % part
     for part in "sound drivers/gpu drivers/media drivers/infiniband drivers/net/wireless drivers/net/ethernet".split()]
 
 # No firewall can block a virtio port.
@@ -36,9 +37,10 @@ DIAGNOSTICS = """edgevpn-swift doctor; edgevpn-swift status; systemctl --failed;
     nft list ruleset; tail -n 60 /var/lib/edgevpn/cluster/etcd.log; journalctl --output short-monotonic --no-hostname -n 1000"""
 
 
-def make_guest_root():
-    """Debian 12 with its own kernel and that of Debian 11, unpacked once."""
-    directory = CHECKOUT / ".build/roots/guest"
+def make_guest_root(suite="bookworm"):
+    """Debian 12 with its own kernel and that of Debian 11, or Debian 13 with its defaults, unpacked once."""
+    suites, packages = (["bookworm", "bullseye"], PACKAGES) if suite == "bookworm" else ([suite], TRIXIE_PACKAGES)
+    directory = ROOTS / ("guest" if suite == "bookworm" else "guest-" + suite)
     root = directory / "root"
     if (directory / "unpacked").exists():
         return root
@@ -49,18 +51,20 @@ def make_guest_root():
     small_initrd = ('mkdir -p "$1/etc/initramfs-tools/conf.d" && cd "$1/etc/initramfs-tools" && echo MODULES=list >conf.d/guest')
     drivers = 'printf "%s\\n" virtio_pci virtio_blk virtio_console ext4 >>"$1/etc/initramfs-tools/modules"'
     kernels = ('APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get download -qq $(APT_CONFIG=$MMDEBSTRAP_APT_CONFIG '
-               'apt-cache depends linux-image-amd64/bookworm linux-image-amd64/bullseye | sed -n "s/ *Depends: //p") && '
-               'mv linux-image-*.deb "$1/tmp" && chroot "$1" sh -c "dpkg -i /tmp/*.deb && rm /tmp/*.deb"')
+               'apt-cache depends %s | sed -n "s/ *Depends: //p") && '
+               'mv linux-image-*.deb "$1/tmp" && chroot "$1" sh -c "dpkg -i /tmp/*.deb && rm /tmp/*.deb"'
+               % " ".join("linux-image-amd64/" + name for name in suites))
     with open(directory / "log", "w") as log:
         done = subprocess.run(
-            ["mmdebstrap", "--variant=apt", "--include=" + ",".join(PACKAGES + ["initramfs-tools", "linux-base"]),
+            ["mmdebstrap", "--variant=apt", "--include=" + ",".join(packages + ["initramfs-tools", "linux-base"]),
              "--aptopt=Acquire::Check-Valid-Until false", *["--dpkgopt=path-exclude=" + pattern for pattern in UNUSED_FILES],
              "--setup-hook=" + small_initrd, "--customize-hook=" + drivers, "--customize-hook=" + kernels,
-             "bookworm", str(root), *["deb %s %s main" % (mirror, suite) for suite in ("bookworm", "bullseye")]],
+             suite, str(root), *["deb %s %s main" % (mirror, name) for name in suites]],
             stdout=log, stderr=log, cwd=directory)
     if done.returncode != 0:
         raise SystemExit("cannot unpack Debian; see %s" % (directory / "log"))
-    run("chroot", str(root), "systemctl", "--quiet", "disable", *OPTIONAL_SERVICES)
+    if suite == "bookworm":
+        run("chroot", str(root), "systemctl", "--quiet", "disable", *OPTIONAL_SERVICES)
     (directory / "unpacked").touch()
     return root
 
@@ -251,11 +255,3 @@ class Guest:
     def remove(self):
         self.cut_power()
         run("umount", "--lazy", str(self.files))
-
-
-def prepare(machine, command):
-    """Runs a command in the files of a machine or a guest that has not booted yet."""
-    done = subprocess.run(["unshare", "--mount", "chroot", str(machine.files), "sh", "-ec", command], env={"PATH": PATH}, text=True,
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    if done.returncode != 0:
-        raise SystemExit("%s: `%s` exited with %d:\n%s" % (machine.name, command, done.returncode, done.stdout[-3000:]))
