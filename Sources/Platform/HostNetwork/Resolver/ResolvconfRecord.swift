@@ -32,6 +32,21 @@ struct ResolvconfRecord: Sendable {
         return text.flatMap { $0.isEmpty ? nil : ResolvConf($0, realPath: name) }
     }
 
+    /// The installation of either program or of systemd-resolved backs up resolv.conf, and Debian's
+    /// resolvconf also makes it a record. Replaces the copies that begin with the line `header`.
+    static func replaceCopies(of header: String, with original: String) throws(SystemCallError) {
+        let record = "/run/resolvconf/interface/original.resolvconf"
+        let backups = [
+            ResolverReport.resolvconfBackup, "/etc/resolv.conf.bak",
+            "/etc/.resolv.conf.systemd-resolved.bak",
+        ]
+        let copies = (backups + [record]).filter {
+            SystemFile.text($0)?.hasPrefix(header + "\n") == true
+        }
+        for path in copies { try DurableFile.overwrite(path, with: original) }
+        if copies.contains(record), let program { _ = try? ChildCommand.run([program, "-u"]) }
+    }
+
     func add(_ text: String) throws(IntegrationProblem) { try run("-a", input: text) }
 
     func delete() throws(IntegrationProblem) { try run("-d", input: "") }
