@@ -239,7 +239,7 @@ struct VirtualDHT {
                 peers[address, default: []].formUnion(addresses)
             case .signal(let payload, _):
                 signals[address, default: []].append(payload)
-            case .observed, .online, .clockStepped, .met, .earlyResult:
+            case .observed, .queried, .online, .clockStepped, .met, .earlyResult:
                 break
             }
         }

@@ -182,7 +182,7 @@ struct FalseClaimTests {
             configuration: try #require(world.node(of: 0)).configuration,
             restored: RestoredState(ledgerEntries: entries.map { $0.encode() }), seed: .zero,
             at: now, into: &actions)
-        for number in 0..<28 {
+        for number in 0..<40 {
             try node.perform(at: now, into: &actions) {
                 try $0.records.put(bucket: "dns", key: "own\(number)", value: lines, &$0.context)
             }
@@ -193,7 +193,7 @@ struct FalseClaimTests {
         actions = []
         for number in 0..<20 {
             _ = try node.perform(at: now, into: &actions) {
-                try $0.publish(name: "www\(number % 4)", type: "TXT", data: "a\(number)", ttl: nil)
+                try $0.publish(name: "www\(number)", type: "TXT", data: "a", ttl: nil)
             }
         }
         #expect(actions.count { if case .namesChanged = $0 { true } else { false } } == 1)
@@ -202,7 +202,7 @@ struct FalseClaimTests {
             now.boot = max(now.boot, due)
             node.receive(.timeout, at: now, into: &actions)
         }
-        #expect(node.records.nameRecords.count { $0.isServed } == (40 + 28) * 64 + 20)
+        #expect(node.records.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
     }
 
     @Test("Rebuilds of a small DNS table are rate limited")

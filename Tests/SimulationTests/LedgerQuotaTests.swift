@@ -1,3 +1,4 @@
+import Consensus
 import Ledger
 import MeshBase
 import MeshNode
@@ -7,7 +8,8 @@ import Testing
 
 @Suite("A machine's ledger quota", .needsReleaseBuild)
 struct LedgerQuotaTests {
-    private let world = Simulation(options: SimulationOptions(seed: 3, machines: 1))
+    private let world = Simulation(
+        options: SimulationOptions(seed: 3, machines: 1, policy: GenesisPolicy(voterLimit: 3)))
 
     /// Writes entries until one is rejected, and returns their number.
     private func fill(_ bucket: String, size: Int = 1) throws -> Int {
@@ -27,6 +29,18 @@ struct LedgerQuotaTests {
     func usersHaveHalf(size: Int, expected: Int) throws {
         #expect(try fill("app", size: size) == expected)
         #expect(try fill("cluster", size: 1_000) >= 20)
+    }
+
+    @Test("A machine outside a cluster keeps the whole quota for its users")
+    func withoutCluster() throws {
+        let world = Simulation(options: SimulationOptions(seed: 3, machines: 1))
+        world.run(until: world.now + .seconds(30))
+        for number in 0..<58 {
+            try world.perform(on: 0) {
+                try $0.records.put(bucket: "app", key: "k\(number)", value: [1], &$0.context)
+            }
+        }
+        #expect(world.node(of: 0)?.ledgerEntries(bucket: "app").count == 58)
     }
 
     @Test("An entry of the node that did not fit is reported, and written after a deletion")

@@ -224,6 +224,21 @@ struct SitesWithoutHubTests {
         try requireMeeting([3], [0, 1, 2], in: world, within: isMetered ? 180 : 60)
     }
 
+    /// The other member's lookups query that node, which opens its NAT for the hello.
+    @Test("A hello from a member that also serves the DHT does not make a node count as reachable")
+    func memberInTheDHT() throws {
+        for seed in UInt64(0)..<6 {
+            let world = simulate([(.portRestricted, 1), (.firewall, 1)], seed: seed)
+            start([1], in: world, after: 0)
+            try requireMeeting([1], [0], in: world)
+            world.run(until: world.now + .seconds(30))
+            for index in 0...1 {
+                let roles = world.node(of: index)?.members.values.map(\.facts.discoveryRole)
+                #expect(roles == [.representsSite], "seed \(seed)")
+            }
+        }
+    }
+
     @Test("No site polls once strangers have reached a member, and a firewall does not count")
     func reachableMember() throws {
         for router in [nil, .firewall] as [SimulatedNAT?] {

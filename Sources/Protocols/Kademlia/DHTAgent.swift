@@ -261,7 +261,7 @@ package struct DHTAgent: Sendable {
             case .online:
                 restartSearches(at: now.boot)
                 actions.append(result)
-            case .send, .observed, .signal, .clockStepped, .found, .foundPeers, .dropped:
+            case .send, .observed, .queried, .signal, .clockStepped, .found, .foundPeers, .dropped:
                 actions.append(result)
             }
         }

@@ -94,7 +94,6 @@ extension DHTNode {
         guard address != former || isRandom != hasRandomPorts else { return }
         externalAddress[family] = address
         hasRandomPorts = isRandom
-        if family == .ipv4, address != former { reachability.forgetStrangers() }
         actions.append(.observed(address))
         updateReachability(at: now)
     }
@@ -145,6 +144,7 @@ extension DHTNode {
             actions.append(.dropped(.rateLimited))
             return
         }
+        actions.append(.queried)
         let body: KRPCMessage.Body
         do throws(KRPCFailure) {
             body = .response(try answer(query, from: source, at: now, random: &random))

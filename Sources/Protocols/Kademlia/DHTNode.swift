@@ -121,11 +121,6 @@ package struct DHTNode: Sendable {
     /// Whether DHT nodes respond.
     package var isOnline: Bool { upkeep.unansweredQueries < DHTMaintenance.outageQueries }
 
-    /// Whether a node that this one never contacted has recently reached it over IPv4.
-    package func isReachedByStrangers(at now: BootInstant) -> Bool {
-        reachability.isReachedByStrangers(at: now)
-    }
-
     package var status: DHTStatus {
         DHTStatus(
             nodesIPv4: tables[.ipv4]?.count ?? 0, nodesIPv6: tables[.ipv6]?.count ?? 0,

@@ -37,6 +37,8 @@ package enum DHTAction: Sendable {
     case stored(DHTOperation, DHTWriteResult)
     /// The externally observed address changed, or whether its port is random.
     case observed(SocketAddress)
+    /// The datagram that was just received is a query, and this node serves it.
+    case queried
     /// A node responded for the first time since the start or an outage.
     case online
     /// A member wrote a ``Signal`` with this payload.
@@ -57,7 +59,8 @@ package enum DHTAction: Sendable {
         case .earlyResult(let operation, _), .lookupFinished(let operation, _),
             .stored(let operation, _):
             operation
-        case .send, .observed, .online, .signal, .clockStepped, .met, .found, .foundPeers, .dropped:
+        case .send, .observed, .queried, .online, .signal, .clockStepped, .met, .found, .foundPeers,
+            .dropped:
             nil
         }
     }

@@ -13,9 +13,6 @@ struct InboundReachability: Sendable {
     private(set) var local: Set<IPAddress> = []
     /// Whether the current local addresses have already triggered a probation period.
     private var hasTriedDirect = false
-    /// `nil` if the DHT has no strangers.
-    private let trustsStrangersFrom: BootInstant?
-    private var lastIPv4Stranger: BootInstant?
 
     private enum Phase: Hashable, Sendable {
         case readOnly(until: BootInstant)
@@ -31,13 +28,7 @@ struct InboundReachability: Sendable {
     /// Well above the time after which routers expire a flow.
     private static let knownAge = Duration.seconds(15 * 60)
 
-    /// A firewall can still admit the flows of the previous run.
-    private static let startupTime: Duration = .seconds(300)
-    /// A reachable node gets queries from strangers every minute.
-    private static let strangerAge: Duration = .seconds(3_600)
-
     init(rules: DHTRules, at now: BootInstant) {
-        trustsStrangersFrom = rules.startsReadOnly ? now + Self.startupTime : nil
         phase = rules.startsReadOnly ? .readOnly(until: now + Self.probationTime) : .proven
     }
 
@@ -49,12 +40,6 @@ struct InboundReachability: Sendable {
 
     /// Whether other nodes probably depend on this node's routing table.
     var isLikelyServer: Bool { serves && (phase == .proven || hasTriedDirect) }
-
-    func isReachedByStrangers(at now: BootInstant) -> Bool {
-        lastIPv4Stranger.map { now - $0 < Self.strangerAge } ?? false
-    }
-
-    mutating func forgetStrangers() { lastIPv4Stranger = nil }
 
     /// Moves to the next phase if it is due. Returns `true` if the phase changed.
     mutating func advance(at now: BootInstant) -> Bool {
@@ -89,7 +74,7 @@ struct InboundReachability: Sendable {
     }
 
     mutating func contacted(_ ip: IPAddress, at now: BootInstant) {
-        guard trustsStrangersFrom != nil else { return }
+        guard phase != .proven else { return }
         if known.count >= Self.knownLimit {
             known = known.filter { now - $0.value < Self.knownAge }
             if known.count >= Self.knownLimit { return }
@@ -98,14 +83,10 @@ struct InboundReachability: Sendable {
     }
 
     mutating func asked(by ip: IPAddress, at now: BootInstant) {
-        guard serves, let trustsStrangersFrom, known.count < Self.knownLimit,
-            known[ip].map({ now - $0 >= Self.knownAge }) ?? true
-        else { return }
-        phase = .proven
-        if now < trustsStrangersFrom {
-            contacted(ip, at: now)
-        } else if ip.isIPv4 {
-            lastIPv4Stranger = now
+        guard case .probation = phase else { return }
+        if known.count < Self.knownLimit, known[ip].map({ now - $0 >= Self.knownAge }) ?? true {
+            phase = .proven
+            known = [:]
         }
     }
 }

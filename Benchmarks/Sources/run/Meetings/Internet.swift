@@ -66,6 +66,8 @@ final class Internet: @unchecked Sendable {
         let routers =
             "dht.libtorrent.org dht.transmissionbt.com router.bt.ouinet.work relay.pkarr.org"
         try lab.write("127.0.0.1 localhost\n\(addresses[0]) \(routers)\n", to: hostsFile)
+        // A node reads it after dropping its privileges.
+        chmod(hostsFile, 0o644)
         let script = URL(filePath: #filePath).appending(path: "../../../../dht_swarm.py")
         try start(
             ["/usr/bin/python3", script.standardized.path] + addresses, in: "dht", log: "dht")

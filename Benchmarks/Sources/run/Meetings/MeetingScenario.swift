@@ -54,7 +54,9 @@ enum MeetingScenario: String, CaseIterable {
             try homes.administer(on: "a1", ["token", "close", "--yes"])
             try wait()
             let invitation = "\(homes.lab.directory)/invitation"
-            try homes.save(secretIn: try homes.administer(on: "a1", ["invite"]), to: invitation)
+            try homes.save(
+                secretIn: try homes.administer(on: "a1", ["invite", "--token-file", homes.token]),
+                to: invitation)
             try homes.start("b1", token: invitation)
         case .address:
             try startSecondHome()

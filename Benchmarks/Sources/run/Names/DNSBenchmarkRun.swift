@@ -67,8 +67,7 @@ enum DNSQuerySet: String, CaseIterable {
 /// The records that all servers have.
 enum Zone {
     static let name = "bench.internal"
-    /// One node publishes at most 32 names.
-    static let hosts = 30
+    static let hosts = 40
 
     static func host(_ number: Int) -> String { "host-\(number)" }
     static func address(_ number: Int) -> String { "10.1.5.\(number)" }

@@ -38,7 +38,9 @@ extension Cluster {
     private func addPublicAddress(
         to fact: inout SiteFact, previous: SiteFact, _ reachability: Reachability
     ) {
-        let observed = reachability.paths.observedAddresses.map(\.ip)
+        let paths = reachability.paths
+        let observed =
+            (paths.observedAddresses.map(\.ip) + [paths.discoveredAddress].compactMap(\.self))
             .filter { $0.isIPv4 && !$0.isInternal && !$0.isLinkLocal }
         fact.publicAddress =
             observed.first { $0 == previous.publicAddress } ?? observed.first

@@ -208,7 +208,10 @@ extension Reachability {
             switch result {
             case .send(_, let target, _) where paths.isRoutedThroughMesh(target):
                 context.drop("through the mesh itself")
+            case .queried:
+                if let source, dht?.envelope == nil { paths.recordDHTQuery(from: source, at: now) }
             case .send(let message, let target, let room):
+                if source?.routed != target { paths.recordDHTQuery(to: target, at: now) }
                 for datagram in datagrams(
                     for: message, room: room, to: target, isRotated: target == rotatedSender,
                     random: &context.random)

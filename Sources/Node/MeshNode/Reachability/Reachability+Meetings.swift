@@ -50,9 +50,7 @@ extension Reachability {
         situation.isVisitor = settings.isVisitor
         situation.isIsolated = isIsolated
         situation.isReachableRelay =
-            settings.relayBudget != .off
-            && (paths.isReachedByStrangers(at: now)
-                || dht?.agent.node.isReachedByStrangers(at: now) == true)
+            settings.relayBudget != .off && paths.isReachedByStrangers(at: now)
         situation.hasReachableRelay = present.contains {
             $1.facts.discoveryRole.contains(.reachableRelay)
         }
@@ -71,7 +69,8 @@ extension Reachability {
 
     /// The machines that reply through the DHT, but that this node cannot connect to although it should.
     func unreachedMachines(at now: BootInstant) -> [UnreachedMachine] {
-        paths.unreachedMachines(at: now).filter {
+        guard dht?.duty.listens == true else { return [] }
+        return paths.unreachedMachines(at: now).filter {
             !paths.hasUsablePath(to: $0.node, at: now)
                 && dht?.needs.others.contains($0.node) == false
         }

@@ -1,7 +1,7 @@
 import Ledger
 import MeshBase
 
-/// The part of a machine's ledger quota that its users may fill. The rest is reserved for the node:
+/// The part of a cluster machine's ledger quota that its users may fill. The rest is reserved for the node:
 /// a server writes about 18 entries, and 12 more for the Kubernetes Services.
 ///
 /// Only the writer enforces the share, so the entries that an earlier release accepted stay.

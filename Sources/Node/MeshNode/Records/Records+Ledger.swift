@@ -75,7 +75,10 @@ extension Records {
     package mutating func put(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
     ) throws(LedgerWriteError) {
-        guard LedgerShare.allows(bucket: bucket, key: key, value: value, in: ledger) else {
+        guard
+            !reservesLedgerShare
+                || LedgerShare.allows(bucket: bucket, key: key, value: value, in: ledger)
+        else {
             throw value.count > LedgerEntry.valueLimit ? .value : .ownerFull
         }
         var results: [LedgerAction] = []

@@ -36,6 +36,8 @@ package struct Records: Sendable {
     /// Whether the host has rejected ``ipv6``.
     var lacksIPv6: Bool = false
     package internal(set) var ledger: LedgerState
+    /// Whether ``LedgerShare`` applies. A node without a datastore writes its few entries at the start.
+    let reservesLedgerShare: Bool
     /// The node's own entries that its quota had no room for, by bucket and key.
     var postponed: [String: [String: [UInt8]]] = [:]
     /// The forgotten machines whose entries are still in the ledger.
@@ -72,6 +74,7 @@ package struct Records: Sendable {
         listenPort = configuration.listenPort
         fixedIPv4 = configuration.fixedIPv4
         hasClusterData = configuration.hasClusterData
+        reservesLedgerShare = configuration.settings.runsDatastore
         clusterAddress = configuration.clusterAddress
         ipv6 = configuration.certificate.ipv6
         var ledgerConfiguration = LedgerConfiguration(

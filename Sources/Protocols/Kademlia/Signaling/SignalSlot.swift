@@ -214,7 +214,9 @@ struct SignalSlot: Sendable {
     }
 
     private func lookupPause(_ idleInterval: Duration) -> Duration {
-        if failedLookups == 0 { return min(idleInterval * Self.pollsPerLookup, Self.longestLookupPause) }
+        if failedLookups == 0 {
+            return min(idleInterval * Self.pollsPerLookup, Self.longestLookupPause)
+        }
         return failedLookups <= Self.quickLookups ? idleInterval / 2 : idleInterval * 3
     }
 

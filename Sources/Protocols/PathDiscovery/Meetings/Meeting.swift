@@ -89,7 +89,7 @@ struct Meeting {
             case (true, false): canOpenSockets ? .manySockets : .none(.noResponse)
             case (false, true): .guessing
             }
-        update(request, ownAttempt: own.attempt, at: now)
+        update(request, ownAttempt: own.attemptID, at: now)
     }
 
     /// Whether the other node has replied, and is therefore running.
@@ -114,7 +114,7 @@ struct Meeting {
     /// Handles another version of the same attempt. Versions can arrive out of order.
     mutating func update(_ request: MeetingRequest, ownAttempt: UInt32, at now: BootInstant) {
         self.request = request
-        guard let found = request.replies.first(where: { $0.attempt == ownAttempt }),
+        guard let found = request.replies.first(where: { $0.attemptID == ownAttempt }),
             peerReply?.isReady != true
         else { return }
         peerReply = found
@@ -141,7 +141,7 @@ struct Meeting {
         var actions = knocks(at: now)
         if reply == nil {
             let port = sockets.first.flatMap { ports[$0] } ?? 0
-            reply = MeetingRequest.Reply(attempt: request.attempt, isReady: false, port: port)
+            reply = MeetingRequest.Reply(attemptID: request.attemptID, isReady: false, port: port)
             actions.append(.reply)
         }
         guard let answeredAt, let external = request.external else { return actions }

@@ -36,6 +36,8 @@ struct MeetingHistory {
     /// The rest of the burst is reserved for machines that have not failed yet.
     private static let repeatedFailureBurst: Int = 20
     private static let guessingWeight: Int = 3
+    /// Longer than the longest pause between two requests.
+    private static let failureLifetime: Duration = .seconds(2_400)
     /// Twice the time between a metered node's polls.
     private static let replyTime: Duration = .seconds(80)
 
@@ -65,12 +67,14 @@ struct MeetingHistory {
                 isUnderRotatedSecret: isUnderRotatedSecret)
             return .newAttempt
         }
-        guard request.attempt != entry.formerAttempt else { return .outdated }
+        guard request.attemptID != entry.formerAttempt else { return .outdated }
         let isNew =
-            request.attempt != entry.request.attempt
+            request.attemptID != entry.request.attemptID
             || entry.ownAttempt != ownAttempt
-                && request.replies.contains { $0.attempt == ownAttempt }
-        if request.attempt != entry.request.attempt { entry.formerAttempt = entry.request.attempt }
+                && request.replies.contains { $0.attemptID == ownAttempt }
+        if request.attemptID != entry.request.attemptID {
+            entry.formerAttempt = entry.request.attemptID
+        }
         if isNew { entry.ownAttempt = ownAttempt }
         entry.request = request
         entry.seenAt = now
@@ -119,7 +123,8 @@ struct MeetingHistory {
 
     func unreached(at now: BootInstant) -> [UnreachedMachine] {
         entries.compactMap { node, entry in
-            guard let failure = entry.failure, now < entry.replyDue,
+            guard let failure = entry.failure,
+                now < min(entry.replyDue, entry.seenAt + Self.failureLifetime),
                 let address = entry.request.endpoints.first?.ip
             else { return nil }
             return UnreachedMachine(node: node, address: address, failure: failure)

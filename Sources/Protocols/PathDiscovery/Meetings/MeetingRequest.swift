@@ -16,7 +16,7 @@ import NetAddress
 package struct MeetingRequest: Hashable, Sendable {
     /// Tells another node that the sender has opened its NAT for that node's endpoints.
     package struct Reply: Hashable, Sendable {
-        var attempt: UInt32
+        var attemptID: UInt32
         /// The sender has seen a reply too, and has opened the NAT for its extra sockets.
         var isReady: Bool
         /// The port of the sender's extra socket; 0 if it has none.
@@ -25,7 +25,7 @@ package struct MeetingRequest: Hashable, Sendable {
 
     package var node: NodeID
     /// Random. A new number makes the other nodes start over.
-    var attempt: UInt32
+    var attemptID: UInt32
     var hasRandomPorts: Bool
     var guessesPorts: Bool
     package var endpoints: [SocketAddress]
@@ -40,13 +40,13 @@ package struct MeetingRequest: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 96)
         writer.write(node)
-        writer.write(attempt)
+        writer.write(attemptID)
         writer.write(UInt8(hasRandomPorts ? 1 : 0) | (guessesPorts ? 2 : 0))
         writer.write(UInt8(truncatingIfNeeded: endpoints.count))
         for endpoint in endpoints { endpoint.encode(into: &writer) }
         writer.write(UInt8(truncatingIfNeeded: replies.count))
         for reply in replies {
-            writer.write(reply.attempt)
+            writer.write(reply.attemptID)
             writer.write(UInt8(reply.isReady ? 1 : 0))
             writer.write(reply.port)
         }
@@ -57,9 +57,9 @@ package struct MeetingRequest: Hashable, Sendable {
 extension MeetingRequest: CustomStringConvertible {
     package var description: String {
         let parts =
-            ["attempt \(attempt)"] + endpoints.map(\.description)
+            ["attempt \(attemptID)"] + endpoints.map(\.description)
             + (hasRandomPorts ? ["random ports"] : [])
-            + replies.map { "\($0.isReady ? "ready for" : "reply to") \($0.attempt)" }
+            + replies.map { "\($0.isReady ? "ready for" : "reply to") \($0.attemptID)" }
         return parts.joined(separator: ", ")
     }
 }
@@ -68,7 +68,7 @@ extension MeetingRequest {
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         node = try reader.readNodeID()
-        attempt = try reader.readUInt32()
+        attemptID = try reader.readUInt32()
         let flags = try reader.readByte()
         hasRandomPorts = flags & 1 != 0
         guessesPorts = flags & 2 != 0
@@ -85,7 +85,7 @@ extension MeetingRequest {
         for _ in 0..<replyCount {
             replies.append(
                 Reply(
-                    attempt: try reader.readUInt32(), isReady: try reader.readFlag(),
+                    attemptID: try reader.readUInt32(), isReady: try reader.readFlag(),
                     port: try reader.readUInt16()))
         }
     }

@@ -12,7 +12,7 @@ struct Meetings {
         var nextCheck: BootInstant
     }
 
-    var attempt: UInt32 = 0
+    var attemptID: UInt32 = 0
     /// This node's endpoints, the external IPv4 endpoint first.
     var endpoints: [SocketAddress] = []
     var guessesPorts: Bool = true
@@ -39,7 +39,7 @@ struct Meetings {
 
     func request(of node: NodeID, hasRandomPorts: Bool) -> MeetingRequest {
         MeetingRequest(
-            node: node, attempt: attempt, hasRandomPorts: hasRandomPorts,
+            node: node, attemptID: attemptID, hasRandomPorts: hasRandomPorts,
             guessesPorts: guessesPorts, endpoints: endpoints,
             replies: running.sorted { $0.key < $1.key }.compactMap(\.value.reply))
     }

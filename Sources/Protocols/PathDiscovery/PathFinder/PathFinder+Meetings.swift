@@ -37,9 +37,6 @@ extension PathFinder {
         meetings.guessesPorts = isAllowed
     }
 
-    /// Whether a new machine has reached this node from the Internet without hole punching.
-    package func isReachedByStrangers(at now: BootInstant) -> Bool { inbound.isProven(at: now) }
-
     package func unreachedMachines(at now: BootInstant) -> [UnreachedMachine] {
         meetings.history.unreached(at: now)
     }
@@ -57,7 +54,7 @@ extension PathFinder {
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         for node in meetings.running.keys.sorted() { abandonMeeting(with: node, into: &actions) }
-        meetings.attempt = UInt32.random(in: 1...UInt32.max, using: &random)
+        meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &random)
         meetings.history.expectReplies(at: now)
         actions.append(.signal(ownRequest))
     }
@@ -77,17 +74,17 @@ extension PathFinder {
         guard node != localNode, !request.endpoints.isEmpty, clones.quietUntil == nil else {
             return
         }
-        if meetings.attempt == 0 {
-            meetings.attempt = UInt32.random(in: 1...UInt32.max, using: &random)
+        if meetings.attemptID == 0 {
+            meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &random)
         }
         switch meetings.history.record(
-            request, ownAttempt: meetings.attempt, isUnderRotatedSecret: isUnderRotatedSecret,
+            request, ownAttempt: meetings.attemptID, isUnderRotatedSecret: isUnderRotatedSecret,
             at: now)
         {
         case .outdated:
             break
         case .sameAttempt:
-            meetings.running[node]?.update(request, ownAttempt: meetings.attempt, at: now)
+            meetings.running[node]?.update(request, ownAttempt: meetings.attemptID, at: now)
         case .newAttempt:
             beginMeeting(request, at: now, random: &random, into: &actions)
         }
@@ -281,19 +278,5 @@ extension PathFinder {
         for id in used { extraSockets.adopt(id, for: node, at: now, into: &actions) }
         guard !isConnected else { return meetings.history.recordSuccess(with: node) }
         meetings.history.recordFailure(nil, with: node, hasGuessed: arrival.hasGuessed, at: now)
-    }
-
-    // MARK: - Hellos from strangers
-
-    /// Records the hello of a member that this node did not know.
-    mutating func recordFirstHello(from source: SocketAddress, at now: BootInstant) {
-        let ip = source.ip
-        guard ip.isIPv4, !ip.isInternal, !source.isVirtual, !isLocal(source),
-            ip != localEndpoints.observedIPv4,
-            !peers.values.contains(where: { peer in
-                (peer.candidates + peer.paths.keys).contains { $0.ip == ip }
-            })
-        else { return }
-        inbound.recordHello(from: ip, at: now)
     }
 }

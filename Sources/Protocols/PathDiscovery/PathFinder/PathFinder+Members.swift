@@ -248,6 +248,9 @@ extension PathFinder {
     /// This node's addresses as observed by peers, newest first.
     package var observedAddresses: [SocketAddress] { localEndpoints.observed }
 
+    /// This node's IPv4 address as observed by DHT nodes.
+    package var discoveredAddress: IPAddress? { localEndpoints.discovered?.ip }
+
     /// The behavior of the local NAT, inferred from the observed addresses.
     package var natBehavior: NATBehavior { localEndpoints.natBehavior }
 }
