@@ -73,8 +73,8 @@ package struct ResolvConfDiversion: Sendable {
             if SystemFile.linkTarget(copy) != nil { unlink(copy) }
             try DurableFile.replace(copy, with: original)
             try DurableFile.replace(ResolvConfWriter.ownerFile, with: mount.tag)
-            // Confined processes read these.
-            for path in [copy, ResolvConfWriter.ownerFile] {
+            // Confined processes use these.
+            for path in [copy, ResolvConfWriter.ownerFile, writer.savedFile] {
                 SystemFile.copyLabel(from: ResolvConf.path, to: path)
             }
             RunDirectory.allowEntering()

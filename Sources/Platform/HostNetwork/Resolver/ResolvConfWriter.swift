@@ -7,8 +7,9 @@ package enum ResolvConfWriter: String, CaseIterable, Sendable {
     case dhcpcd
     case dhclient
 
-    /// Exists while a node diverts a writer, and holds that node's tag.
-    static let ownerFile: String = "\(RunDirectory.path)/resolv.conf.diverted"
+    /// Exists while a node diverts a writer, and holds that node's tag. SELinux does not let a DHCP
+    /// client enter the run directory.
+    static let ownerFile: String = "\(RunDirectory.path)-resolv.conf.diverted"
 
     /// The sandbox of dhcpcd.service permits writing only here.
     private var stateDirectory: String {
