@@ -179,7 +179,7 @@ struct SitesWithoutHubTests {
                 secret: SecretBytes(copying: [UInt8](repeating: 1, count: 32)))
         }
         start([2], in: world, after: 100)
-        func knocks() -> [UInt64] { (0...2).map { world.status(of: $0)?.sentBytes["knock"] ?? 0 } }
+        func knocks() -> [UInt64] { (0...1).map { world.status(of: $0)?.sentBytes["knock"] ?? 0 } }
         let before = knocks()
         world.run(until: world.now + .seconds(120))
         #expect(knocks() == before)

@@ -4,14 +4,20 @@ import NetAddress
 /// Whether a stranger's datagram reaches this node over IPv4. A public address does not prove that,
 /// because a firewall may admit only responses.
 struct InboundEvidence {
-    private var contacted: [IPAddress: BootInstant] = [:]
+    private struct Flow {
+        var usedAt: BootInstant
+        /// This node has sent the first datagram, and not only responses.
+        var isOutbound: Bool
+    }
+
+    private var flows: [IPAddress: Flow] = [:]
     private var firstContact: BootInstant?
     private var provenUntil: BootInstant = .zero
 
     /// Well above the time for which firewalls keep an idle flow.
     private static let flowAge: Duration = .seconds(600)
     /// More hosts than a DHT server contacts in that time.
-    private static let contactLimit: Int = 4_096
+    private static let flowLimit: Int = 4_096
     /// An operator can close the port at any time. New members are rare, and DHT queries are not.
     private static let helloLifetime: Duration = .seconds(86_400)
     private static let queryLifetime: Duration = .seconds(3_600)
@@ -19,32 +25,41 @@ struct InboundEvidence {
     func isProven(at now: BootInstant) -> Bool { now < provenUntil }
 
     mutating func recordContact(with ip: IPAddress, at now: BootInstant) {
-        guard ip.isIPv4, !ip.isInternal else { return }
-        firstContact = firstContact ?? now
-        if contacted.count >= Self.contactLimit {
-            contacted = contacted.filter { now - $0.value < Self.flowAge }
-        }
-        if contacted.count < Self.contactLimit { contacted[ip] = now }
+        record(Flow(usedAt: now, isOutbound: true), with: ip)
     }
 
-    /// Records the hello of a new member.
+    /// Records the hello of a new member, which cannot use a flow of the previous run.
     mutating func recordHello(from ip: IPAddress, at now: BootInstant) {
-        if isStranger(ip, at: now) { provenUntil = now + Self.helloLifetime }
+        guard flows.count < Self.flowLimit, flow(with: ip, at: now)?.isOutbound != true else {
+            return
+        }
+        provenUntil = now + Self.helloLifetime
     }
 
     /// Records a DHT query. After a restart, one can still arrive on a flow of the previous run.
     mutating func recordQuery(from ip: IPAddress, at now: BootInstant) {
-        guard now - (firstContact ?? now) >= Self.flowAge / 2, isStranger(ip, at: now) else {
-            if !isProven(at: now) { recordContact(with: ip, at: now) }
-            return
+        let flow = flow(with: ip, at: now)
+        if flow == nil, flows.count < Self.flowLimit,
+            now - (firstContact ?? now) >= Self.flowAge / 2
+        {
+            provenUntil = max(provenUntil, now + Self.queryLifetime)
+        } else if !isProven(at: now) {
+            record(Flow(usedAt: now, isOutbound: flow?.isOutbound ?? false), with: ip)
         }
-        provenUntil = max(provenUntil, now + Self.queryLifetime)
     }
 
     mutating func forgetProof() { provenUntil = .zero }
 
-    private func isStranger(_ ip: IPAddress, at now: BootInstant) -> Bool {
-        contacted.count < Self.contactLimit
-            && contacted[ip].map { now - $0 >= Self.flowAge } ?? true
+    private func flow(with ip: IPAddress, at now: BootInstant) -> Flow? {
+        flows[ip].flatMap { now - $0.usedAt < Self.flowAge ? $0 : nil }
+    }
+
+    private mutating func record(_ flow: Flow, with ip: IPAddress) {
+        guard ip.isIPv4, !ip.isInternal else { return }
+        firstContact = firstContact ?? flow.usedAt
+        if flows.count >= Self.flowLimit {
+            flows = flows.filter { flow.usedAt - $0.value.usedAt < Self.flowAge }
+        }
+        if flows.count < Self.flowLimit { flows[ip] = flow }
     }
 }
