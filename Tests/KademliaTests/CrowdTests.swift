@@ -199,4 +199,22 @@ struct CrowdTests {
         let spans = sent.values.flatMap { zip($0, $0.dropFirst(49)).map { $1 - $0 } }
         #expect(try #require(spans.min()) > .seconds(10))
     }
+
+    @Test("A node that stays silent is left alone until a router has forgotten the flow")
+    func silentNodeRests() {
+        var dht = world(10, seed: 1)
+        let (member, silent) = (nodeAddress(500), nodeAddress(3))
+        dht.add(member, rules: .world, bootstrap: [nodeAddress(0)])
+        dht.run(for: .seconds(60))
+        dht.remove(silent)
+        var sent: [BootInstant] = []
+        dht.observer = { if $0 == member, $1 == silent { sent.append($2) } }
+        for round in UInt8(0)..<30 {
+            _ = dht.walk(member) {
+                $0.get(signer.publicKey, salt: [round], at: $1, random: &$2, into: &$3)
+            }
+            dht.run(for: .seconds(3))
+        }
+        #expect(zip(sent, sent.dropFirst()).contains { $1 - $0 > .seconds(30) })
+    }
 }

@@ -64,7 +64,8 @@ struct TwoFamiliesTests {
             node.receive(
                 KRPCMessage(transaction: [2], body: .query(query), isReadOnly: true).encoded,
                 from: asker, at: start, random: &random, into: &actions)
-            guard case .send(let bytes, _, _)? = actions.first,
+            let sent = actions.first { if case .send = $0 { true } else { false } }
+            guard case .send(let bytes, _, _)? = sent,
                 case .response(let response) = try KRPCMessage(decoding: bytes).body
             else { return [] }
             return response.nodes.map(\.address)

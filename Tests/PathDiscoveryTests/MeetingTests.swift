@@ -85,6 +85,33 @@ struct MeetingTests {
             Set(bert.knocks) == [anna.external, SocketAddress(ip: anna.external.ip, port: 9_000)])
     }
 
+    @Test("After a failure, ports are guessed from a new socket, and the other node aims at it")
+    func guessingLeavesTheMainPort() throws {
+        var (anna, bert) = (Site(1, hasRandomPorts: true), Site(2))
+        for port in [bert.external.port, 9_000] {
+            bert.read(try anna.ask(), for: .seconds(1))
+            anna.read(try #require(bert.requests.last), for: .seconds(40))
+            #expect(anna.knocks.count { $0.port == port } >= 256)
+            bert.read(try #require(anna.requests.last), for: .seconds(40))
+            let fromSockets = bert.actions.count {
+                if case .socket(.send) = $0 { true } else { false }
+            }
+            #expect((fromSockets > 1_000) == (port == 9_000))
+        }
+    }
+
+    @Test("Between two routers with random ports, a new socket tries a forwarded port")
+    func forwardedPortGetsANewFlow() throws {
+        var (anna, bert) = (Site(1, hasRandomPorts: true), Site(2, hasRandomPorts: true))
+        bert.read(try anna.ask(), for: .seconds(1))
+        anna.read(try #require(bert.requests.last), for: .seconds(20))
+        #expect(
+            anna.actions.contains {
+                if case .socket(.send(_, _, bert.external, nil)) = $0 { true } else { false }
+            })
+        #expect(anna.openSockets == 0)
+    }
+
     @Test("Port guessing is bounded, closes its sockets, and is reported if it fails")
     func guessingIsBounded() throws {
         var (anna, bert) = (Site(1, hasRandomPorts: true), Site(2))

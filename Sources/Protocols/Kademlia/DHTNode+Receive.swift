@@ -71,6 +71,7 @@ extension DHTNode {
         if !query.wasRetransmitted { roundTrip.add(now - query.sentAt) }
         if query.isGet { storageSupport.answered(query.address, at: now) }
         upkeep.lastResponseAt = now
+        pacer.recordResponse(from: query.address)
         if let observed = message.observed { count(observed, of: query, at: now, into: &actions) }
         if !isOnline { actions.append(.online) }
         upkeep.unansweredQueries = 0

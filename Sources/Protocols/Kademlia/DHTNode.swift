@@ -137,9 +137,9 @@ package struct DHTNode: Sendable {
         _ method: KRPCQuery.Method, _ address: SocketAddress, for purpose: PendingQuery.Purpose,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
     ) -> Bool {
-        guard pending.count < Self.pendingLimit, let table = tables[address.family] else {
-            return false
-        }
+        guard pending.count < Self.pendingLimit, !pacer.isResting(address, at: now),
+            let table = tables[address.family]
+        else { return false }
         var transaction = UInt32(truncatingIfNeeded: random.next())
         while pending[transaction] != nil { transaction &+= 1 }
         var writer = ByteWriter(capacity: 4)
@@ -230,7 +230,11 @@ package struct DHTNode: Sendable {
             return
         }
         pending[transaction] = nil
-        if query.sentAt > upkeep.lastResponseAt { upkeep.unansweredQueries += 1 }
+        if query.sentAt > upkeep.lastResponseAt {
+            upkeep.unansweredQueries += 1
+        } else {
+            pacer.recordTimeout(of: query.address, sentAt: query.sentAt, at: now)
+        }
         if query.isGet {
             doubt(query.address, at: now, random: &random, into: &actions)
         } else if let spare = tables[query.address.family]?.failed(query.address) {

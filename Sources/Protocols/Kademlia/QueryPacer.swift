@@ -20,8 +20,19 @@ struct QueryPacer: Sendable {
         let priority: Priority
     }
 
+    private struct Silence {
+        var timedOutAt: BootInstant
+        var isResting: Bool
+    }
+
     private let isEnabled: Bool
     private var queues: [Queue: RateLimit] = [:]
+    private var silences: [SocketAddress: Silence] = [:]
+
+    /// Longer than routers keep an unreplied flow. A flow that began before a router had loaded its
+    /// NAT rules stays untranslated for as long as it is used.
+    private static let restTime: Duration = .seconds(35)
+    private static let silenceLifetime: Duration = .seconds(120)
 
     init(rules: DHTRules) {
         isEnabled = rules.pacesQueries
@@ -47,7 +58,22 @@ struct QueryPacer: Sendable {
                 at: now, interval: priority.interval, burst: priority.burst)
     }
 
+    /// Records a timeout while other nodes respond. After the second in a row, the node rests.
+    mutating func recordTimeout(of address: SocketAddress, sentAt: BootInstant, at now: BootInstant)
+    {
+        guard isEnabled else { return }
+        let isRepeated = silences[address].map { $0.isResting || $0.timedOutAt <= sentAt } ?? false
+        silences[address] = Silence(timedOutAt: now, isResting: isRepeated)
+    }
+
+    mutating func recordResponse(from address: SocketAddress) { silences[address] = nil }
+
+    func isResting(_ address: SocketAddress, at now: BootInstant) -> Bool {
+        silences[address].map { $0.isResting && now - $0.timedOutAt < Self.restTime } ?? false
+    }
+
     mutating func expire(at now: BootInstant) {
+        silences = silences.filter { now - $0.value.timedOutAt < Self.silenceLifetime }
         queues = queues.filter { !$0.value.isEmpty(at: now) }
     }
 }

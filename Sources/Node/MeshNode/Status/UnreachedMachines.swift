@@ -29,9 +29,11 @@ struct UnreachedMachines: Sendable {
     var problem: Diagnostic? {
         guard let failure = failed.first?.failure else { return nil }
         let machines = failed.filter { $0.failure == failure }.map(\.machine)
-        let forward = Remedy(.manual("forward UDP port \(port) on the router to this machine"))
-            .or(.manual("enable UPnP, NAT-PMP or PCP on one of the two routers"))
-            .or(.manual("add a member that has a public address and an open UDP port"))
+        let forward = Remedy(
+            .manual("forward UDP port \(port) on the router to this machine, and restart the node")
+        )
+        .or(.manual("enable UPnP, NAT-PMP or PCP on one of the two routers"))
+        .or(.manual("add a member that has a public address and an open UDP port"))
         let (cause, remedy): (String, Remedy) =
             switch failure {
             case .bothHaveRandomPorts:

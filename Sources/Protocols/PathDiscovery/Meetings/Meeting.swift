@@ -28,7 +28,9 @@ enum MeetingAction: Hashable {
 /// 4. A node that reads this knocks from its extra socket, or guesses the other node's ports.
 ///
 /// The order of openers and knocks is that of ``HolePunching``, for the same reason. Both nodes use an
-/// extra socket, because earlier hellos may have left colliding entries in either NAT.
+/// extra socket, because earlier hellos may have left colliding entries in either NAT. For the same
+/// reason, it also serves to reach a port that was forwarded after those hellos, and to guess ports
+/// if the main port has failed at that.
 struct Meeting {
     /// What the two NATs require if the main ports fail.
     private enum Method: Equatable {
@@ -43,6 +45,7 @@ struct Meeting {
     private(set) var request: MeetingRequest
     let startedAt: BootInstant
     private let method: Method
+    private let usesExtraSocket: Bool
     /// `nil` until the first openers.
     private(set) var reply: MeetingRequest.Reply?
     private var peerReply: MeetingRequest.Reply?
@@ -72,10 +75,11 @@ struct Meeting {
 
     /// - Parameters:
     ///   - own: this node's request.
+    ///   - failures: the meetings with this node that have failed in a row.
     ///   - delay: the time for an existing path to respond first.
     init(
-        _ request: MeetingRequest, own: MeetingRequest, canOpenSockets: Bool, delay: Duration,
-        at now: BootInstant
+        _ request: MeetingRequest, own: MeetingRequest, canOpenSockets: Bool, failures: Int,
+        delay: Duration, at now: BootInstant
     ) {
         self.request = request
         startedAt = now
@@ -88,6 +92,14 @@ struct Meeting {
             case _ where !own.guessesPorts || !request.guessesPorts: .none(.guessingIsOff)
             case (true, false): canOpenSockets ? .manySockets : .none(.noResponse)
             case (false, true): .guessing
+            }
+        usesExtraSocket =
+            switch method {
+            case .extraSocket: true
+            case .manySockets: false
+            // Some routers do not preserve the port of a new socket, so the two take turns.
+            case .guessing: canOpenSockets && !failures.isMultiple(of: 2)
+            case .none: canOpenSockets
             }
         update(request, ownAttempt: own.attemptID, at: now)
     }
@@ -137,14 +149,14 @@ struct Meeting {
         mayGuess: Bool, at now: BootInstant, random: inout SeededGenerator
     ) -> [MeetingAction] {
         nextStep = now + Self.stepInterval
-        if method == .extraSocket, !hasSockets(at: now) { return requestSockets(1, at: now) }
+        if usesExtraSocket, !hasSockets(at: now) { return requestSockets(1, at: now) }
         var actions = knocks(at: now)
         if reply == nil {
             let port = sockets.first.flatMap { ports[$0] } ?? 0
             reply = MeetingRequest.Reply(attemptID: request.attemptID, isReady: false, port: port)
             actions.append(.reply)
         }
-        guard let answeredAt, let external = request.external else { return actions }
+        guard let answeredAt, let external = peerTarget else { return actions }
         if reply?.isReady == false, now - answeredAt >= Self.stageTime {
             actions += becomeReady(for: external, mayGuess: mayGuess, at: now)
         }
@@ -156,7 +168,7 @@ struct Meeting {
         if method == .guessing, peerReply?.isReady == true, mayGuess || guesses.hasBegun {
             let guessed = guesses.nextRound(at: external.ip, random: &random)
             if !guessed.isEmpty { nextStep = now + PortGuesses.roundInterval }
-            actions += guessed.map { .knock($0) }
+            actions += guessed.map { .knock($0, socket: sockets.first) }
         }
         return actions
     }
@@ -168,15 +180,23 @@ struct Meeting {
         let main: [MeetingAction] = request.endpoints.map {
             .knock($0, isOpener: !isAnswered && !$0.ip.isInternal)
         }
+        if case .none = method, isAnswered, let socket = sockets.first {
+            let external = request.endpoints.filter { $0.ip == request.external?.ip }
+            return main + external.map { .knock($0, socket: socket) }
+        }
         return main + (peerReply?.isReady == true ? extraSocketKnocks(isOpener: false) : [])
     }
 
-    /// The port is that of the other node's socket, which the affected routers preserve.
+    /// The other node's extra socket, whose port the affected routers preserve, or its main port.
+    private var peerTarget: SocketAddress? {
+        guard let ip = request.external?.ip, let port = peerReply?.port, port != 0 else {
+            return request.external
+        }
+        return SocketAddress(ip: ip, port: port)
+    }
+
     private func extraSocketKnocks(isOpener: Bool) -> [MeetingAction] {
-        guard method == .extraSocket, let ip = request.external?.ip, let port = peerReply?.port,
-            port != 0
-        else { return [] }
-        let target = SocketAddress(ip: ip, port: port)
+        guard method == .extraSocket, let target = peerTarget else { return [] }
         return sockets.map { .knock(target, socket: $0, isOpener: isOpener) }
     }
 

@@ -17,7 +17,7 @@ struct MeetingHistory {
         var ownAttempt: UInt32
         var seenAt: BootInstant
         var isUnderRotatedSecret: Bool
-        var hasFailed: Bool = false
+        var failureCount: Int = 0
         /// Set while the machine is running and has no path.
         var failure: MeetingFailure?
         /// The machine counts as switched off unless it sends a request by then.
@@ -88,11 +88,11 @@ struct MeetingHistory {
         guard let entry = entries[node] else { return false }
         return failures[entry.isUnderRotatedSecret, default: RateLimit()].allows(
             at: now, interval: Self.failureInterval,
-            burst: entry.hasFailed ? Self.repeatedFailureBurst : Self.failureBurst)
+            burst: entry.failureCount > 0 ? Self.repeatedFailureBurst : Self.failureBurst)
     }
 
     mutating func recordSuccess(with node: NodeID) {
-        entries[node]?.hasFailed = false
+        entries[node]?.failureCount = 0
         entries[node]?.failure = nil
     }
 
@@ -109,7 +109,7 @@ struct MeetingHistory {
     }
 
     mutating func chargeFailure(of node: NodeID, hasGuessed: Bool, at now: BootInstant) {
-        entries[node]?.hasFailed = true
+        entries[node]?.failureCount += 1
         failures[entries[node]?.isUnderRotatedSecret ?? false, default: RateLimit()].charge(
             at: now, interval: Self.failureInterval * (hasGuessed ? Self.guessingWeight : 1))
     }
@@ -130,6 +130,8 @@ struct MeetingHistory {
             return UnreachedMachine(node: node, address: address, failure: failure)
         }.sorted { $0.node < $1.node }
     }
+
+    func failureCount(with node: NodeID) -> Int { entries[node]?.failureCount ?? 0 }
 
     func endpoints(of node: NodeID) -> [SocketAddress] { entries[node]?.request.endpoints ?? [] }
 }

@@ -112,6 +112,7 @@ extension PathFinder {
         if let path { probe(node, at: path, now: now, random: &random, into: &actions) }
         meetings.running[node] = Meeting(
             request, own: ownRequest, canOpenSockets: configuration.canOpenSockets,
+            failures: meetings.history.failureCount(with: node),
             delay: hasUsablePath(to: node, at: now) ? Meetings.verificationTime : .zero, at: now)
     }
 
