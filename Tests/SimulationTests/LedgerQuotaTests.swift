@@ -31,7 +31,7 @@ struct LedgerQuotaTests {
         #expect(try fill("cluster", size: 1_000) >= 20)
     }
 
-    @Test("A machine outside a cluster keeps the whole quota for its users")
+    @Test("A mesh without a bootstrap policy keeps the whole quota for its users")
     func withoutCluster() throws {
         let world = Simulation(options: SimulationOptions(seed: 3, machines: 1))
         world.run(until: world.now + .seconds(30))

@@ -112,7 +112,7 @@ extension APIError {
                 APIError(
                     .unavailable,
                     "this machine has reached its limit of 64 entries or 64 KiB, of which users get "
-                        + "\(LedgerShare.entries) entries or \(LedgerShare.bytes / 1_024) KiB in a cluster",
+                        + "\(LedgerShare.entries) entries or \(LedgerShare.bytes / 1_024) KiB if it can join a cluster",
                     fix: "delete some of its ledger entries, DNS records or guests")
             case .ledgerFull:
                 APIError(.unavailable, "the ledger is full", fix: "delete some entries")

@@ -36,7 +36,7 @@ package struct Records: Sendable {
     /// Whether the host has rejected ``ipv6``.
     var lacksIPv6: Bool = false
     package internal(set) var ledger: LedgerState
-    /// Whether ``LedgerShare`` applies. A node without a datastore writes its few entries at the start.
+    /// Whether ``LedgerShare`` applies, because this machine is or can become part of a cluster.
     let reservesLedgerShare: Bool
     /// The node's own entries that its quota had no room for, by bucket and key.
     var postponed: [String: [String: [UInt8]]] = [:]
@@ -74,7 +74,8 @@ package struct Records: Sendable {
         listenPort = configuration.listenPort
         fixedIPv4 = configuration.fixedIPv4
         hasClusterData = configuration.hasClusterData
-        reservesLedgerShare = configuration.settings.runsDatastore
+        reservesLedgerShare =
+            configuration.settings.runsDatastore || configuration.token.policy != nil
         clusterAddress = configuration.clusterAddress
         ipv6 = configuration.certificate.ipv6
         var ledgerConfiguration = LedgerConfiguration(
