@@ -149,6 +149,8 @@ struct RouteTests {
         facts.podNetworks = networks
         facts.offeredExit = [.ipv4, .ipv6]
         facts[.adminLog] = [UInt8](repeating: 0xFF, count: 64)
+        facts[.discoveryRole] = [0xFF]
+        facts[.soughtMembers] = [UInt8](repeating: 0xFF, count: 64)
         facts.networkResolvers = networks.compactMap {
             NetworkResolver(suffix: "lan", server: SocketAddress(ip: $0.address, port: 53))
         }
