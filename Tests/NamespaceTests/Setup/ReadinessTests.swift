@@ -4,7 +4,7 @@ import Testing
 extension MeshTests {
     @Suite("Readiness")
     struct ReadinessTests {
-        /// Stands in for systemd and for a server that is ordered after the node.
+        /// Simulates systemd, and a server that starts after the node reports readiness.
         private static let manager = """
             import os, socket, subprocess, sys
             notes = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
