@@ -20,9 +20,9 @@ extension MeshTests {
             ("`--offer-exit`", ["--offer-exit"]), ("`--exit-node`", ["--exit-node", "bert"]),
         ]
 
-        @Test("The table in docs/reference/reachability.md matches the observed reachability")
+        @Test("The table in reachability.md matches the observed reachability")
         func reachabilityMatchesDocs() async throws {
-            let path = checkout.appending(path: "docs/reference/reachability.md")
+            let path = checkout.appending(path: "docs/development/internals/reachability.md")
             let documented = try String(contentsOf: path, encoding: .utf8)
             let adminKey = NSTemporaryDirectory() + "reachability-\(UUID().uuidString).key"
             defer { unlink(adminKey) }

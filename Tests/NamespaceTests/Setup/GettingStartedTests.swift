@@ -16,7 +16,7 @@ import Testing
 ///     scp             `bin/scp` copies into the other machine's home directory
 ///     curl            `bin/curl` returns an installer for the K3s stand-in
 ///
-/// Tests/FreshMachines/readme runs the README with the real apt and systemd.
+/// Tests/FreshMachines/tutorial runs the etcd tutorial with the real apt and systemd.
 @Suite("Getting-started pages", .needsLab)
 struct GettingStartedTests {
     /// These commands fetch or build the project. ``demo()`` runs what `.scripts/demo` runs after its
@@ -31,6 +31,7 @@ struct GettingStartedTests {
         arguments: [
             "README.md", "docs/getting-started/install.md", "docs/getting-started/first-mesh.md",
             "docs/getting-started/first-k3s-cluster.md",
+            "docs/getting-started/first-etcd-cluster.md",
         ])
     func page(_ path: String) async throws {
         let session = try DocumentedSession(
@@ -120,6 +121,7 @@ private struct TutorialMachine {
     private static let reports = [
         "edgevpn-swift status", "edgevpn-swift peers", "edgevpn-swift doctor",
         "edgevpn-swift cluster status", "edgevpn-swift ping", "ping ", "k3s kubectl get",
+        "kubectl get",
     ]
 
     let host: LabHost

@@ -4,7 +4,7 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run names
 ///         [--binary .build/release/edgevpn-swift] [--rounds 3] [--seconds 3]
-///         [--write docs/reference/benchmarks-dns.md]
+///         [--write docs/development/benchmarks-dns.md]
 ///
 /// All three have the same records and the same upstream. They take turns within each round, so
 /// that noise affects them equally.

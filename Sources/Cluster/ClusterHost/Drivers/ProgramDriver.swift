@@ -32,7 +32,7 @@ extension DatastoreRunner {
 /// The program is called as `PATH VERB NAME=VALUE ...` with empty stdin, no secrets in its
 /// arguments and only PATH in its environment. Every verb except `run` times out after a minute.
 /// The result is the exit code, stdout and, on failure, the last line of stderr.
-/// docs/reference/datastore-drivers.md lists the verbs.
+/// docs/development/datastore-drivers.md lists the verbs.
 package final class ProgramDriver: TokenDriver {
     private let path: String
     private let interface: String
