@@ -9,7 +9,7 @@ import Testing
 struct HostFindingTests {
     private let machine = K3sDriverTests.Machine()
 
-    private var codes: [String] { machine.daemon.problems.map(\.diagnostic.code) }
+    private var codes: [String] { machine.daemon.problems.map(\.code) }
 
     private func bootstrap() throws {
         guard case .founded(let cluster, _) = machine.found() else {
@@ -40,7 +40,7 @@ struct HostFindingTests {
         machine.put("etc/config.yaml.d/80-edgevpn-role.yaml.new/obstacle")
         #expect(isHealthy())
         #expect(codes == ["datastore-config-outdated", "pod-network-failed"])
-        #expect(machine.daemon.problems.last?.diagnostic.text.contains(draft) == true)
+        #expect(machine.daemon.problems.last?.text.contains(draft) == true)
         #expect(machine.text("cluster/record").contains("10.1.0.2"), "later steps still run")
 
         run(["/bin/rm", "-r", machine.scratch.path + "/" + draft])
@@ -92,8 +92,8 @@ struct HostFindingTests {
         ])
     func missingCgroups(file: String, text: String, missing: [String]) {
         machine.put(file, text)
-        let expected = missing.isEmpty ? nil : HostProblem.missingCgroups(missing, bootFile: nil)
-        #expect(Cgroups(root: machine.scratch.path).problem == expected)
+        let listed = Cgroups(root: machine.scratch.path).problem?.text.split(separator: ": ").last
+        #expect(listed.map { [String($0)] } ?? [] == missing)
     }
 
     @Test("The fix for a Raspberry Pi extends the first line of its kernel command line")
@@ -101,7 +101,7 @@ struct HostFindingTests {
         machine.put("sys/fs/cgroup/cgroup.controllers", "cpuset cpu\n")
         machine.put("boot/cmdline.txt", "This file has moved.\n")
         machine.put("boot/firmware/cmdline.txt", "rootwait\r\n")
-        let remedy = Cgroups(root: machine.scratch.path).problem?.diagnostic.remedy
+        let remedy = Cgroups(root: machine.scratch.path).problem?.remedy
         guard case .shell(let line, _) = remedy?.steps.first?.action else {
             throw HostFailure("the fix is not a command")
         }

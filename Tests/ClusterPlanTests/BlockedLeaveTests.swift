@@ -108,7 +108,7 @@ struct BlockedLeaveTests {
     func stalledLeaveIsExplained() throws {
         var mesh = try stalledLeave()
         let findings = mesh.findings(0)
-        #expect(findings.map(\.issue) == [.leaving, .serverAbsent(.silent)])
+        #expect(findings.map(\.code) == ["leaving", "server-down"])
         let leaving = try #require(findings.first)
         #expect(leaving.text.contains("server n2 is down"))
         #expect(leaving.remedy.text.hasPrefix("start or reconnect n2"))

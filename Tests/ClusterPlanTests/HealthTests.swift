@@ -231,12 +231,15 @@ struct HealthTests {
         var evidence = HealthTests.healthy()
         situation.change(&evidence)
         let findings = evidence.findings
-        #expect(findings.map { "\($0.level) \($0.code) \($0.name)" } == situation.findings)
+        #expect(
+            findings.map { "\($0.level) \($0.code) \($0.machine?.name ?? "")" }
+                == situation.findings)
         for finding in findings {
             #expect(!finding.text.isEmpty && !finding.remedy.steps.isEmpty)
             let words = finding.text + finding.remedy.text
             #expect(!words.contains("cluster explain"), "that command prints this remedy")
-            #expect(finding.isOwn || finding.name.isEmpty || words.contains(finding.name))
+            #expect(
+                finding.machine.map { $0.id == evidence.node || words.contains($0.name) } ?? true)
         }
     }
 
@@ -268,12 +271,12 @@ struct HealthTests {
     func newServerReportsLostLeaseVoters() {
         var evidence = HealthTests.healthy()
         evidence.hasJustStarted = true
-        let lost = ClusterFinding.Issue.leaseVotersLost(answering: 1, voters: 2)
+        let lost = "1 of 2 lease voters"
         evidence.leaseVoters = [HealthTests.node(1), HealthTests.node(9)]
-        #expect(evidence.findings.contains { $0.issue == lost })
+        #expect(evidence.findings.contains { $0.text.contains(lost) })
         evidence.leaseVoters = [HealthTests.node(1), HealthTests.node(2)]
         evidence.machines[HealthTests.node(2)]?.presence = .unheard
-        #expect(!evidence.findings.contains { $0.issue == lost })
+        #expect(!evidence.findings.contains { $0.text.contains(lost) })
     }
 
     @Test("A quorum lost to servers outside the mesh is not blamed on the remaining server")
@@ -319,7 +322,7 @@ struct HealthTests {
     func intactServer(servers: Int, error: String) throws {
         var evidence = HealthTests.allServersFailing("etcd exited: discovery failed: \(error)")
         evidence.members.removeLast(3 - servers)
-        let finding = try #require(evidence.findings.first { $0.isOwn })
+        let finding = try #require(evidence.findings.first { $0.machine?.id == evidence.node })
         let others = (2...servers).map { Remedy.Machine(Self.node($0), name: "n\($0)") }
         let restores: [Remedy.Action] = [
             .run(.clusterRestore(without: []), on: .oneOf(others)),
@@ -346,7 +349,7 @@ struct HealthTests {
     @Test("etcd's user authentication is reported as the cause, not as a lost quorum")
     func authentication() {
         let findings = HealthTests.allServersFailing("etcdserver: permission denied").findings
-        #expect(findings.map(\.issue) == [.serverFails])
+        #expect(findings.map(\.code) == ["server-failing"])
         #expect(findings[0].text.contains("authentication is enabled"))
         #expect(findings[0].remedy.text.contains("etcdctl --user root auth disable"))
         var restored = HealthTests.allServersFailing("etcdserver: permission denied")
@@ -409,9 +412,10 @@ struct HealthTests {
     func cutOffMachineDoesNotGuess() {
         var evidence = HealthTests.healthy()
         for index in 2...3 { evidence.machines[HealthTests.node(index)]?.presence = .silent }
-        #expect(evidence.findings[0].issue == .quorumUnknown(answering: 1, voters: 3))
+        #expect(
+            evidence.findings[0].text.contains("cannot reach a majority of the servers: 1 of 3"))
         evidence.machines[HealthTests.node(2)]?.presence = .stopped
-        #expect(evidence.findings[0].issue == .quorumLost(answering: 1, voters: 3))
+        #expect(evidence.findings[0].text.contains("has no quorum: 1 of 3"))
     }
 
     @Test(

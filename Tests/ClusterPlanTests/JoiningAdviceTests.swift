@@ -18,7 +18,7 @@ import Testing
             // Kubernetes does not list a server until it has started.
             mesh.store.members.removeAll { !$0.isStarted }
             #expect(mesh.findings(0).allSatisfy { $0.remedy.text.hasPrefix("no action is needed") })
-            #expect(mesh.findings(1).allSatisfy { $0.level == .note || $0.issue == .starting })
+            #expect(mesh.findings(1).allSatisfy { $0.level == .note || $0.has(.datastoreStarting) })
         }
     }
 

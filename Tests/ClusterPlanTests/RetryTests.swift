@@ -13,7 +13,8 @@ struct RetryTests {
             $0.nodes[1].coordinator.evidence(at: $0.now).retryDelay ?? .zero > .seconds(200)
         }
         try #require(isBackingOff, "\(mesh.stateDescription)")
-        let finding = try #require(mesh.findings(1).first { $0.issue == .joinFails(.startFails) })
+        let finding = try #require(
+            mesh.findings(1).first { $0.has(.joinStuck) && $0.text.contains("failed to start") })
         #expect(finding.remedy.text.contains(/retries in \d min.*`edgevpn-swift reload`/))
 
         mesh.hosts[1].isBroken = false

@@ -368,7 +368,7 @@ struct SimulatedMesh {
 
     func view(_ index: Int) -> ClusterView { nodes[index].coordinator.view }
 
-    func findings(_ index: Int) -> [ClusterFinding] {
+    func findings(_ index: Int) -> [Diagnostic] {
         let unheard = nodes[index].unheard.map { (node($0), MachinePresence.unheard) }
         var evidence = nodes[index].coordinator.evidence(
             presence: Dictionary(uniqueKeysWithValues: unheard), at: now)
@@ -403,7 +403,7 @@ struct SimulatedMesh {
     }
 }
 
-extension ClusterFinding {
+extension Diagnostic {
     /// The command that removes a member or discards data, if the remedy ends with one.
     var lastResort: Remedy.Command? {
         if case .run(let command, _)? = remedy.steps.last?.action, command != .doctor {

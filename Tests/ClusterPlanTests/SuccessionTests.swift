@@ -67,7 +67,8 @@ struct SuccessionTests {
         mesh.run(for: .seconds(600)) { _ in false }
         #expect(mesh.store.members.count == 2 && mesh.view(3).role == .agent)
         let findings = mesh.nodes[0].coordinator.evidence(at: mesh.now).findings
-        #expect(findings.map(\.issue) == [.serversMissing(present: 2, wanted: 3, .nobody)])
+        #expect(findings.map(\.text) == ["the cluster has only 2 of 3 servers"])
+        #expect(findings.first?.remedy.steps.first?.action == .addMachines(1))
     }
 
     @Test("A join failure is visible on other nodes until it is fixed")
@@ -78,7 +79,7 @@ struct SuccessionTests {
         let stuck = { (mesh: SimulatedMesh) in
             [0, 1].allSatisfy { observer in
                 mesh.nodes[observer].coordinator.evidence(at: mesh.now).findings.contains {
-                    $0.issue == .joinFails(.startFails) && $0.name == "n2" && !$0.isOwn
+                    $0.text.hasPrefix("n2 cannot join") && $0.text.contains("failed to start")
                 }
             }
         }

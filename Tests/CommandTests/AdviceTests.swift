@@ -41,7 +41,7 @@ struct AdviceTests {
             "cluster upgrade": ["MaintenanceReport", "UpgradeCoordinator"],
             "cluster env": ["KubectlCredentials"], "cluster kubeconfig": [],
             // Only a server with etcd reports deleted files, and every such server can save a snapshot.
-            "cluster snapshot": ["HostConcern", "UpgradeCoordinator"],
+            "cluster snapshot": ["UpgradeCoordinator"],
         ]
         for (file, command) in try suggestedCommands() {
             let name = URL(fileURLWithPath: file).deletingPathExtension().lastPathComponent

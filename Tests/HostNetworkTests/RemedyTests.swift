@@ -56,11 +56,13 @@ import Testing
         var status = HostStatus()
         let remedy = Remedy.openFirewall.or(.manual("m"), "if c").then(.shell("s"))
         status.findings = [
-            Diagnostic(code: HostCode.kernelFeatureMissing, .note, "t", remedy: remedy)
+            Diagnostic(.kernelFeatureMissing, .note, "t", remedy: remedy)
         ]
         status.resolver = [IntegrationProblem.booting.finding]
-        #expect(
-            try JSONDecoder().decode(HostStatus.self, from: JSONEncoder().encode(status)) == status)
+        status.findings[0].machine = Remedy.Machine(nil, name: "a")
+        let (encoder, decoder) = (JSONEncoder(), JSONDecoder())
+        (encoder.userInfo, decoder.userInfo) = (Diagnostic.keepsTypes, Diagnostic.keepsTypes)
+        #expect(try decoder.decode(HostStatus.self, from: encoder.encode(status)) == status)
     }
 
     @Test(

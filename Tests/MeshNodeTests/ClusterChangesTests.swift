@@ -37,15 +37,15 @@ struct ClusterChangesTests {
             world.run(until: world.now + .milliseconds(5))
         }
         let (node, now) = (try #require(world.node(of: 3)), world.clock(of: 3).boot)
-        try #require(node.clusterHealth(at: now).findings.map(\.issue) == [.starting])
+        try #require(node.clusterHealth(at: now).findings.map(\.code) == ["starting"])
         let log = (0..<60).flatMap { observer.observe(node, at: now + .seconds($0)) }
         #expect(log.allSatisfy { $0.level == .notice }, "\(log)")
     }
 
     @Test(
         "A rebooted server and an agent that switches servers get a warning only if they do not recover",
-        arguments: [(ClusterFinding.Issue.serverFails, 60), (.agentFails, 30)])
-    func recoveryIsQuiet(issue: ClusterFinding.Issue, seconds: Int) throws {
+        arguments: [(FindingCode.serverFailing, 60), (.agentFailing, 30)])
+    func recoveryIsQuiet(code: FindingCode, seconds: Int) throws {
         let world = Simulation(
             options: SimulationOptions(seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
         var observers = [ClusterChanges()]
@@ -55,9 +55,8 @@ struct ClusterChangesTests {
 
         let (node, now) = (try #require(world.node(of: 0)), world.clock(of: 0).boot)
         var view = node.status(at: now).cluster
-        var finding = try #require(node.clusterHealth(at: now).findings.first)
-        finding.issue = issue
-        view.findings = [finding]
+        let absence = try #require(node.clusterHealth(at: now).findings.first)
+        view.findings = [Diagnostic(code, .problem, "it fails", about: absence.machine)]
         let firstWarning = (0...90).first { second in
             observers[0].observe(view, names: [:], at: now + .seconds(second)).contains {
                 $0.level == .warning

@@ -110,7 +110,8 @@ struct StatusOutputTests {
                 Diagnostic(.natNone, .good, "no NAT"),
                 Diagnostic(.clusterPending, .note, "v1\u{1B}[2J\nok  forged"),
                 Diagnostic(
-                    .peersUnreachable, .problem, "no peer", action: .manual("start \u{202E}one")),
+                    .peersUnreachable, .problem, "no peer",
+                    remedy: Remedy(.manual("start \u{202E}one"))),
             ])
         #expect(
             DoctorText.text(report, isVerbose: true, pipe) == #"""

@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterHost
+import ClusterPlan
 import Configuration
 import HTTPAPI
 import HostNetwork
@@ -24,8 +24,8 @@ struct DiagnosisTests {
             status: try decodeJSON(StatusModel.self, from: Array(json.utf8)), details: details)
     }
 
-    private func finding(_ code: DoctorCode, in diagnosis: Diagnosis) throws -> Diagnostic {
-        try #require(diagnosis.report.findings.first { $0.code == code.rawValue })
+    private func finding(_ code: FindingCode, in diagnosis: Diagnosis) throws -> Diagnostic {
+        try #require(diagnosis.report.findings.first { $0.has(code) })
     }
 
     private let ignoredRoute: String =
@@ -91,7 +91,7 @@ struct DiagnosisTests {
         var diagnosis = try diagnosis()
         diagnosis.details?.warnings = [Diagnostic(.clusterPending, .starting, "starting")]
         #expect(diagnosis.report.findings.contains { $0.has(.clusterPending) })
-        diagnosis.details?.warnings.append(HostProblem.paused.diagnostic)
+        diagnosis.details?.warnings.append(Diagnostic(.datastorePaused))
         #expect(!diagnosis.report.findings.contains { $0.has(.clusterPending) })
     }
 
@@ -156,7 +156,7 @@ struct DiagnosisTests {
     func lists() throws {
         #expect(
             try finding(.routeNotAccepted, in: diagnosis(ignoredRoute)).remedy.steps.map(\.action)
-                == [.subcommand("set --add --accept-routes 192.0.2.0/24")])
+                == [.add("192.0.2.0/24", to: "accept-routes")])
     }
 
     @Test("Membership findings follow the admin log, and a pending node is not called revoked")
@@ -205,7 +205,9 @@ struct DiagnosisTests {
         ])
     func restart(service: ServiceCommands, command: String) throws {
         var diagnosis = try diagnosis()
-        diagnosis.details?.warnings = [Diagnostic(.differentMesh, .problem, "w")]
+        diagnosis.details?.warnings = [
+            Diagnostic(.differentMesh, "w", remedy: Remedy(.changeMesh(neighbor: "b")))
+        ]
         diagnosis.probes.service = service
         diagnosis.details?.stateDirectory = "/my state"
         let leave = "`edgevpn-swift leave-mesh --state-dir '/my state'`, then run "
@@ -240,10 +242,10 @@ struct DiagnosisTests {
     @Test(
         "Upstream DNS servers are a problem only if none responds",
         arguments: [
-            ([], DoctorCode.upstreamsRespond, Diagnostic.Level.good),
+            ([], FindingCode.upstreamsRespond, Diagnostic.Level.good),
             (["x"], .upstreamsDegraded, .detail), (["x", "y"], .upstreamsDown, .problem),
         ])
-    func upstreams(unresponsive: [String], code: DoctorCode, level: Diagnostic.Level) throws {
+    func upstreams(unresponsive: [String], code: FindingCode, level: Diagnostic.Level) throws {
         var diagnosis = try diagnosis()
         diagnosis.names = try decodeJSON(
             [NameModel].self, from: Array(#"[{"name": "a", "addresses": [], "id": "1"}]"#.utf8))
@@ -260,10 +262,10 @@ struct DiagnosisTests {
     @Test(
         "A failed installation of resolvconf is reported until resolvconf manages the file",
         arguments: [
-            ("edgevpn", true, DoctorCode.resolvconfBlocked), ("edgevpn", false, .resolvConf),
+            ("edgevpn", true, FindingCode.resolvconfBlocked), ("edgevpn", false, .resolvConf),
             ("resolvconf", true, .resolvConf),
         ])
-    func blockedResolvconf(owner: String, isBlocked: Bool, code: DoctorCode) throws {
+    func blockedResolvconf(owner: String, isBlocked: Bool, code: FindingCode) throws {
         var diagnosis = try diagnosis()
         let file = """
             {"owner": "\(owner)", "path": "/etc/resolv.conf", "nameServers": ["x"], "search": [],
@@ -281,7 +283,7 @@ struct DiagnosisTests {
                        "reason": "b does not respond"}
             """)
         diagnosis.details?.warnings = [Diagnostic(.exitUnavailable, .problem, "b does not respond")]
-        #expect(try finding(.exitUnavailable, in: diagnosis).text.hasSuffix("traffic is blocked"))
+        #expect(try finding(.exitUnavailable, in: diagnosis).level == .problem)
         diagnosis.probes.hasCaptivePortal = true
         let codes = diagnosis.report.findings.filter { $0.section == "exit" }.map(\.code)
         #expect(codes == ["captive-portal"])

@@ -38,7 +38,8 @@ struct DiagnosticJSONTests {
 
     @Test("A note whose remedy is to wait asks for no action, also in another process")
     func waitingNote() throws {
-        let note = Diagnostic(.noPeers, .note, "t", action: .wait(.seconds(1), because: "r"))
+        let note = Diagnostic(
+            .noPeers, .note, "t", remedy: Remedy(.wait(.seconds(1), because: "r")))
         #expect(try !decodeJSON(Diagnostic.self, from: encodeJSON(note)).needsAttention)
     }
 

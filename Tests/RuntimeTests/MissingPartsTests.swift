@@ -47,8 +47,8 @@ struct MissingPartsTests {
     @Test("A part is a finding until a retry succeeds, and one without a retry stays")
     func retries() async throws {
         let parts = MissingParts(interval: .milliseconds(1), logger: logger)
-        let busy = Diagnostic(code: StartCode.apiUnavailable, .problem, "busy")
-        let lasting = Diagnostic(code: StartCode.apiGroupMissing, .problem, "no group")
+        let busy = Diagnostic(.apiUnavailable, .problem, "busy")
+        let lasting = Diagnostic(.apiGroupMissing, .problem, "no group")
         let attempts = Mutex(0)
         parts.note(.api, busy) {
             attempts.withLock { exchange(&$0, with: $0 + 1) } < 2 ? busy : nil

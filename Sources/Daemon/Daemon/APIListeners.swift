@@ -95,8 +95,7 @@ package struct APIListeners: Sendable {
             if listener == nil, case .tcp(let socket) = address {
                 remedy = .freeing(socket, option: "api")
             }
-            return Diagnostic(
-                code: StartCode.apiUnavailable, .problem, failure.cause, remedy: remedy)
+            return Diagnostic(.apiUnavailable, failure.cause, remedy: remedy)
         }
     }
 
@@ -105,7 +104,7 @@ package struct APIListeners: Sendable {
             return nil
         }
         return Diagnostic(
-            code: StartCode.apiGroupMissing, .problem,
+            .apiGroupMissing,
             "the group \(quoted(group)) cannot use the API, because it is not in /etc/group",
             remedy: Remedy(.shell("groupadd --system \(group.shellWord)")).then(.restartNode()))
     }

@@ -126,7 +126,7 @@ package struct DatastoreLaunch: Sendable {
 extension Diagnostic {
     init(_ obstacle: DatastorePreflightError) {
         self.init(
-            code: StartCode.datastoreUnavailable, .problem, obstacle.message,
+            .datastoreUnavailable, .problem, obstacle.message,
             remedy: Remedy(obstacle.command.map { .shell($0) } ?? .manual(obstacle.fix)))
     }
 }

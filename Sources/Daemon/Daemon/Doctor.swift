@@ -34,7 +34,7 @@ package enum Doctor {
     }
 
     private static func findings(for error: APIClientError) -> [Diagnostic] {
-        let code: DoctorCode =
+        let code: FindingCode =
             switch error {
             case .unreachable: .nodeUnreachable
             case .forbidden: .nodeForbidden

@@ -27,13 +27,13 @@ extension NodeRuntime {
         if let diskProblem {
             problems.append(
                 Diagnostic(
-                    .stateNotSaved, .problem, "cannot save the node's state: \(diskProblem)",
+                    .stateNotSaved, "cannot save the node's state: \(diskProblem)",
                     remedy: Remedy(.manual(diskProblem.fix))))
         }
         if !store.savesVotes {
             problems.append(
                 Diagnostic(
-                    .stateNotSaved, .problem,
+                    .stateNotSaved,
                     "this node does not vote, because it could not write to \(store.directory.path) when it started",
                     remedy: Remedy(.restartNode(), "if the disk is writable again")))
         }
@@ -45,14 +45,9 @@ extension NodeRuntime {
         guard !store.directory.isDurable, !node.configuration.isEphemeral else { return [] }
         return [
             Diagnostic(
-                .stateVolatile, .note,
+                .stateVolatile,
                 "\(statePath) is on tmpfs, ramfs or overlayfs, so this machine can lose its "
-                    + "identity and its addresses at a reboot",
-                remedy: Remedy(
-                    .manual(
-                        "stop the node, move that directory to a persistent disk, and set state-dir"
-                    )
-                ).or(.manual("start the node with --ephemeral"), "if it needs no lasting identity"))
+                    + "identity and its addresses at a reboot")
         ]
     }
 
@@ -63,7 +58,7 @@ extension NodeRuntime {
         let preparation =
             isAwaited ? Remedy(.shell("mkdir -p -m 700 \(path.shellWord)")) : Remedy()
         return Diagnostic(
-            code: StartCode.stateDeleted, .problem,
+            .stateDeleted,
             "\(StorageError.deleted(path: path)); unless you can put it back, this machine needs a "
                 + "new identity, which it gets at its next start",
             remedy: preparation.then(.restartNode()))

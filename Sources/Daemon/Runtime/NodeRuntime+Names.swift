@@ -45,10 +45,7 @@ extension NodeRuntime {
             return nil
         } catch {
             return Diagnostic(
-                code: StartCode.multicastUnavailable, .note,
-                "multicast DNS: \(error); LAN discovery is disabled",
-                remedy: Remedy(
-                    .manual("stop the process that uses port 5353 (see `ss -lunp sport = :5353`)")))
+                .multicastUnavailable, "multicast DNS: \(error); LAN discovery is disabled")
         }
     }
 
@@ -98,7 +95,7 @@ extension NodeRuntime {
         }
         guard let (address, error) = failures.min(by: { $0.key.ip < $1.key.ip }) else { return nil }
         return Diagnostic(
-            code: StartCode.dnsUnavailable, .problem, "the DNS server is unavailable: \(error)",
+            .dnsUnavailable, "the DNS server is unavailable: \(error)",
             remedy: .freeing(address, option: "dns"))
     }
 

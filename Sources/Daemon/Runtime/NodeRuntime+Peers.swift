@@ -48,21 +48,19 @@ extension NodeRuntime {
     var endpointWarnings: [Diagnostic] {
         unresolvedEndpoints.map {
             Diagnostic(
-                .endpointUnresolved, .problem,
-                "cannot resolve the advertised endpoint \($0): DNS returned no address",
-                remedy: Remedy(
-                    .subcommand("set --advertise-endpoint HOST:PORT"), "if the hostname is wrong"))
+                .endpointUnresolved,
+                "cannot resolve the advertised endpoint \($0): DNS returned no address")
         }
     }
 
     var peerWarnings: [Diagnostic] {
         unresolvedPeers.map { peer in
             // `set` replaces the list as a whole.
-            let kept = options.peers.map(\.description).filter { $0 != peer }.map(\.shellWord)
-            let flags = (kept + ["HOST:PORT"]).map { " --peer \($0)" }.joined()
+            let kept = options.peers.map(\.description).filter { $0 != peer }
+            let edits = (kept + ["HOST:PORT"]).map { Remedy.Edit.value("peer", $0) }
             return Diagnostic(
-                .peerUnresolved, .problem, "cannot resolve peer \(peer): DNS returned no address",
-                remedy: Remedy(.subcommand("set\(flags)"), "if the hostname is wrong")
+                .peerUnresolved, "cannot resolve peer \(peer): DNS returned no address",
+                remedy: Remedy(.local(.set(edits)), "if the hostname is wrong")
                     .or(.manual("repair this machine's DNS, or the peer's DNS record")))
         }
     }

@@ -34,7 +34,8 @@ extension NodeRuntime {
             // Other findings would be consequences, whose remedies need the state directory.
             status.diagnostics = diskProblems
         } else {
-            node.addFindings(to: &status)
+            let hasTraffic = options.interfaceName != nil || options.proxy.isWanted
+            node.addFindings(to: &status, hasTraffic: hasTraffic)
         }
         return status
     }

@@ -14,7 +14,7 @@ extension NodeRuntime {
             let count = counted(store.quarantine.count, "ledger entry is", "ledger entries are")
             status.problems.append(
                 Diagnostic(
-                    .ledgerQuarantine, .problem,
+                    .ledgerQuarantine,
                     "\(count) quarantined because this node "
                         + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
                         + "remove "

@@ -28,8 +28,7 @@ extension NodeService {
                 } catch {
                     let option = forward == nil ? "proxy" : "forward"
                     return Diagnostic(
-                        code: StartCode.proxyUnavailable, .problem,
-                        "--\(option) is unavailable: \(error)",
+                        .proxyUnavailable, "--\(option) is unavailable: \(error)",
                         remedy: .freeing(address, option: option))
                 }
             }
@@ -52,8 +51,7 @@ extension NodeService {
             parts.note(
                 .bootstrapLog,
                 Diagnostic(
-                    code: StartCode.bootstrapLogUnavailable, .problem,
-                    "cannot write the bootstrap log: \(error)",
+                    .bootstrapLogUnavailable, "cannot write the bootstrap log: \(error)",
                     remedy: Remedy(repair).then(.restartNode())))
             return FoundingLogFile()
         }

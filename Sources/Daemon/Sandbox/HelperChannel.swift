@@ -25,13 +25,17 @@ package final class HelperChannel: Sendable {
         }
 
         package init(call: UInt32, _ value: some Encodable, descriptors: [Int32] = []) {
+            let encoder = JSONEncoder()
+            encoder.userInfo = Diagnostic.keepsTypes
             self.init(
-                call: call, body: (try? JSONEncoder().encode(value)) ?? Data(),
+                call: call, body: (try? encoder.encode(value)) ?? Data(),
                 descriptors: descriptors)
         }
 
         package func value<Value: Decodable>(as type: Value.Type = Value.self) -> Value? {
-            try? JSONDecoder().decode(type, from: body)
+            let decoder = JSONDecoder()
+            decoder.userInfo = Diagnostic.keepsTypes
+            return try? decoder.decode(type, from: body)
         }
     }
 

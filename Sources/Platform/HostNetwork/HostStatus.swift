@@ -4,11 +4,11 @@ import NetAddress
 
 /// What the reconciler observed at the end of a pass.
 package struct HostStatus: Codable, Hashable, Sendable {
-    @CodedDiagnostics package var findings: [Diagnostic] = []
+    package var findings: [Diagnostic] = []
     /// The problems among the findings that are about a change that failed or is impossible.
-    @CodedDiagnostics package var failures: [Diagnostic] = []
+    package var failures: [Diagnostic] = []
     /// Whether the system resolver uses the node, and if not, why. Empty if the integration is off.
-    @CodedDiagnostics package var resolver: [Diagnostic] = []
+    package var resolver: [Diagnostic] = []
     /// The families in which the machine has a route to the Internet without the mesh.
     package var internet: InternetFamilies = []
     /// The families in which everything that forwarding needs is in place.

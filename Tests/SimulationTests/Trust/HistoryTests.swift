@@ -29,7 +29,7 @@ struct HistoryTests {
         mesh.run(10)
     }
 
-    private func finding(_ code: DoctorCode, in mesh: InvitedMesh) throws -> Diagnostic? {
+    private func finding(_ code: FindingCode, in mesh: InvitedMesh) throws -> Diagnostic? {
         var status = try #require(mesh.world.status(of: 0))
         try mesh.node(0).addFindings(to: &status)
         return status.diagnostics.first { $0.has(code) }

@@ -1,5 +1,10 @@
 /// The JSON of `doctor`. A decoded remedy is only text, because it comes from another process.
 extension Diagnostic: Codable {
+    /// In a coder's `userInfo`, selects an unpublished form that keeps every type. Only the node
+    /// and its root helper use it, because they are always the same release.
+    package static let keepsTypes: [CodingUserInfoKey: any Sendable] =
+        CodingUserInfoKey(rawValue: "keepsTypes").map { [$0: true] } ?? [:]
+
     /// The levels that scripts and metrics depend on.
     package enum PublishedLevel: String, Codable, Hashable, Sendable, CaseIterable {
         case good, note, problem
@@ -30,6 +35,17 @@ extension Diagnostic: Codable {
     }
 
     package init(from decoder: any Decoder) throws {
+        if Self.keepsTypes.keys.contains(where: decoder.userInfo.keys.contains) {
+            var values = try decoder.unkeyedContainer()
+            self.init(
+                try values.decode(FindingCode.self), try values.decode(Level.self),
+                try values.decode(String.self), cause: try values.decode(String.self),
+                about: try values.decode(Remedy.Machine?.self),
+                remedy: try values.decode(Remedy.self))
+            section = try values.decode(String.self)
+            streak = try values.decode(Streak.self)
+            return
+        }
         let fields = try Fields(from: decoder)
         let level: Level =
             switch fields.level {
@@ -48,6 +64,14 @@ extension Diagnostic: Codable {
     }
 
     package func encode(to encoder: any Encoder) throws {
+        if Self.keepsTypes.keys.contains(where: encoder.userInfo.keys.contains) {
+            var container = encoder.unkeyedContainer()
+            let values: [any Encodable] = [
+                declaration, level, summary, cause, machine, remedy, section, streak,
+            ]
+            for value in values { try container.encode(value) }
+            return
+        }
         let shown: Level = level == .note && !needsAttention ? .detail : level
         let steps = remedy.steps.map { RemedyStep(condition: $0.condition, action: $0.text) }
         try Fields(

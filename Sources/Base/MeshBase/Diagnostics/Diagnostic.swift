@@ -1,6 +1,6 @@
 /// The result of a check. Every finding that the API publishes or a command prints derives from it.
 package struct Diagnostic: Hashable, Sendable {
-    package enum Level: Hashable, Comparable, Sendable {
+    package enum Level: Codable, Hashable, Comparable, Sendable {
         case good
         /// Describes the machine or its network. Only `doctor --verbose` prints it.
         case detail
@@ -15,34 +15,81 @@ package struct Diagnostic: Hashable, Sendable {
         case outage
     }
 
-    /// A stable identifier for scripts, such as `quorum-lost`.
-    package var code: String
+    /// For how long, and in how many consecutive checks, a condition has held.
+    package struct Streak: Codable, Hashable, Sendable {
+        package var duration: Duration
+        package var checks: Int
+
+        package init(_ duration: Duration = .zero, checks: Int = 1) {
+            self.duration = duration
+            self.checks = checks
+        }
+    }
+
+    package let declaration: FindingCode
     /// The heading under which `doctor` lists it.
     package var section: String
     package var level: Level
     /// `nil` if the finding is not about a single machine.
     package var machine: Remedy.Machine?
     /// One sentence, without a final period.
-    package var text: String
+    package var summary: String
+    /// The last error, if there is one.
+    package var cause: String
     package var remedy: Remedy
+    /// Set only if the declaration has a threshold or a deadline.
+    package var streak: Streak = Streak()
 
+    /// The declaration supplies what is left out.
     package init(
-        code: String, section: String = "cluster", level: Level, machine: Remedy.Machine? = nil,
-        text: String, remedy: Remedy
+        _ code: FindingCode, _ level: Level, _ text: String? = nil, cause: String = "",
+        about machine: Remedy.Machine? = nil, remedy: Remedy? = nil
     ) {
-        self.code = code
-        self.section = section
+        declaration = code
+        section = code.section
         self.level = level
         self.machine = machine
-        self.text = text
-        self.remedy = remedy
+        summary = text ?? code.text
+        self.cause = cause
+        self.remedy = remedy ?? code.remedy
     }
 
     package init(
-        code: some FindingCode, _ level: Level, _ text: String, remedy: Remedy = Remedy()
+        _ code: FindingCode, _ text: String? = nil, cause: String = "",
+        about machine: Remedy.Machine? = nil, remedy: Remedy? = nil
     ) {
-        self.init(
-            code: code.rawValue, section: code.section, level: level, text: text, remedy: remedy)
+        self.init(code, code.levels[0], text, cause: cause, about: machine, remedy: remedy)
+    }
+
+    /// A finding from another process, whose code this release may not know.
+    package init(
+        code: String, section: String = "cluster", level: Level, text: String, remedy: Remedy
+    ) {
+        self.init(FindingCode(code, .node, level), text, remedy: remedy)
+        self.section = section
+    }
+
+    /// A stable identifier for scripts, such as `quorum-lost`.
+    package var code: String { declaration.name }
+
+    package var text: String { cause.isEmpty ? summary : "\(summary) (\(cause))" }
+
+    package func has(_ code: FindingCode) -> Bool { self.code == code.name }
+
+    package func concerns(_ section: FindingCode.Section) -> Bool {
+        self.section == section.rawValue
+    }
+
+    package func listed(under section: FindingCode.Section) -> Diagnostic {
+        var finding = self
+        finding.section = section.rawValue
+        return finding
+    }
+
+    package func lasting(_ duration: Duration) -> Diagnostic {
+        var finding = self
+        finding.streak.duration = duration
+        return finding
     }
 
     /// The remedy in one line; `nil` if there is none.
@@ -55,15 +102,6 @@ package struct Diagnostic: Hashable, Sendable {
 
     /// The text and the remedy, for a log or a list of warnings.
     package var message: String { remedy.steps.isEmpty ? text : "\(text): \(remedy.text)" }
-}
-
-/// The codes of a module's findings. Scripts depend on the raw values, so they never change.
-///
-/// The comment of each case becomes its row in docs/reference/findings.md. Write it for an operator,
-/// and end it with the levels in parentheses.
-package protocol FindingCode: RawRepresentable<String>, CaseIterable, Sendable {
-    /// The heading under which `doctor` lists the finding.
-    var section: String { get }
 }
 
 extension Diagnostic {

@@ -25,7 +25,7 @@ extension Remedy.Action {
         case .run(let command, _): command.loss
         case .startOver: "this creates a new mesh with an empty cluster"
         case .wait, .start, .addMachines, .admitPending, .configure, .useToken, .restartDatastore,
-            .addToAccessPolicy, .alignBootstrapPolicy, .shell, .restartNode, .manual:
+            .addToAccessPolicy, .alignBootstrapPolicy, .shell, .restartNode, .changeMesh, .manual:
             nil
         }
     }
@@ -36,6 +36,7 @@ extension Remedy.Action {
         case .start(let machines): "start or reconnect \(machines.names(joinedBy: "and"))"
         case .addMachines(let count):
             "add \(count == 1 ? "a machine" : "\(count) machines") to the cluster"
+        case .run(.local(let command), .thisMachine): "run `\(Remedy.Command.local(command).line)`"
         case .run(let command, let target):
             "run `\(command.line)`\(command.needsOwnerKey ? " with the owner key" : "") on "
                 + target.text
@@ -63,6 +64,7 @@ extension Remedy.Action {
                 + "empty state directory"
         case .admitPending:
             "run `edgevpn-swift peers --pending`, and admit only the IDs that you have verified"
+        case .changeMesh(let neighbor): "copy the token from \(neighbor) to this machine"
         case .manual(let text): text
         }
     }
@@ -81,7 +83,7 @@ extension Remedy.Command {
         case .clusterRejoin: "this replaces its data with a copy from the other servers"
         case .doctor, .reload, .set, .admit, .forget, .clusterInit, .clusterTakeover,
             .clusterRemove,
-            .clusterMove, .clusterAppoint:
+            .clusterMove, .clusterAppoint, .local, .admin:
             nil
         }
     }
@@ -98,6 +100,8 @@ extension Remedy.Command {
 
     private var words: String {
         switch self {
+        case .local(let command): command.words
+        case .admin(let command): command.words
         case .doctor: "doctor"
         case .reload: "reload"
         case .set(.additionalPeer): "set --add --peer HOST:PORT"
@@ -160,6 +164,7 @@ extension Remedy.Target {
         case .server: "a server"
         case .voter: "a voter"
         case .admin: "a member that has the admin key"
+        case .described(let words): words
         }
     }
 }

@@ -1,7 +1,7 @@
 /// What an operator does about a finding. The printed fix derives from it, and the simulator's
 /// operator carries it out.
-package struct Remedy: Hashable, Sendable {
-    package struct Machine: Hashable, Sendable {
+package struct Remedy: Codable, Hashable, Sendable {
+    package struct Machine: Codable, Hashable, Sendable {
         /// `nil` for a datastore member that is not in the mesh.
         package var id: NodeID?
         package var name: String
@@ -10,7 +10,7 @@ package struct Remedy: Hashable, Sendable {
     }
 
     /// Where to act.
-    package enum Target: Hashable, Sendable {
+    package enum Target: Codable, Hashable, Sendable {
         /// The machine that reports the finding.
         case thisMachine
         case oneOf([Machine])
@@ -18,12 +18,14 @@ package struct Remedy: Hashable, Sendable {
         case voter
         /// A member on which the admin key is available.
         case admin
+        /// Machines that the operator must identify, such as "a public peer".
+        case described(String)
 
         package static func machine(_ machine: Machine) -> Target { .oneOf([machine]) }
     }
 
     /// A subcommand of `edgevpn-swift`.
-    package enum Command: Hashable, Sendable {
+    package enum Command: Codable, Hashable, Sendable {
         case doctor, reload
         case set(Option)
         case admit(NodeID)
@@ -38,10 +40,12 @@ package struct Remedy: Hashable, Sendable {
         case clusterRemove(String)
         case clusterRestore(without: [Machine])
         case clusterMove(from: [Machine], to: [Machine])
+        case local(LocalCommand)
+        case admin(AdminCommand)
     }
 
     /// An option of `up`, with its new value.
-    package enum Option: Hashable, Sendable {
+    package enum Option: Codable, Hashable, Sendable {
         case cluster(String)
         case automaticRole
         case hostname(String)
@@ -52,7 +56,7 @@ package struct Remedy: Hashable, Sendable {
         case defaultRelay, notMetered
     }
 
-    package enum Token: Hashable, Sendable {
+    package enum Token: Codable, Hashable, Sendable {
         /// The token that `token new` printed.
         case original
         /// A token that makes this node a voter.
@@ -60,7 +64,7 @@ package struct Remedy: Hashable, Sendable {
         case newInvitation
     }
 
-    package enum Action: Hashable, Sendable {
+    package enum Action: Codable, Hashable, Sendable {
         /// The finding ends by itself within this time.
         case wait(Duration, because: String)
         case start([Machine])
@@ -80,17 +84,13 @@ package struct Remedy: Hashable, Sendable {
         case alignBootstrapPolicy([Machine])
         /// Replaces the mesh with the one that this `token new` command creates.
         case startOver(tokenCommand: String)
+        /// Moves this machine to the mesh of the neighbor at this address.
+        case changeMesh(neighbor: String)
         /// Work that needs a person, such as plugging in a cable or choosing a value.
         case manual(String)
-
-        /// A subcommand of `edgevpn-swift` that the simulator does not carry out.
-        package static func subcommand(_ words: String, on target: Target = .thisMachine) -> Action
-        {
-            .shell("edgevpn-swift \(words)", on: target)
-        }
     }
 
-    package struct Step: Hashable, Sendable {
+    package struct Step: Codable, Hashable, Sendable {
         /// When the step applies, as a clause that starts with "if" or "unless".
         package var condition: String?
         package var action: Action
@@ -153,7 +153,7 @@ extension Remedy.Action {
         case .configure(let option, let target): .configure(option, on: change(target))
         case .useToken(let token, let target): .useToken(token, on: change(target))
         case .wait, .start, .addMachines, .admitPending, .restartDatastore, .addToAccessPolicy,
-            .alignBootstrapPolicy, .startOver, .manual:
+            .alignBootstrapPolicy, .startOver, .changeMesh, .manual:
             self
         }
     }

@@ -33,7 +33,9 @@ package struct DatastoreAccess: Sendable {
     private func query<Value: Decodable>(_ request: DatastoreRequest) throws(HostFailure) -> Value {
         let data = try transport(request)
         do {
-            return try JSONDecoder().decode(Value.self, from: data)
+            let decoder = JSONDecoder()
+            decoder.userInfo = Diagnostic.keepsTypes
+            return try decoder.decode(Value.self, from: data)
         } catch {
             throw HostFailure("cannot decode the datastore's response")
         }
@@ -72,10 +74,12 @@ package struct DatastoreAccess: Sendable {
     ///
     /// - Parameter isServing: whether the datastore works here, which shows that it has what it needs.
     package func findings(isServing: Bool) async -> [Diagnostic] {
-        let found: [HostProblem]? = try? await runBlocking {
-            () throws(HostFailure) -> [HostProblem] in try query(.listProblems)
+        let found: [Diagnostic]? = try? await runBlocking {
+            () throws(HostFailure) -> [Diagnostic] in try query(.listProblems)
         }
-        return (found ?? []).filter { !isServing || !$0.isPrerequisite }.map(\.diagnostic)
+        return (found ?? []).filter {
+            !isServing || !$0.has(.cgroupsMissing) && !$0.has(.k3sPrecondition)
+        }
     }
 
     package func report() -> MaintenanceReport? { try? query(.maintenanceReport) }

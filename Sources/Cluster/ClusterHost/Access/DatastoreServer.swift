@@ -44,7 +44,9 @@ package struct DatastoreServer: Sendable {
             throw HostFailure(reason)
         }
         let result = try perform(request)
-        guard let data = try? JSONEncoder().encode(result) else {
+        let encoder = JSONEncoder()
+        encoder.userInfo = Diagnostic.keepsTypes
+        guard let data = try? encoder.encode(result) else {
             throw HostFailure("cannot encode the datastore's response")
         }
         return data
@@ -120,11 +122,12 @@ package struct DatastoreServer: Sendable {
         return true
     }
 
-    private var unmetPreconditions: [HostProblem] {
+    private var unmetPreconditions: [Diagnostic] {
         guard adminKubeconfig != nil else { return [] }
-        let obstacle = (try? upgrade())?.obstacleToStart
-        return [Cgroups.installed.problem, obstacle.map(HostProblem.unmetPrecondition)]
-            .compactMap(\.self)
+        let obstacle = (try? upgrade())?.obstacleToStart.map {
+            Diagnostic(.k3sPrecondition, $0.cause, remedy: Remedy(.manual($0.fix)))
+        }
+        return [Cgroups.installed.problem, obstacle].compactMap(\.self)
     }
 
     private var renamedDataDirectories: [String] {

@@ -44,7 +44,7 @@ package struct EtcdRestore: DatastoreRestore {
     package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
         let record = try HostRecord(serverIn: directory)
         guard !Mount.exists(at: data) else {
-            throw HostFailure("\(data) is a mount point; \(HostConcern.etcdMount.advice)")
+            throw HostFailure("\(data) is a mount point; \(FindingCode.etcdMount.remedy.text)")
         }
         if let snapshot {
             try etcd.verify(SnapshotFile(path: snapshot), record, allowsForeign: allowsForeign)

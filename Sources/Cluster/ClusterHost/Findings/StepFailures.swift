@@ -1,43 +1,56 @@
+import ClusterPlan
+import MeshBase
 import Synchronization
+
+/// A step that the node repeats, and that changes nothing if all is in order.
+struct HostStep {
+    let concern: FindingCode
+    let run: () throws(HostFailure) -> Void
+
+    init(_ concern: FindingCode, _ run: @escaping () throws(HostFailure) -> Void) {
+        self.concern = concern
+        self.run = run
+    }
+}
 
 /// The steps that are failing now. The executor's thread writes them, and `doctor` reads them.
 final class StepFailures: Sendable {
-    private let failures: Mutex<[HostConcern: (cause: String, count: Int)]> = Mutex([:])
+    private let failures: Mutex<[String: (finding: Diagnostic, since: BootInstant)]> = Mutex([:])
 
     /// - Returns: whether this failure begins a finding.
-    func note(_ concern: HostConcern, cause: String) -> Bool {
+    func note(_ concern: FindingCode, cause: String, at now: BootInstant) -> Bool {
         failures.withLock { failures in
-            let earlier = failures[concern]?.count ?? 0
-            failures[concern] = (cause, min(earlier + 1, concern.failureThreshold))
-            return earlier + 1 == concern.failureThreshold
+            let earlier = failures[concern.name]
+            let since = earlier?.since ?? now
+            var finding = Diagnostic(concern, cause: cause)
+            finding.streak = Diagnostic.Streak(
+                now - since, checks: (earlier?.finding.streak.checks ?? 0) + 1)
+            failures[concern.name] = (finding, since)
+            return finding.hasLasted && earlier?.finding.hasLasted != true
         }
     }
 
-    func clear(where isOver: (HostConcern) -> Bool) {
-        failures.withLock { $0 = $0.filter { !isOver($0.key) } }
+    func clear(where isOver: (FindingCode) -> Bool) {
+        failures.withLock { $0 = $0.filter { !isOver($0.value.finding.declaration) } }
     }
 
-    var problems: [HostProblem] {
-        let current = failures.withLock { $0 }
-        return HostConcern.allCases.compactMap { concern in
-            guard let (cause, count) = current[concern], count == concern.failureThreshold
-            else { return nil }
-            return .failedStep(concern, cause: cause)
-        }
+    var problems: [Diagnostic] {
+        failures.withLock { $0.values.map(\.finding) }.filter(\.hasLasted)
+            .sorted { $0.code < $1.code }
     }
 }
 
 extension DatastoreHost {
     /// Runs a step. Its failure is logged once, and is a finding until the step succeeds.
-    func attend(to concern: HostConcern, _ step: () throws(HostFailure) -> Void) {
+    func attend(to concern: FindingCode, _ step: () throws(HostFailure) -> Void) {
         do throws(HostFailure) {
             try step()
             failures.clear { $0 == concern }
         } catch {
             // A command that stops the datastore also aborts the step's requests.
             guard !mailbox.isInterrupted(within: 0) else { return }
-            if failures.note(concern, cause: error.description) {
-                log("\(concern.summary): \(error)")
+            if failures.note(concern, cause: error.description, at: bootTime) {
+                log("\(concern.text): \(error)")
             }
         }
     }
@@ -49,12 +62,15 @@ extension DatastoreHost {
 
 extension ClusterExecutor {
     /// What is wrong around the datastore on this machine. It does not wait for the running command.
-    package var problems: [HostProblem] {
+    package var problems: [Diagnostic] {
         let file = HostPaths(directory: directory).hookProblem
         let hook = (try? readText(file)).map {
-            HostProblem.failedHook(cause: String($0.prefix { !$0.isNewline }), file: file)
+            Diagnostic(
+                .afterHook, cause: String($0.prefix { !$0.isNewline }),
+                remedy: FindingCode.afterHook.remedy.then(.shell("rm \(file.shellQuoted)")))
         }
         let isPaused = DatastorePause(in: directory)?.kind == .requested
-        return (isPaused ? [.paused] : failures.problems) + [hook].compactMap(\.self)
+        return (isPaused ? [Diagnostic(.datastorePaused)] : failures.problems)
+            + [hook].compactMap(\.self)
     }
 }

@@ -6,7 +6,7 @@ import NetAddress
 //
 // 1. Maintain the host and etcd, which needs no working datastore.
 // 2. Observe the datastore. Only a failure here makes it unhealthy, and may end in a restart.
-// 3. Bring everything else in line with the observation. Each ``HostConcern`` fails on its own.
+// 3. Bring everything else in line with the observation. Each step fails on its own.
 
 extension DatastoreHost {
     /// Reports health, members and agents.
@@ -38,7 +38,6 @@ extension DatastoreHost {
             nodes = try observe(record)
         } catch {
             failures.clear(where: \.needsDatastore)
-            nodeReadiness = NodeReadiness()
             if let reason = restartReason(stored, etcd: etcd, servers: servers) {
                 return end(because: reason)
             }
@@ -60,9 +59,8 @@ extension DatastoreHost {
             try configureCoreDNS(among: nodes, record)
         }
         attend(to: .nodeReadiness) { () throws(HostFailure) in
-            let own = nodes.first { driver.isOwn($0, record) }
-            guard nodeReadiness.observe(own, at: bootTime), let own,
-                driver.kubernetes(record.role) != nil
+            guard let own = nodes.first(where: { driver.isOwn($0, record) }), own.isRegistered,
+                !own.isReady, driver.kubernetes(record.role) != nil
             else { return }
             throw HostFailure("the Node \(own.objectName) is NotReady")
         }
@@ -102,13 +100,13 @@ extension DatastoreHost {
         let sources = [voters.compactMap(\.ipv4).sorted(), servers]
         record.endpoints = sources.first { !$0.isEmpty } ?? record.endpoints
         if record.role == .server { record.renewed = driver.rotatedCAHash(record) }
-        attend(to: .record) { () throws(HostFailure) in
+        attend(to: .clusterRecord) { () throws(HostFailure) in
             if record != stored { try store(record) }
         }
         let living =
             voters.isEmpty ? record.endpoints : voters.filter(\.isReady).compactMap(\.ipv4).sorted()
         let others = living.filter { $0 != record.address }
-        attend(to: .configuration) { () throws(HostFailure) in
+        attend(to: .datastoreConfig) { () throws(HostFailure) in
             if !others.isEmpty { try driver.configure(record, servers: others) }
         }
         // The token works, and the next start updates it anyway.
@@ -153,7 +151,7 @@ extension DatastoreHost {
         guard !added.isEmpty else { return nil }
         var record = stored
         record.endpoints = (record.endpoints + added).sorted()
-        attend(to: .record) { () throws(HostFailure) in try store(record) }
+        attend(to: .clusterRecord) { () throws(HostFailure) in try store(record) }
         return members
     }
 

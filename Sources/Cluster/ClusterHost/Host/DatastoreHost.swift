@@ -24,10 +24,9 @@ final class DatastoreHost {
         didSet {
             etcdRepairs.noteStart()
             etcdConsistency = EtcdConsistencyCheck()
-            nodeReadiness = NodeReadiness()
+            failures.clear { $0 == .nodeReadiness }
         }
     }
-    var nodeReadiness: NodeReadiness = NodeReadiness()
     var etcdConsistency: EtcdConsistencyCheck = EtcdConsistencyCheck()
     var etcdRepairs: EtcdRepairSchedule = EtcdRepairSchedule()
     /// Set from the receipt of a grant until the first start succeeds.
@@ -260,7 +259,7 @@ final class DatastoreHost {
             try hooks.after(role, isFounder: isFounder)
             removeFile(paths.hookProblem)
         } catch {
-            log("\(HostConcern.afterHook.summary): \(error)")
+            log("\(FindingCode.afterHook.text): \(error)")
             try? writeFile(paths.hookProblem, Array("\(error)\n".utf8))
         }
     }

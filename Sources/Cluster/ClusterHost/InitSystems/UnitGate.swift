@@ -102,7 +102,7 @@ package enum UnitGate {
                 do throws(HostFailure) {
                     _ = try token.adoptNewest(isStarting: true)
                 } catch {
-                    return .refused("\(HostConcern.serverToken.summary): \(error)")
+                    return .refused("\(FindingCode.serverToken.text): \(error)")
                 }
                 token.backdatePasswordFile()
             }

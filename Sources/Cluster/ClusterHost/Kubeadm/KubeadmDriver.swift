@@ -135,7 +135,7 @@ final class KubeadmDriver: TokenDriver {
         do throws(HostFailure) {
             try kubeadm.replaceExpiredCertificate(record)
         } catch {
-            certificateProblem = "\(HostConcern.kubeletCertificate.summary): \(error)"
+            certificateProblem = "\(FindingCode.kubeletCertificate.text): \(error)"
             throw error
         }
     }

@@ -1,3 +1,4 @@
+import ClusterPlan
 import MeshBase
 
 /// The cgroup controllers without which K3s and the kubelet exit (K3s, pkg/cgroups/cgroups_linux.go).
@@ -10,12 +11,16 @@ package struct Cgroups {
     package init(root: String) { self.root = root }
 
     /// `nil` if nothing is missing, or if no hierarchy is visible.
-    package var problem: HostProblem? {
+    package var problem: Diagnostic? {
         let missing = missing
         guard !missing.isEmpty else { return nil }
         // Since Debian 12, the second file is only a note about the first.
         let files = ["/boot/firmware/cmdline.txt", "/boot/cmdline.txt"].map { root + $0 }
-        return .missingCgroups(missing, bootFile: files.first(where: fileExists))
+        return Diagnostic(
+            .cgroupsMissing,
+            "Kubernetes cannot start, because the kernel lacks these cgroup controllers: "
+                + missing.joined(separator: ", "),
+            remedy: Self.remedy(for: missing, bootFile: files.first(where: fileExists)))
     }
 
     /// Version 1 has a directory for each controller, also in systemd's hybrid layout.
@@ -37,7 +42,7 @@ package struct Cgroups {
         return present.contains("cpu") && !present.contains("memory") ? ["memory"] : []
     }
 
-    static func remedy(for missing: [String], bootFile: String?) -> Remedy {
+    private static func remedy(for missing: [String], bootFile: String?) -> Remedy {
         let options = missing.map { "cgroup_enable=\($0)" }.joined(separator: " ")
         let words = missing.contains("memory") ? "cgroup_memory=1 " + options : options
         guard let bootFile else {

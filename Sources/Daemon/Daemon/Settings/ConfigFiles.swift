@@ -48,8 +48,7 @@ package enum ConfigFiles {
         let stem = path.lastIndex(of: ".").map { String(path[..<$0]) } ?? path
         let (old, new) = (path.printable.shellWord, "\(stem.printable).yaml".shellWord)
         return Diagnostic(
-            .configIgnored, .problem,
-            "\(path.printable) is not read, because its name does not end in .yaml",
+            .configIgnored, "\(path.printable) is not read, because its name does not end in .yaml",
             remedy: Remedy(.shell("mv -n \(old) \(new)")).then(.run(.reload, on: .thisMachine))
                 .or(.shell("rm \(old)"), "if you do not need it").then(
                     .run(.reload, on: .thisMachine)))

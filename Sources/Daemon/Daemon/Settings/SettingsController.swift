@@ -205,7 +205,7 @@ package actor SettingsController: SettingsManager {
         for problem in problems { logger.error("cannot reload: \(problem)") }
         let first = problems.first
         reloadFailure = Diagnostic(
-            .reloadFailed, .problem,
+            .reloadFailed,
             "the last reload failed, so the node keeps its previous options: "
                 + (first?.descriptionWithoutFix.printable ?? ""),
             remedy: Remedy(.manual(first?.fix.printable ?? "correct the configuration"))

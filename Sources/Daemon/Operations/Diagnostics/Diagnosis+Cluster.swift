@@ -16,7 +16,7 @@ extension Diagnosis {
         }
         return [
             Diagnostic(
-                .datastorePortInUse, .problem,
+                .datastorePortInUse,
                 "another process listens on port \(port), which the cluster's etcd needs",
                 remedy: packaged?.or(other) ?? other)
         ]
@@ -37,16 +37,13 @@ extension Diagnosis {
                         + (isOverridden ? ", because a revoked machine has its secrets" : ""),
                     remedy: isOverridden
                         ? Remedy(
-                            .subcommand("set --add --trusted-network ADDRESS"),
+                            .add("ADDRESS", to: "trusted-network"),
                             "if a client outside the mesh needs them") : Remedy())
             ]
         }
         guard details.clusterPorts == .auto else { return [] }
         return [
-            Diagnostic(
-                .clusterPortsOpen, .note,
-                "hosts outside the mesh can reach the cluster's API and kubelet on this machine",
-                remedy: Remedy(.subcommand("set --cluster-ports closed"), "unless they need to"))
+            Diagnostic(.clusterPortsOpen)
         ]
     }
 
@@ -58,7 +55,7 @@ extension Diagnosis {
         let paths = listed.map(\.path.shellQuoted).joined(separator: " ")
         return [
             Diagnostic(
-                .previousData, .note,
+                .previousData,
                 "disk space is low, and previous cluster data is kept in \(entries.joined(separator: ", "))",
                 remedy: Remedy(.shell("rm -r \(paths)"), "if you will never go back to that data"))
         ]
@@ -67,7 +64,7 @@ extension Diagnosis {
     var newerDataFindings: [Diagnostic] {
         (details?.dataNewerThanBackup ?? []).map { path in
             Diagnostic(
-                .dataNewerThanBackup, .note,
+                .dataNewerThanBackup,
                 "\(path) holds data that is newer than the backup from which the cluster was rebuilt",
                 remedy: Remedy(
                     .manual("follow \"Load renamed data\" in the backup guide"),
@@ -85,9 +82,7 @@ extension Diagnosis {
         // A note, because the cluster works and the other etcd may be in use.
         return [
             Diagnostic(
-                .otherEtcd, .note,
-                "another etcd listens on 127.0.0.1:2379; by default, etcdctl reads and writes "
-                    + "there, not in the cluster",
+                .otherEtcd,
                 remedy: Remedy(stop, "if nothing uses the other etcd")
                     .or(.shell(#"eval "$(edgevpn-swift cluster env)""#), "before you use etcdctl"))
         ]

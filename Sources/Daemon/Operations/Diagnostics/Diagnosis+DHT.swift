@@ -8,12 +8,7 @@ extension Diagnosis {
         guard let dht = status.dht else { return [] }
         guard dht.mode != "off" else {
             return [
-                Diagnostic(
-                    .dhtOff, .detail, "the DHT is off",
-                    remedy: Remedy(
-                        .subcommand("set --dht public"),
-                        "if nodes behind NAT must discover each other without a configured peer"
-                    ).then(.restartNode()))
+                Diagnostic(.dhtOff)
             ]
         }
         return [nodes(dht), clock(dht), service(dht), address(dht)].compactMap { $0 }
@@ -23,16 +18,13 @@ extension Diagnosis {
         let count = dht.nodesIPv4 + dht.nodesIPv6
         guard count == 0 else {
             return Diagnostic(
-                .dhtConnected, .good,
-                "\(dht.mode), \(dht.nodesIPv4) IPv4 and \(dht.nodesIPv6) IPv6 nodes")
+                .dhtConnected, "\(dht.mode), \(dht.nodesIPv4) IPv4 and \(dht.nodesIPv6) IPv6 nodes")
         }
         // The node reports an unreachable public DHT itself.
         guard dht.mode == "private" else { return nil }
         return status.peers.contains { $0.state == .alive }
             ? Diagnostic(.dhtUnreachable, .detail, "private, but no DHT node responds")
-            : Diagnostic(
-                .dhtNoBootstrap, .detail, "private, with no known member to bootstrap from",
-                action: .run(.set(.additionalPeer), on: .thisMachine))
+            : Diagnostic(.dhtNoBootstrap)
     }
 
     /// 1 December 2026, before this release existed.
@@ -43,11 +35,7 @@ extension Diagnosis {
         guard dht.mode == "public", let clock = details?.clock, clock.seconds < Self.earliestTime
         else { return nil }
         return Diagnostic(
-            .dhtClockWrong, status.peers.contains { $0.state == .alive } ? .note : .problem,
-            "this machine's clock is set to a date before this release, so the node cannot find "
-                + "other sites through the DHT",
-            remedy: Remedy(.shell("timedatectl set-ntp true"))
-                .or(.manual("set the clock with `date`"), "if the machine has no time service"))
+            .dhtClockWrong, status.peers.contains { $0.state == .alive } ? .note : .problem)
     }
 
     /// Reachability matters only in the public DHT.
@@ -55,17 +43,14 @@ extension Diagnosis {
         guard dht.mode == "public" else { return nil }
         return dht.reachable
             ? Diagnostic(
-                .dhtServing, .good,
-                "serving queries and storing \(counted(dht.storedItems, "value"))")
-            : Diagnostic(
-                .dhtClientOnly, .good, "client only, because no inbound query has arrived yet")
+                .dhtServing, "serving queries and storing \(counted(dht.storedItems, "value"))")
+            : Diagnostic(.dhtClientOnly)
     }
 
     private func address(_ dht: DHTModel) -> Diagnostic? {
         let seen = external([dht.observedIPv4, dht.observedIPv6].compactMap { $0 })
         guard !seen.isEmpty else { return nil }
         return Diagnostic(
-            .externalAddress, .good,
-            "this node's external address is \(seen.joined(separator: " and "))")
+            .externalAddress, "this node's external address is \(seen.joined(separator: " and "))")
     }
 }

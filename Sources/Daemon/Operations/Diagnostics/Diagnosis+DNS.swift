@@ -17,8 +17,7 @@ extension Diagnosis {
         if status.proxy?.address != nil {
             return [
                 resolver,
-                Diagnostic(
-                    .dnsThroughProxy, .good, "the proxy resolves mesh hostnames", remedy: Remedy()),
+                Diagnostic(.dnsThroughProxy),
             ]
         }
         guard let servedName, let dnsUpstreams else {
@@ -26,12 +25,10 @@ extension Diagnosis {
             let action: Remedy.Action =
                 details?.hasInterface == false
                 ? .manual("set the dns option to a local address and port")
-                : .shell("edgevpn-swift set --dns on")
+                : .set("dns", "on")
             return [
                 resolver,
-                Diagnostic(
-                    .dnsOff, .detail, "this node's DNS server is off",
-                    remedy: Remedy(action, "if this machine needs mesh names")),
+                Diagnostic(.dnsOff, remedy: Remedy(action, "if this machine needs mesh names")),
             ]
         }
         // The upstream is the exit node, whose absence has a finding of its own.
@@ -51,9 +48,7 @@ extension Diagnosis {
         let setting = #""dns": ["\#(address)"]"#
         return [
             Diagnostic(
-                code: HostCode.dockerWithoutMeshNames, .note,
-                "containers on Docker's default bridge cannot resolve mesh names, because Docker "
-                    + "bypasses systemd-resolved there",
+                .dockerWithoutMeshNames,
                 remedy: Remedy(
                     .manual(
                         "add \(setting) to \(ResolverReport.dockerConfigFile) and restart Docker"),
@@ -71,11 +66,9 @@ extension Diagnosis {
         else { return [] }
         return [
             Diagnostic(
-                .containerNamesHidden, .note,
-                "Docker's container names do not resolve, because the exit node or dns-upstream "
-                    + "replaces Docker's DNS server",
+                .containerNamesHidden,
                 remedy: Remedy(
-                    .subcommand("set --dns-route NAME=\(docker.ip)"),
+                    .set("dns-route", "NAME=\(docker.ip)"),
                     "if this container needs them, with one --dns-route for each name"))
         ]
     }
@@ -83,41 +76,34 @@ extension Diagnosis {
     private func upstreams(_ servers: [String]) -> Diagnostic {
         guard !servers.isEmpty else {
             return Diagnostic(
-                .upstreamsMissing, .problem, "no upstream DNS server is configured",
+                .upstreamsMissing,
                 remedy: Remedy(.manual("add a nameserver line to /etc/resolv.conf"))
                     .or(Self.otherUpstream))
         }
         let unresponsive = probes.unresponsiveUpstreams
         guard !unresponsive.isEmpty else {
-            return Diagnostic(
-                .upstreamsRespond, .good, "upstream DNS: \(servers.joined(separator: ", "))",
-                remedy: Remedy())
+            return Diagnostic(.upstreamsRespond, "upstream DNS: \(servers.joined(separator: ", "))")
         }
         let names = unresponsive.joined(separator: ", ")
         guard unresponsive.count == servers.count else {
-            return Diagnostic(
-                .upstreamsDegraded, .detail, "no response from upstream DNS server \(names)",
-                remedy: Remedy())
+            return Diagnostic(.upstreamsDegraded, "no response from upstream DNS server \(names)")
         }
         let repair: Remedy =
             details?.dnsUpstreams.isEmpty == false
-            ? Remedy(.shell("edgevpn-swift unset dns-upstream"), "if `set` selected that server")
+            ? Remedy(.local(.unset("dns-upstream")), "if `set` selected that server")
                 .or(.manual("correct dns-upstream in the node's configuration"))
             : Remedy(.manual("reconnect that server, or put a working one in /etc/resolv.conf"))
         return Diagnostic(
-            .upstreamsDown, .problem,
+            .upstreamsDown,
             "names outside the mesh do not resolve: no response from upstream DNS server "
-                + "\(names)",
-            remedy: repair.or(Self.otherUpstream))
+                + "\(names)", remedy: repair.or(Self.otherUpstream))
     }
 
-    private static let otherUpstream: Remedy = Remedy(.subcommand("set --dns-upstream ADDRESS"))
+    private static let otherUpstream: Remedy = Remedy(.set("dns-upstream", "ADDRESS"))
 
     static func finding(for report: ResolverReport?) -> Diagnostic {
         guard let report else {
-            return Diagnostic(
-                .resolvConfMissing, .problem, "/etc/resolv.conf is missing or is a broken symlink",
-                remedy: Remedy(.manual("create the file, or start the service that manages it")))
+            return Diagnostic(.resolvConfMissing)
         }
         let servers =
             report.nameServers.isEmpty
@@ -133,33 +119,26 @@ extension Diagnosis {
         switch report.owner {
         case .systemdResolved where !report.hasMessageBus:
             return Diagnostic(
-                .resolvedWithoutDBus, .problem,
-                "resolv.conf \(management), but the system D-Bus does not respond",
-                remedy: Remedy(
-                    .shell("systemctl start dbus && systemctl enable --now systemd-resolved")))
+                .resolvedWithoutDBus,
+                "resolv.conf \(management), but the system D-Bus does not respond")
         case .edgevpn where report.hasResolvconf && report.blockedResolvconf == true:
             return Diagnostic(
-                .resolvconfBlocked, .note,
-                "dpkg could not configure resolvconf, because the node's file is mounted over "
-                    + "resolv.conf",
+                .resolvconfBlocked,
                 remedy: Remedy(
                     .shell(
                         "edgevpn-swift set --dns-integration off && "
                             + "rm \(ResolverReport.resolvconfBackup) && dpkg --configure -a; "
                             + "edgevpn-swift unset dns-integration")))
         case .networkManager:
-            return Diagnostic(
-                .resolvConfNetworkManager, .detail, "resolv.conf \(management)", remedy: Remedy())
+            return Diagnostic(.resolvConfNetworkManager, "resolv.conf \(management)")
         default:
-            return Diagnostic(.resolvConf, .good, "resolv.conf \(management)", remedy: Remedy())
+            return Diagnostic(.resolvConf, "resolv.conf \(management)")
         }
     }
 
     private func systemResolver(_ own: NameModel) -> Diagnostic {
         if probes.ownAddresses.contains(where: own.addresses.contains) {
-            return Diagnostic(
-                .hostnameResolves, .good, "programs of this machine can resolve \(own.name)",
-                remedy: Remedy())
+            return Diagnostic(.hostnameResolves, "programs of this machine can resolve \(own.name)")
         }
         let text =
             probes.ownAddresses.isEmpty
@@ -176,7 +155,8 @@ extension Diagnosis {
         guard integration.level == .good else {
             return Diagnostic(
                 .hostnameUnresolved, integration.level, "\(text): \(integration.text)",
-                remedy: integration.remedy)
+                remedy: integration.remedy
+            ).lasting(details?.uptime ?? .zero)
         }
         return Diagnostic(
             .hostnameUnresolved, .problem, "\(text), although the node has \(integration.text)",

@@ -21,7 +21,7 @@ extension Diagnosis {
                 "the firewall drops inbound mDNS (UDP port 5353) on "
                     + "\(block.interfaces.joined(separator: ", ")), which hides the peers on that LAN",
                 remedy: remedy.or(
-                    .shell("edgevpn-swift set --no-mdns"), "if no peer is on that LAN"))
+                    .set("no-mdns"), "if no peer is on that LAN"))
         ]
     }
 }

@@ -6,8 +6,8 @@ import ProcessSupport
 
 /// The node's connectivity to its peers.
 extension Diagnosis {
-    private static let enableTLSOnPeer: Remedy.Action = .manual(
-        "run `edgevpn-swift set --relay-tls on` on a public peer and restart it")
+    private static let enableTLSOnPeer: Remedy.Action = .set(
+        "relay-tls", "on", on: .described("a public peer and restart it"))
 
     var pathFindings: [Diagnostic] {
         var findings = [nat()]
@@ -23,13 +23,7 @@ extension Diagnosis {
         }
         if let failure = details?.tlsListenerFailure {
             findings.append(
-                Diagnostic(
-                    .relayTLSFailed, .problem, failure,
-                    remedy: Remedy(.restartNode(), "if the node lacks the permission")
-                        .or(.manual("stop the process that `ss -ltnp 'sport = :443'` shows"))
-                        .or(
-                            .subcommand("set --relay-tls off"), "if another peer can relay over TLS"
-                        )))
+                Diagnostic(.relayTLSFailed, failure))
         }
         if let summary = healthyPaths(alive) { findings.append(summary) }
         findings += alive.filter { $0.tunnelFailed != true }.compactMap(peer)
@@ -50,14 +44,9 @@ extension Diagnosis {
         guard !peers.isEmpty else { return nil }
         let names = peers.map(\.displayName).joined(separator: ", ")
         return Diagnostic(
-            .segmentationOff, .note,
+            .segmentationOff,
             "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
-                + "kernel or network card corrupts such packets, or the path MTU has decreased",
-            remedy: Remedy(.manual("upgrade the kernel"))
-                .or(
-                    .manual(
-                        "run `ethtool -K INTERFACE tx-udp-segmentation off` for the outgoing interface"
-                    )))
+                + "kernel or network card corrupts such packets, or the path MTU has decreased")
     }
 
     private func nat() -> Diagnostic {
@@ -67,11 +56,11 @@ extension Diagnosis {
         switch status.node.nat {
         case nil:
             return Diagnostic(
-                .natUnknown, .detail,
+                .natUnknown,
                 "NAT type unknown: too few peers on other networks have responded"
                     + seen)
         case "none":
-            return Diagnostic(.natNone, .good, "this machine is not behind a NAT" + seen)
+            return Diagnostic(.natNone, "this machine is not behind a NAT" + seen)
         case let nat? where nat.hasPrefix("symmetric"):
             let isRelayed = status.peers.contains { $0.state == .alive && $0.path == .relay }
             return Diagnostic(
@@ -80,25 +69,21 @@ extension Diagnosis {
                     + "behind such NATs stays relayed" + seen,
                 remedy: Remedy(.manual("enable UPnP, NAT-PMP or PCP on the router"))
                     .or(.manual("forward \(port()) to this machine"))
-                    .or(.manual("run `edgevpn-swift set --birthday-punching on` on both nodes")))
+                    .or(.set("birthday-punching", "on", on: .described("both nodes"))))
         case let nat?:
-            return Diagnostic(
-                .natTraversable, .good, "the NAT allows hole punching (\(nat))" + seen)
+            return Diagnostic(.natTraversable, "the NAT allows hole punching (\(nat))" + seen)
         }
     }
 
     private func gateway() -> Diagnostic? {
         if let mapped = status.node.mapped {
             return Diagnostic(
-                .portMapped, .good,
+                .portMapped,
                 "the gateway forwards \(mapped) to this node "
                     + "(\(status.node.mappedBy ?? "port mapping"))")
         }
         guard status.node.nat != "none" else { return nil }
-        return Diagnostic(
-            .portNotMapped, .detail,
-            "no port mapping on the gateway (it needs UPnP, NAT-PMP or PCP there, and \"port-mapping: auto\")"
-        )
+        return Diagnostic(.portNotMapped)
     }
 
     /// Checks whether UDP works at all.
@@ -110,7 +95,7 @@ extension Diagnosis {
                 transport == .tls
                 ? Self.enableTLSOnPeer
                 : .manual("allow TCP to the port of a public peer that relays")
-            let undo = Remedy.Action.subcommand("set --transport auto")
+            let undo = Remedy.Action.set("transport", "auto")
             return [
                 Diagnostic(
                     .udpDisabled, streams.isEmpty ? .note : .detail,
@@ -128,13 +113,7 @@ extension Diagnosis {
         }
         let names = streams.map(\.displayName).joined(separator: ", ")
         return [
-            Diagnostic(
-                .udpBlocked, .note, "no peer responds over UDP; traffic uses TCP through \(names)",
-                remedy: Remedy(
-                    .manual(
-                        "allow outbound UDP (any port) for direct connections, here and on that peer"
-                    ),
-                    "unless that peer's transport option selects TCP"))
+            Diagnostic(.udpBlocked, "no peer responds over UDP; traffic uses TCP through \(names)")
         ]
     }
 
@@ -143,13 +122,9 @@ extension Diagnosis {
         guard !names.isEmpty else { return [] }
         return [
             Diagnostic(
-                .udpUnstable, .note,
+                .udpUnstable,
                 "UDP to \(names.joined(separator: ", ")) has failed repeatedly in the last five "
-                    + "minutes, which stalls transfers",
-                remedy: Remedy(
-                    .subcommand("set --transport tcp"),
-                    "if this machine's provider throttles UDP, and a public peer that relays accepts TCP"
-                ).or(.manual("run that command on the other end"), "if its provider does"))
+                    + "minutes, which stalls transfers")
         ]
     }
 
@@ -159,10 +134,9 @@ extension Diagnosis {
         guard !moved.isEmpty else { return [] }
         return [
             Diagnostic(
-                .tunnelFiltered, .note,
+                .tunnelFiltered,
                 "the direct path to \(moved.map(\.displayName).joined(separator: ", ")) drops "
-                    + "WireGuard packets or large datagrams, so traffic takes a slower path",
-                action: .manual("allow them on the firewall, or ask the provider"))
+                    + "WireGuard packets or large datagrams, so traffic takes a slower path")
         ]
     }
 
@@ -174,7 +148,7 @@ extension Diagnosis {
             idle == 0 ? nil : "\(counted(idle, "peer is", "peers are")) idle",
         ].compactMap { $0 }
         return parts.isEmpty
-            ? nil : Diagnostic(.peerDirect, .good, parts.joined(separator: ", "))
+            ? nil : Diagnostic(.peerDirect, parts.joined(separator: ", "))
     }
 
     /// Returns `nil` if the path is direct or idle.
@@ -195,22 +169,22 @@ extension Diagnosis {
             guard let detour = peer.detour else { return nil }
             let way = detour == "uplink" ? "a standby uplink" : "another VPN"
             return Diagnostic(
-                .peerDetour, .note,
+                .peerDetour,
                 "\(name) is connected through \(way) at \(peer.endpoint ?? "?")\(speed), because "
                     + "no other direct path responds")
         case (.direct?, let via?):
             let isProxied = peer.endpoint.flatMap { SocketAddress($0) }?.ip.isPlaceholder == true
             let location = isProxied ? "through the HTTP proxy" : "at \(peer.endpoint ?? "?")"
             return Diagnostic(
-                .peerOverTCP, .note,
+                .peerOverTCP,
                 "\(name) is connected over \(via.uppercased()) \(location)\(speed)\(why)\(rest)")
         case (.relay?, _):
             let tried = (peer.candidates ?? []).prefix(4).joined(separator: ", ")
             return Diagnostic(
-                .peerRelayed, .note,
+                .peerRelayed,
                 "\(name) is relayed through \(peer.relay ?? "a relay")\(speed)\(why)\(rest)"
                     + (tried.isEmpty ? "" : "; no response from \(tried)"))
-        case (nil, _): return Diagnostic(.peerUnresponsive, .note, "\(name) has not responded")
+        case (nil, _): return Diagnostic(.peerUnresponsive, "\(name) has not responded")
         }
     }
 

@@ -14,7 +14,7 @@ extension Diagnosis {
         else { return [] }
         var findings = [
             Diagnostic(
-                .policyActive, .good,
+                .policyActive,
                 "access policy version \(policy.version) is in force; this machine's groups: "
                     + own.groups.joined(separator: ", "))
         ]
@@ -22,10 +22,10 @@ extension Diagnosis {
         if !outdated.isEmpty {
             findings.append(
                 Diagnostic(
-                    .policyNotEnforced, .problem,
+                    .policyNotEnforced,
                     "these members run a release that does not enforce the access policy, so they "
                         + "cannot protect themselves, their subnets or their guests: "
-                        + outdated.joined(separator: ", "), action: .manual("upgrade them")))
+                        + outdated.joined(separator: ", ")))
         }
         var seen: Set<String> = []
         let recent = access.denials.filter {

@@ -21,7 +21,7 @@ extension Diagnosis {
         }
         let more = exposed.count > listed.count ? " and \(exposed.count - listed.count) more" : ""
         return Diagnostic(
-            .serviceExposed, .note,
+            .serviceExposed,
             "another load balancer also serves \(listed.joined(separator: ", "))\(more); its "
                 + "addresses and the NodePorts stay open to the LAN, and no svc/ rule applies there",
             remedy: Remedy(
@@ -38,7 +38,7 @@ extension Diagnosis {
             let other = search.last, other != zone
         else { return nil }
         return Diagnostic(
-            .searchDomainsHidden, .note,
+            .searchDomainsHidden,
             "the cluster's host *.\(zone) resolves every short name before \(other) is searched",
             remedy: Remedy(.manual("change that host to *.apps.\(zone)")).or(
                 .manual("use full names such as NAME.\(other)")))

@@ -8,16 +8,11 @@ extension Diagnosis {
     var trustFindings: [Diagnostic] {
         guard let trust else { return [] }
         var findings: [Diagnostic] = []
-        // A node that is still joining reports the exact reason.
-        if trust.status == .pending,
-            details?.warnings.contains(where: { $0.has(.notJoined) }) != true
-        {
+        if trust.status == .pending {
             findings.append(
                 Diagnostic(
-                    .nodePending, .problem,
-                    "this node is not a member: its token or invitation is closed, expired or "
-                        + "used up",
-                    remedy: Remedy(.subcommand("admit \(trust.node)", on: .admin))
+                    .nodePending,
+                    remedy: Remedy(.admin(.admit(trust.node, groups: [])))
                         .or(.useToken(.newInvitation, on: .thisMachine))))
         }
 
@@ -28,21 +23,15 @@ extension Diagnosis {
                     .membersOutdated, trust.tokenOpen ? .note : .problem,
                     "these members run a release that accepts a closed token and rejects invited "
                         + "nodes: \(outdated.joined(separator: ", "))",
-                    action: .manual("upgrade them")))
+                    remedy: Remedy(.manual("upgrade them"))))
         }
         if trust.needsRotation {
             findings.append(
-                Diagnostic(
-                    .secretNotRotated, .note,
-                    "no rotated discovery secret is current, so anyone who has the token can "
-                        + "locate the members", action: .subcommand("rotate", on: .admin)))
+                Diagnostic(.secretNotRotated))
         }
         if trust.tokenOpen, status.cluster.works {
             findings.append(
-                Diagnostic(
-                    .tokenOpen, .note, "anyone who has the token can still join the mesh",
-                    remedy: Remedy(
-                        .subcommand("token close", on: .admin), "if all machines have joined")))
+                Diagnostic(.tokenOpen))
         }
         return findings + secretFindings(trust) + quotaFindings(trust) + invitationFindings(trust)
     }
@@ -50,14 +39,13 @@ extension Diagnosis {
     private func secretFindings(_ trust: TrustModel) -> [Diagnostic] {
         (trust.revoked ?? []).compactMap { node in
             node.secrets.map { secrets in
-                let command = "admin acknowledge \(shortID(node.id))"
-                return Diagnostic(
-                    .secretsNotReplaced, .note,
+                Diagnostic(
+                    .secretsNotReplaced,
                     "the revoked machine \(shortID(node.id)) was given "
                         + secrets.map(\.summary).joined(separator: "; "),
-                    remedy: Remedy(.subcommand("\(command) --dry-run", on: .admin))
+                    remedy: Remedy(.admin(.acknowledge(shortID(node.id), isDryRun: true)))
                         .then(.manual("follow the steps that it prints"))
-                        .then(.subcommand(command, on: .admin)))
+                        .then(.admin(.acknowledge(shortID(node.id), isDryRun: false))))
             }
         }
     }
@@ -65,7 +53,7 @@ extension Diagnosis {
     private func quotaFindings(_ trust: TrustModel) -> [Diagnostic] {
         let usage = QuotaWarning.all(
             logPercent: trust.logPercent ?? 0, quotaPercent: trust.quotaPercent ?? [:])
-        return usage.map { Diagnostic(.adminQuotaLow, .note, $0.text, action: .manual($0.fix)) }
+        return usage.map { Diagnostic(.adminQuotaLow, $0.text, remedy: $0.remedy) }
     }
 
     /// An image may carry an invitation for new machines, so only other groups are worth a note.
@@ -77,12 +65,10 @@ extension Diagnosis {
         guard groups != own.groups, unused.groups ?? [] != own.invitedGroups else { return [] }
         return [
             Diagnostic(
-                .invitationUnused, .note,
+                .invitationUnused,
                 "invitation \(shortID(unused.id)) has no effect, because this machine has joined before",
                 remedy: Remedy(
-                    .subcommand(
-                        "admit \(trust.node) --group \(groups.joined(separator: ",").shellWord)",
-                        on: .admin),
+                    .admin(.admit(trust.node, groups: groups)),
                     "if the machine belongs in the invitation's groups"))
         ]
     }

@@ -13,6 +13,8 @@ package struct Diagnosis: Sendable {
     package struct NodeDetails: Sendable {
         /// ``NodeStatus/diagnostics``, and the findings of the node's services.
         package var warnings: [Diagnostic] = []
+        var discardGuard: DiscardGuard = DiscardGuard()
+        package var uptime: Duration = .zero
         /// Empty unless disk space is low.
         var previousData: [PreviousData] = []
         /// The paths of renamed data that a rebuild replaced with older data.
@@ -75,31 +77,20 @@ package struct Diagnosis: Sendable {
 
     package var report: DoctorReport {
         let sections: [[Diagnostic]] = [
-            etcdPortFindings, nodeFindings, multicastFindings, outputFindings, pathFindings,
+            etcdPortFindings, details?.warnings ?? earlierReleaseFindings, multicastFindings,
+            outputFindings, pathFindings,
             routeFindings, exitFindings, podFindings, guestFindings, proxyFindings, portFindings,
             Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"), dnsFindings,
             dhtFindings, clusterPortFindings, etcdFindings, previousDataFindings, serviceFindings,
             serviceAccessFindings, newerDataFindings, trustFindings, policyFindings,
             sandboxFindings,
         ]
-        let all = sections.joined()
-        // What the node intends is not reported as good if the host or a service contradicts it.
-        var broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
-        let cluster = DoctorCode.clusterHealthy.section
-        if all.contains(where: { $0.section == cluster && $0.level >= .problem }) {
-            broken.insert(cluster)
+        let all = Array(sections.joined()).reported(details?.discardGuard ?? DiscardGuard())
+        let findings = all.map { finding in
+            var local = finding
+            local.remedy = finding.remedy.forInstallation(probes.service, details ?? NodeDetails())
+            return local
         }
-        // A datastore that is paused or lacks a precondition does not start by waiting.
-        let isBlocked = all.contains { PreconditionCode(rawValue: $0.code) != nil }
-        let findings = all.filter { $0.level != .good || !broken.contains($0.section) }
-            .filter { !isBlocked || $0.section != cluster || $0.level != .starting }.map {
-                var finding = $0
-                finding.remedy = finding.remedy.forService(probes.service)
-                    .withFiles(
-                        backup: details?.newestBackup, snapshot: details?.newestSnapshot,
-                        newerSnapshotOn: details?.newerSnapshotOn)
-                return finding
-            }
         return DoctorReport(hostname: status.node.hostname, findings: findings)
     }
 
@@ -116,20 +107,6 @@ package struct Diagnosis: Sendable {
         probes.outputBlock?.findings(hasPeer: status.peers.contains { $0.state == .alive }) ?? []
     }
 
-    private var nodeFindings: [Diagnostic] {
-        guard let details else { return earlierReleaseFindings }
-        // A hub that only relays needs no rule.
-        let hasTraffic = details.hasInterface || status.proxy != nil
-        // A pending node has its own finding.
-        return details.warnings.filter { !$0.has(.nodeRevoked) || trust?.status != .pending }
-            .filter { !$0.has(.policyIsolates) || hasTraffic }
-            .map(explainingExit)
-            .map {
-                $0.has(.differentMesh)
-                    ? Diagnostic(.differentMesh, .problem, $0.text, remedy: tokenRemedy) : $0
-            }
-    }
-
     /// A node that cannot diagnose itself reports its findings only as text in its status.
     private var earlierReleaseFindings: [Diagnostic] {
         let host = (status.host ?? []).map(\.warning)
@@ -137,29 +114,18 @@ package struct Diagnosis: Sendable {
         let contact = MeshContact(
             knownPeers: status.peers.count, onlinePeers: status.peers.count { $0.state == .alive })
         let outdated = Diagnostic(
-            .nodeOutdated, .note,
+            .nodeOutdated,
             "the running node (\(status.node.version)) is an earlier release than this command, "
-                + "so some checks are missing", action: .restartNode())
-        return warnings.map { Diagnostic(.nodeWarning, .problem, $0) } + hostFindings
+                + "so some checks are missing")
+        return warnings.map { Diagnostic(.nodeWarning, $0) } + hostFindings
             + contact.findings
             + (status.cluster.findings ?? []).map(Diagnostic.init) + [outdated]
-    }
-
-    /// Once a token is closed, its members look like another mesh to a new machine.
-    private var tokenRemedy: Remedy {
-        Remedy(
-            .manual("run `edgevpn-swift admit \(status.node.id)` on a member"),
-            "if this machine has that mesh's token, but the token is closed"
-        ).or(
-            .changingMesh(
-                probes.service, stateDirectory: details?.stateDirectory ?? "",
-                tokenFile: details?.tokenFile))
     }
 
     private var hostFindings: [Diagnostic] {
         (status.host ?? []).map { host in
             Diagnostic(
-                code: host.code ?? DoctorCode.hostFinding.rawValue, section: host.subject,
+                code: host.code ?? FindingCode.hostFinding.name, section: host.subject,
                 level: host.isProblem ? .problem : .note, text: host.text,
                 remedy: Remedy(.manual(host.fix)))
         }
@@ -168,7 +134,7 @@ package struct Diagnosis: Sendable {
     private static func findings(for ciphers: [PacketCipherModel], verb: String) -> [Diagnostic] {
         ciphers.map { cipher in
             Diagnostic(
-                .packetCipher, .good,
+                .packetCipher,
                 "\(cipher.suite) \(verb) \(cipher.library): \(cipher.sealNs) ns to encrypt 1,420 "
                     + "bytes, \(cipher.openNs) ns to decrypt")
         }

@@ -4,6 +4,26 @@ import ProcessSupport
 
 /// Turns the steps that depend on the installation into commands that can be pasted.
 extension Remedy {
+    func forInstallation(_ service: ServiceCommands, _ node: Diagnosis.NodeDetails) -> Remedy {
+        replacingActions { action in
+            guard case .changeMesh = action else { return [action] }
+            // The state directory belongs to the current mesh, and would stop a start with a new token.
+            let leave = Action.local(.leaveMesh(stateDirectory: node.stateDirectory))
+            guard service.stop != nil else {
+                return [Remedy.stopNode, leave, .local(.up)]
+            }
+            let file = node.tokenFile ?? InstalledService.tokenFile
+            return [
+                .manual("save that mesh's token as \(file)"), Remedy.stopNode, leave,
+                .shell(service.start),
+            ]
+        }
+        .forService(service)
+        .withFiles(
+            backup: node.newestBackup, snapshot: node.newestSnapshot,
+            newerSnapshotOn: node.newerSnapshotOn)
+    }
+
     /// Other machines are assumed to use the same service manager.
     package func forService(_ service: ServiceCommands) -> Remedy {
         guard let restart = service.restart else { return self }
@@ -40,7 +60,7 @@ extension Remedy {
             case .run(.clusterRestoreSnapshot(nil), .thisMachine):
                 if let server = newerSnapshotOn.map(Target.machine) {
                     [
-                        .subcommand("cluster snapshot list", on: server),
+                        .local(.listSnapshots, on: server),
                         .run(.clusterRestoreSnapshot(nil), on: server),
                     ]
                 } else {

@@ -42,6 +42,8 @@ extension RunningNode {
         let options = runtime.options
         var details = Diagnosis.NodeDetails()
         details.warnings = status.diagnostics
+        details.discardGuard = status.discardGuard
+        details.uptime = await runtime.read { $0.uptime(at: status.takenAt) }
         details.transport = status.transport
         details.clock = SystemClock.wall()
         details.warnings += await firewallFindings(status) + runtime.upkeepFindings()

@@ -29,8 +29,8 @@ extension Diagnosis {
         guard let sandbox = status.sandbox else { return [] }
         guard let reason = sandbox.reason else {
             let text = "network input is handled as user \(sandbox.user), with a system call filter"
-            return [Diagnostic(.sandboxActive, .good, text)]
+            return [Diagnostic(.sandboxActive, text)]
         }
-        return [Diagnostic(.sandboxOff, .detail, "network input is handled as root: \(reason)")]
+        return [Diagnostic(.sandboxOff, "network input is handled as root: \(reason)")]
     }
 }

@@ -31,11 +31,9 @@ package struct StoppedService: Sendable {
         if !hasTokenFile {
             causes.append(
                 Diagnostic(
-                    .tokenMissing, .problem,
+                    .tokenMissing,
                     "the service cannot start without a token: \(InstalledService.tokenFile) is "
-                        + "missing",
-                    remedy: Remedy(.manual("copy the mesh's token to that file"))
-                        .or(.manual("run `edgevpn-swift pair`"))))
+                        + "missing"))
         }
         // The files are newer than the last start, and the service manager only knows the consequence.
         let hasCurrentCause = !causes.isEmpty
@@ -48,8 +46,11 @@ package struct StoppedService: Sendable {
             // The operator may have corrected the error since the last start.
             last.remedy = Remedy(restart)
         } else if property("ActiveState") == "active" {
-            last.text += ", although the service is running"
-            last.remedy = Remedy(.manual("pass the node's address with --api"))
+            last.summary += ", although the service is running"
+            last.remedy = Remedy(restart, "if its socket was deleted")
+                .or(
+                    .manual("pass that address with --api"), "if its api option has another address"
+                )
                 .or(.manual(commands.logAdvice))
         } else {
             last.remedy = Remedy(.shell(startCommand)).or(
@@ -79,7 +80,7 @@ package struct StoppedService: Sendable {
 
     private func finding(_ error: ConfigError) -> Diagnostic {
         let tokenSources = [InstalledService.tokenFile, "token", "token-file"]
-        let code: DoctorCode = tokenSources.contains(error.path) ? .tokenInvalid : .configInvalid
+        let code: FindingCode = tokenSources.contains(error.path) ? .tokenInvalid : .configInvalid
         return Diagnostic(
             code, .problem, "the service cannot start: \(error.descriptionWithoutFix)",
             remedy: repair(.manual(error.fix), orDiscard: error.discardCommand))
@@ -94,8 +95,7 @@ package struct StoppedService: Sendable {
                 .then(restart).or(.manual("restore the previous token")).then(restart)
         }
         return Diagnostic(
-            .serviceFailed, .problem, "the service failed: \(failure.cause.printable)",
-            remedy: remedy)
+            .serviceFailed, "the service failed: \(failure.cause.printable)", remedy: remedy)
     }
 
     private var unitFailure: Diagnostic? {
@@ -106,7 +106,7 @@ package struct StoppedService: Sendable {
             result == "exit-code"
             ? "exit status \(property("ExecMainStatus") ?? "unknown")" : result
         return Diagnostic(
-            .serviceFailed, .problem,
+            .serviceFailed,
             "the service \(isRestarting ? "keeps failing" : "has failed") (\(cause))",
             remedy: Remedy(.manual(commands.logAdvice)))
     }

@@ -12,14 +12,15 @@ extension Diagnosis {
             Diagnostic(
                 outcome.reason == .limitReached ? .serviceLimit : .serviceRefused,
                 outcome.isRefusal ? .problem : .note, "\(outcome.object.label): \(outcome.text)",
-                action: .manual(outcome.fix ?? ""))
+                remedy: Remedy(.manual(outcome.fix ?? "")))
         }
         if outcomes.count > Self.outcomeLimit {
             findings.append(
                 Diagnostic(
                     .serviceRefused, .note,
                     "\(outcomes.count - Self.outcomeLimit) more findings are not listed",
-                    action: .shell("kubectl get events -A --field-selector source=edgevpn-swift")))
+                    remedy: Remedy(
+                        .shell("kubectl get events -A --field-selector source=edgevpn-swift"))))
         }
         return findings
     }

@@ -56,21 +56,17 @@ extension Diagnosis {
         let services = status.services ?? []
         var findings = services.filter { $0.readyMachines == [] }.prefix(Self.serviceLimit).map {
             Diagnostic(
-                .serviceUnready, .note, $0.summary,
-                action: .manual("check the pods of the Service \($0.id)"))
+                .serviceUnready, $0.summary,
+                remedy: Remedy(.manual("check the pods of the Service \($0.id)")))
         }
         findings += services.filter { $0.readyMachines != [] }.prefix(Self.serviceLimit).map {
-            Diagnostic(.servicePublished, .good, $0.summary)
+            Diagnostic(.servicePublished, $0.summary)
         }
         if let failure = details?.serviceFailure {
             findings.append(
                 Diagnostic(
-                    .servicesUnwatched, .note,
-                    "this server cannot watch the cluster's Services: \(failure)",
-                    action: .manual(
-                        "check that the Kubernetes API is healthy; the published names keep resolving"
-                    )
-                ))
+                    .servicesUnwatched,
+                    "this server cannot watch the cluster's Services: \(failure)"))
         }
         return findings + serviceOutcomeFindings
     }

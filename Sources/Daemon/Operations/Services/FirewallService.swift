@@ -98,9 +98,8 @@ package actor FirewallService: Service {
             }
             let hostname = runtime.options.hostname
             found = Diagnostic(
-                code: FirewallReport.key, level: .problem,
-                machine: Remedy.Machine(nil, name: hostname),
-                text: text(dropped, of: hostname),
+                .firewallDrops, text(dropped, of: hostname),
+                about: Remedy.Machine(nil, name: hostname),
                 remedy: remedy(running: remedies))
         }
         let former = finding.withLock { exchange(&$0, with: found) }
@@ -146,8 +145,7 @@ extension RunningNode {
             let machine = Remedy.Machine(
                 entry.owner, name: status.names[entry.owner] ?? entry.owner.short)
             return Diagnostic(
-                code: FirewallReport.key, level: .problem, machine: machine,
-                text: text(report.dropped, of: machine.name),
+                .firewallDrops, text(report.dropped, of: machine.name), about: machine,
                 remedy: Remedy(.run(.doctor, on: .machine(machine))))
         }
         return [firewall?.finding.withLock { $0 }].compactMap { $0 } + others

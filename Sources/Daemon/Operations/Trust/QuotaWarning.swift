@@ -1,10 +1,13 @@
 import AdminLog
+import MeshBase
 import ProcessSupport
 
 /// The admin log or a key's quota is nearly used up.
 package struct QuotaWarning: Sendable {
     package let text: String
-    package let fix: String
+    package let remedy: Remedy
+
+    package var fix: String { remedy.text }
 
     /// - Parameter quotaPercent: by admin key.
     package static func all(logPercent: Int, quotaPercent: [String: Int]) -> [QuotaWarning] {
@@ -13,16 +16,16 @@ package struct QuotaWarning: Sendable {
             key, percent in
             QuotaWarning(
                 text: "admin key \(shortID(key)) has used \(percent)% of its quota; \(effect)",
-                fix:
-                    "close its unused invitations with `edgevpn-swift invite close`, or create another key with `edgevpn-swift admin add FILE`"
-            )
+                remedy: Remedy(
+                    .admin(.closeInvitation("INVITATION")), "if it has unused invitations"
+                )
+                .or(.admin(.addAdmin)))
         }
         guard logPercent >= AdminBudget.warningPercent else { return keys }
         return keys + [
             QuotaWarning(
                 text: "the admin log is \(logPercent)% full; \(effect)",
-                fix:
-                    "run `edgevpn-swift admin move FILE --keep ENTRIES` with only the entries that you need"
+                remedy: Remedy(.admin(.moveOwner(keepsSome: true)), "if you need only some entries")
             )
         ]
     }

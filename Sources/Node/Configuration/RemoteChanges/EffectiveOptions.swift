@@ -29,7 +29,7 @@ package struct EffectiveOptions: Sendable {
                 Diagnostic(
                     .policySettingIgnored, .note,
                     "this release ignores the policy's setting \(quoted(name))",
-                    action: .manual("upgrade this node")))
+                    remedy: Remedy(.manual("upgrade this node"))))
         }
         configured = resolved
     }
@@ -53,7 +53,7 @@ package struct EffectiveOptions: Sendable {
         {
             let removal: Remedy.Action =
                 own.source == .set
-                ? .subcommand("unset \(name)") : .manual("remove it from \(own.location)")
+                ? .local(.unset(name)) : .manual("remove it from \(own.location)")
             findings.append(
                 Diagnostic(
                     .policySettingIgnored, .note,
@@ -65,7 +65,7 @@ package struct EffectiveOptions: Sendable {
             Diagnostic(
                 .policySettingIgnored, .problem,
                 "the policy's setting of \(name) is ignored: \(problem.message)",
-                action: .manual(problem.fix)))
+                remedy: Remedy(.manual(problem.fix))))
     }
 
     /// Other values stay, because removing them could strand the machine or lift its kill switch.
@@ -85,10 +85,9 @@ package struct EffectiveOptions: Sendable {
         }
         findings.append(
             Diagnostic(
-                .optionAuthorRevoked, .problem, text,
-                remedy: Remedy(.subcommand("unset \(option.rawValue)"))
-                    .or(.manual("set the value again"), "if you want to keep it")
-            ))
+                .optionAuthorRevoked, text,
+                remedy: Remedy(.local(.unset(option.rawValue)))
+                    .or(.manual("set the value again"), "if you want to keep it")))
     }
 
     private mutating func fallBack(
@@ -104,7 +103,7 @@ package struct EffectiveOptions: Sendable {
             .or(.run(.reload, on: .thisMachine), "if the changed value should work now")
         findings.append(
             Diagnostic(
-                .optionFallback, .problem,
+                .optionFallback,
                 "this node was cut off after \(author?.label ?? "the access policy") changed "
                     + "\(option.rawValue), so it has fallen back to \(used)", remedy: remedy))
     }

@@ -73,10 +73,6 @@ struct Access: Sendable {
 
     var problem: Diagnostic? {
         guard evaluator?.failure != nil else { return nil }
-        return Diagnostic(
-            .policyUnreadable, .problem,
-            "this release cannot read the mesh's access policy, so it denies all traffic",
-            remedy: Remedy(.manual("upgrade edgevpn-swift on this machine")).then(.restartNode())
-                .or(.manual("apply the policy file again with this release")))
+        return Diagnostic(.policyUnreadable)
     }
 }

@@ -69,7 +69,7 @@ extension IdentityCheck {
             // The copy has this machine's ID, and usually its hostname.
             let copy = Remedy.Machine(nil, name: "\(paths.remote(of: clone.address).ip)")
             return Diagnostic(
-                .duplicateIdentity, .problem,
+                .duplicateIdentity,
                 "\(describe(clone, paths)) runs an earlier release with a copy of this machine's "
                     + "identity",
                 remedy: Remedy(.upgrade([copy])).then(.restartNode(on: .machine(copy))))

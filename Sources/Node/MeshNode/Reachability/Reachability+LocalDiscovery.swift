@@ -139,14 +139,15 @@ extension Reachability {
         return true
     }
 
-    func differentMeshProblem(_ hostname: String) -> Diagnostic? {
+    /// Once a token is closed, its members look like another mesh to a new machine.
+    func differentMeshProblem(_ hostname: String, node: NodeID) -> Diagnostic? {
         stranger.map {
             Diagnostic(
-                .differentMesh, .problem,
-                "\(hostname) has no peers, and \($0) is in a different mesh",
+                .differentMesh, "\(hostname) has no peers, and \($0) is in a different mesh",
                 remedy: Remedy(
-                    .manual("copy the token from \($0) to this machine"),
-                    "if this machine belongs in that mesh"))
+                    .run(.admit(node), on: .admin),
+                    "if this machine has that mesh's token, but the token is closed"
+                ).or(.changeMesh(neighbor: "\($0)"), "if this machine belongs in that mesh"))
         }
     }
 

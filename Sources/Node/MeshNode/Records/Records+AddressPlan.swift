@@ -120,8 +120,7 @@ extension Records {
             return Diagnostic(
                 .addressRange, .note,
                 "\(conflict); the addresses of members stay in the tunnel, and other hosts there "
-                    + "are reachable only if their subnet is attached or listed in trusted-network",
-                remedy: Remedy())
+                    + "are reachable only if their subnet is attached or listed in trusted-network")
         }
         let remedy = Remedy(.shell(removal(of: network)), "if you can remove that route")
             .then(.manual("remove it from any network configuration that would restore it"))

@@ -123,11 +123,9 @@ extension Records {
         let names = postponed.flatMap { bucket, values in values.keys.map { "\(bucket)/\($0)" } }
         guard !names.isEmpty else { return nil }
         return Diagnostic(
-            .ledgerQuota, .problem,
+            .ledgerQuota,
             "this machine's ledger quota is full, so the node cannot publish "
-                + names.sorted().joined(separator: ", "),
-            remedy: Remedy(
-                .manual("delete some of this machine's ledger entries, DNS records or guests")))
+                + names.sorted().joined(separator: ", "))
     }
 
     // MARK: - Admin entries

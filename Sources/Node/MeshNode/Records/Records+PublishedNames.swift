@@ -139,16 +139,15 @@ extension Records {
         let others = authors.count > 1 ? " and of \(authors.count - 1) more" : ""
         let name = hostnames(among: members)[example] ?? example.short
         let remove = Remedy(
-            .manual(
-                "delete unused records with `edgevpn-swift dns rm` on the machines that added them")
+            .local(.removeName, on: .described("the machines that added unused records"))
         )
         return Diagnostic(
-            .dnsZoneFull, .problem,
+            .dnsZoneFull,
             "the DNS zone is full, so the records of member \(example.short)\(others) are not served",
             remedy: example == node
                 ? remove
                 : remove.or(
-                    .shell("edgevpn-swift withdraw \(example)", on: .admin),
+                    .admin(.revoke(example)),
                     "if you no longer use \(name)"))
     }
 

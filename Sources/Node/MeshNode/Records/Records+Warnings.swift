@@ -23,7 +23,7 @@ extension Records {
                 address.priority == .used && holder == nil
                 ? rejoin : set(freeAddress(for: node, mesh, at: now))
             return Diagnostic(
-                .duplicateAddress, .problem,
+                .duplicateAddress,
                 "member \(rival.short) also claims this machine's address \(ipv4)",
                 remedy: Remedy(isServer ? .run(.doctor, on: .machine(named(rival))) : change))
         }
@@ -38,7 +38,7 @@ extension Records {
                 rejoin, "if you need the new address, and the cluster works without this machine")
             : Remedy()
         return Diagnostic(
-            .addressIgnored, .problem,
+            .addressIgnored,
             "this machine ignores the configured address \(fixedIPv4), because \(reason)",
             remedy: Remedy(set(ipv4)).or(change))
     }

@@ -51,7 +51,7 @@ package enum ExitState: Hashable, Sendable {
             case .unknown, .itself, .carrying: Remedy()
             case .outdated: Remedy(.upgrade([machine]))
             case .notOffered:
-                Remedy(.shell("edgevpn-swift set --offer-exit", on: .machine(machine)))
+                Remedy(.set("offer-exit", on: .machine(machine)))
             case .denied: Remedy(.addToAccessPolicy(machine, list: "exits"))
             case .cutOff: Remedy(.run(.doctor, on: .machine(machine)))
             case .unreached: Remedy(.start([machine]))

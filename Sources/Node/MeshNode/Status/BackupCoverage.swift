@@ -57,7 +57,8 @@ package struct BackupCoverage: Sendable {
                 isDefinite: keeper.id == id && (isEmpty || keeper.report.state == .denied))
         }
         let pending = Diagnostic(
-            .backupPending, .starting, "this machine has not stored its first backup yet")
+            .backupPending, .starting, "this machine has not stored its first backup yet"
+        ).lasting(watch.timeWithoutCopy(id))
         return [summary] + failures + keepers.compactMap(damage) + (isEmpty ? [pending] : [])
     }
 
@@ -70,7 +71,7 @@ package struct BackupCoverage: Sendable {
 
     private var summary: Diagnostic {
         let setup = Remedy(
-            .manual("run `edgevpn-swift set --keep-backups 14` on a member at another site"))
+            .set("keep-backups", "14", on: .described("a member at another site")))
         guard let best, let age = best.age(at: now) else {
             let text = "no machine has a copy of a backup"
             guard let overdue = keepers.first(where: { watch.isFirstCopyOverdue($0.id) }) else {
@@ -89,10 +90,9 @@ package struct BackupCoverage: Sendable {
                     "if it has a recent backup"))
         }
         return best.isOffSite
-            ? Diagnostic(.backupOffSite, .good, "the newest off-site backup \(text)")
+            ? Diagnostic(.backupOffSite, "the newest off-site backup \(text)")
             : Diagnostic(
-                .backupOnSite, .note, "the newest backup \(text), at a site with servers",
-                remedy: setup)
+                .backupOnSite, "the newest backup \(text), at a site with servers", remedy: setup)
     }
 
     private func failure(of keeper: Keeper, isDefinite: Bool) -> Diagnostic? {
@@ -103,15 +103,15 @@ package struct BackupCoverage: Sendable {
         case .denied:
             Diagnostic(
                 .backupDenied, level, "the servers deny \(keeper.name) access to backups",
-                action: .subcommand("access grant \(keeper.name.shellWord) backup", on: .admin))
+                remedy: Remedy(.admin(.grantBackups(keeper.name))))
         case .failing:
             Diagnostic(
                 .backupFailing, level, "\(keeper.name) cannot fetch a backup",
-                remedy: Remedy(.subcommand("logs | grep backup", on: keeper.target))
+                remedy: Remedy(.local(.logs(matching: "backup"), on: keeper.target))
                     .then(.manual("fix that error")).then(.run(.reload, on: keeper.target)))
         case .diskFull:
             Diagnostic(
-                .backupDiskFull, .problem, "\(keeper.name) has no disk space for another backup",
+                .backupDiskFull, "\(keeper.name) has no disk space for another backup",
                 remedy: Remedy(
                     .manual(
                         "free space in its state directory, for example by deleting old backups")
@@ -123,10 +123,8 @@ package struct BackupCoverage: Sendable {
         let count = keeper.report.damagedCopies
         guard count > 0 else { return nil }
         return Diagnostic(
-            .backupDamaged, .problem,
-            "\(keeper.name) has \(count) damaged \(count == 1 ? "backup" : "backups")",
-            action: .manual(
-                "check its disk, then delete `backups/*.damaged.backup` in its state directory"))
+            .backupDamaged,
+            "\(keeper.name) has \(count) damaged \(count == 1 ? "backup" : "backups")")
     }
 }
 
@@ -135,6 +133,6 @@ extension BackupCoverage.Keeper {
 
     fileprivate var inspection: Remedy {
         Remedy(.start([Remedy.Machine(id, name: name)]))
-            .or(.subcommand("logs | grep backup", on: target), "if it is running")
+            .or(.local(.logs(matching: "backup"), on: target), "if it is running")
     }
 }

@@ -12,8 +12,7 @@ struct BootstrapAdvice {
     /// A founder that is unresponsive for a shorter time may only be rebooting.
     private static let rebootLimit: Duration = .seconds(180)
 
-    /// Until then, the node may not have found the running cluster, or may still be admitted to it.
-    private var hasJustStarted: Bool = false
+    private var discardGuard: DiscardGuard = DiscardGuard()
 
     init(_ node: Node) {
         self.node = node
@@ -23,17 +22,18 @@ struct BootstrapAdvice {
 
     /// Returns `nil` if the cluster exists, or if this machine runs no datastore.
     ///
-    /// - Parameter isOverdue: whether machines that were powered on together have had time to boot.
     /// - Parameter isDiscovering: whether running machines may be unknown yet.
-    func diagnostic(_ cluster: ClusterView, isOverdue: Bool, isDiscovering: Bool) -> Diagnostic? {
+    func diagnostic(_ cluster: ClusterView, discardGuard: DiscardGuard, isDiscovering: Bool)
+        -> Diagnostic?
+    {
         guard founding.phase != .ready, cluster.phase != .none else { return nil }
         var advice = self
-        advice.hasJustStarted = !isOverdue
+        advice.discardGuard = discardGuard
         let (remedy, reason) = (advice.remedy, cluster.reason.isEmpty ? "" : ": \(cluster.reason)")
         guard ![.refused, .fenced, .alarm].contains(cluster.phase) else {
             return Diagnostic(
-                .clusterRefused, .problem,
-                "this node will not bootstrap or join a cluster\(reason)", remedy: remedy)
+                .clusterRefused, "this node will not bootstrap or join a cluster\(reason)",
+                remedy: remedy)
         }
         let lacksMachines = remedy.steps.contains { step in
             switch step.action {
@@ -44,7 +44,7 @@ struct BootstrapAdvice {
         let level: Diagnostic.Level =
             if remedy.isWaiting {
                 .starting
-            } else if isDiscovering || lacksMachines && !isOverdue {
+            } else if isDiscovering || lacksMachines && discardGuard.hasJustStarted {
                 .waiting
             } else {
                 .problem
@@ -144,13 +144,13 @@ struct BootstrapAdvice {
             let start = Remedy(.start([Remedy.Machine(founder, name: name)]))
             let condition = "if it is permanently lost or was reinstalled"
             if policy.mode == .designated(founder) {
-                return start.or(afterLoss(replacement(condition)))
+                return start.or(replacement(condition))
             }
             guard founding.timeSinceOwnerSeen ?? .zero > Self.rebootLimit else { return start }
             if founding.takeoverProblem == nil {
                 return start.or(.run(.clusterTakeover, on: .voter), condition)
             }
-            return start.or(afterLoss(replacement(condition)))
+            return start.or(replacement(condition))
         }
         guard node.cluster.founding.appointment == nil else { return wait(for: founder) }
         let changes = changesToVote([founder], policy)
@@ -177,16 +177,20 @@ struct BootstrapAdvice {
                 because: "\(target([founder]).text) is \(work) the cluster"))
     }
 
-    /// Guards all advice that replaces a cluster because its machines do not respond.
-    private func afterLoss(_ remedy: Remedy) -> Remedy { hasJustStarted ? Remedy() : remedy }
-
     /// Appoints another founder, with a backup or without.
     private func replacement(_ condition: String) -> Remedy {
         let candidates = candidateFounders
-        guard let first = candidates.first else { return Remedy(startOver, condition) }
+        guard let first = candidates.first else {
+            let isDue = discardGuard.mayReplaceCluster || discardGuard.hasConflict
+            return isDue ? Remedy(startOver, condition) : Remedy()
+        }
+        return Remedy(rebuild, condition).or(reset(appointing: first), "if you have no backup")
+    }
+
+    private var rebuild: Remedy.Action {
+        let candidates = candidateFounders
         let founders = candidates.contains(node.id) ? [node.id] : candidates
-        return Remedy(.run(.clusterRebuild(backup: nil), on: target(founders)), condition)
-            .or(reset(appointing: first), "if you have no backup")
+        return .run(.clusterRebuild(backup: nil), on: target(founders))
     }
 
     /// The appointment makes the machine on which the command runs a server.
@@ -238,7 +242,7 @@ struct BootstrapAdvice {
                     "check the datastore data on \(list), move it elsewhere, and restart the node there"
                 )
             ).or(
-                .subcommand("cluster adopt", on: target(occupied)),
+                .local(.adopt, on: target(occupied)),
                 "if it is the server of a K3s that you want to keep")
             let remedy =
                 Set(allowed).isSubset(of: occupied)
@@ -263,7 +267,7 @@ struct BootstrapAdvice {
         var remedy = offline.isEmpty ? Remedy() : Remedy(.start(offline.map(named)))
         if needsOfflineVoters(policy) {
             return remedy.or(
-                afterLoss(replacement("if they are permanently lost or were reinstalled")))
+                replacement("if they are permanently lost or were reinstalled"))
         }
         let electors = electors
         let agents = online.filter { role(of: $0) == .agent && !electors.contains($0) }
@@ -282,11 +286,8 @@ struct BootstrapAdvice {
                 ))
         }
         // A backup does not open in a mesh with another token.
-        if node.settings.clusterKind.isRestorable {
-            let rebuild = Remedy(
-                .manual("run `edgevpn-swift cluster restore BACKUP` with the owner key"),
-                "if this machine replaces a lost cluster")
-            remedy = remedy.or(afterLoss(rebuild))
+        if node.settings.clusterKind.isRestorable, !candidateFounders.isEmpty {
+            remedy = remedy.or(rebuild, "if this machine replaces a lost cluster")
         }
         return remedy.or(startOver, "if you have no more machines")
     }

@@ -29,20 +29,22 @@ package struct ClusterChanges: Sendable {
         case machine(NodeID)
         case unknownMember(String)
 
-        init(_ finding: ClusterFinding) {
+        init(_ finding: Diagnostic) {
             self =
-                switch finding.issue {
-                case .quorumLost, .quorumUnknown: .quorum
+                switch finding.declaration {
+                case .quorumLost: .quorum
                 case .maintenance: .maintenance
-                case .tokenNotLoaded: .serverToken
+                case .serverTokenNotLoaded: .serverToken
                 case .serversMissing: .size
-                default: finding.machine.map(Subject.machine) ?? .unknownMember(finding.name)
+                default:
+                    finding.machine?.id.map(Subject.machine)
+                        ?? .unknownMember(finding.machine?.name ?? "")
                 }
         }
     }
 
     /// The last problem logged for each subject that has not recovered.
-    private var logged: [Subject: ClusterFinding.Issue] = [:]
+    private var logged: [Subject: Diagnostic] = [:]
     /// Since when a subject has differed from ``logged``.
     private var changedAt: [Subject: BootInstant] = [:]
     /// Hostnames by address or datastore name; `nil` until the members are known.
@@ -114,7 +116,9 @@ package struct ClusterChanges: Sendable {
         let current = Dictionary(view.findings.map { (Subject($0), $0) }) { first, _ in first }
         let changed = Set(current.keys).union(logged.keys).filter { subject in
             guard let finding = current[subject] else { return !Self.hides(subject, view) }
-            return finding.issue != logged[subject]
+            let last = logged[subject]
+            return finding.summary != last?.summary || finding.level != last?.level
+                || finding.machine != last?.machine
         }
         changedAt = Dictionary(uniqueKeysWithValues: changed.map { ($0, changedAt[$0] ?? now) })
         var messages: [Message] = []
@@ -124,7 +128,7 @@ package struct ClusterChanges: Sendable {
                 continue
             }
             changedAt[subject] = nil
-            logged[subject] = finding?.issue
+            logged[subject] = finding
             if subject == .quorum, finding == nil { quorumReturnedAt = now }
             if let finding {
                 let text = [finding.text, finding.remedy.text].filter { !$0.isEmpty }
@@ -137,22 +141,22 @@ package struct ClusterChanges: Sendable {
         return messages
     }
 
-    private func delay(of finding: ClusterFinding, at now: BootInstant) -> Duration {
-        if finding.issue == .serverFails, case .serverAbsent? = logged[Subject(finding)] {
+    private func delay(of finding: Diagnostic, at now: BootInstant) -> Duration {
+        if finding.has(.serverFailing), logged[Subject(finding)]?.has(.serverDown) == true {
             return Self.rebootSettlingTime
         }
         if isUsuallyBrief(finding, at: now) { return Self.startupSettlingTime }
-        return finding.issue == .serverFails && !finding.isOwn
+        return finding.has(.serverFailing) && finding.level != .outage
             ? Self.gossipSettlingTime : Self.settlingTime
     }
 
     /// A growing cluster lacks servers, datastores need a moment after the quorum returns, and a K3s
     /// agent needs 20 s to switch from a lost server to another.
-    private func isUsuallyBrief(_ finding: ClusterFinding, at now: BootInstant) -> Bool {
+    private func isUsuallyBrief(_ finding: Diagnostic, at now: BootInstant) -> Bool {
         let isRecovering = quorumReturnedAt.map { now - $0 < Self.startupSettlingTime } ?? false
         return !hasWorked || Subject(finding) == .size
-            || [.starting, .agentFails].contains(finding.issue)
-            || isRecovering && finding.issue == .serverFails
+            || finding.has(.datastoreStarting) || finding.has(.agentFailing)
+            || isRecovering && finding.has(.serverFailing)
     }
 
     /// Whether the absence of a finding is no proof of a recovery.
@@ -161,18 +165,14 @@ package struct ClusterChanges: Sendable {
         // The reachable servers are not evaluated without a quorum.
         guard subject == .quorum else { return view.findings.contains { Subject($0) == .quorum } }
         // The quorum is not evaluated while the local datastore starts, or may have been restored.
-        let absent = view.findings.count {
-            if case .serverAbsent = $0.issue { true } else { false }
-        }
-        return view.findings.contains { $0.issue == .starting }
+        let absent = view.findings.count { $0.has(.serverDown) }
+        return view.findings.contains { $0.has(.datastoreStarting) }
             || absent > 0 && absent * 2 >= view.members.count
     }
 
-    private static func level(of finding: ClusterFinding) -> LogLevel {
+    private static func level(of finding: Diagnostic) -> LogLevel {
         // A start that fails or takes too long becomes another finding.
-        if [.starting, .leaving, .joinFails(.becomesServer), .maintenance(isOutage: true)].contains(
-            finding.issue)
-        {
+        if [.datastoreStarting, .leaving, .maintenance].contains(where: finding.has) {
             return .notice
         }
         return switch finding.level {

@@ -84,7 +84,7 @@ package struct MeshContact: Sendable {
         }.keys.sorted().map(status.machine)
         guard let first = running.first else { return nil }
         return Diagnostic(
-            .lockedOut, .problem,
+            .lockedOut,
             "no response from \(running.names(joinedBy: "and")), whose announcements on the LAN "
                 + "use a discovery secret that this machine lacks",
             remedy: Remedy.rejoinAsNewMachine("if this machine was revoked")
@@ -115,7 +115,7 @@ package struct MeshContact: Sendable {
             : Remedy(.start(addresses)).or(addPeer, "if that address is wrong or has changed")
                 .or(Self.enableRelay(on: addresses, "if UDP is blocked and its relay is off"))
                 .or(
-                    .subcommand("set --relay-tls on", on: .oneOf(addresses)),
+                    .set("relay-tls", "on", on: .oneOf(addresses)),
                     "if this network allows only port 443"
                 ).then(.restartNode(on: .oneOf(addresses)))
         let source = port.map { "UDP port \($0)" } ?? "the node's UDP port"
@@ -133,7 +133,7 @@ package struct MeshContact: Sendable {
         }
         if let admissible {
             let admit = Remedy(
-                .subcommand("admit \(admissible)", on: .admin), "if the token is closed")
+                .run(.admit(admissible), on: .admin), "if the token is closed")
             // A node that has found a member and gets no session is most likely being rejected.
             remedy = knownPeers > 0 ? admit.or(remedy) : remedy.or(admit)
         }
@@ -160,32 +160,24 @@ package struct MeshContact: Sendable {
         if onlinePeers == 0 {
             return Diagnostic(
                 .peersUnreachable, uptime < Cluster.discoveryTimeout ? .starting : .problem,
-                "no peer responds over UDP or TCP",
                 remedy: admissible != nil
                     ? remedy : Remedy(.manual("check this machine's network connection")).or(remedy)
             )
         }
         if let lockout { return lockout }
         if !addresses.isEmpty {
-            return Diagnostic(
-                .staticPeersUnreachable, .note,
-                "no configured peer responds, so this node may not find the other sites after a restart",
-                remedy: contact)
+            return Diagnostic(.staticPeersUnreachable, remedy: contact)
         }
         guard isConfinedToLAN else {
-            return Diagnostic(.peersOnline, .good, "peers online: \(onlinePeers) of \(knownPeers)")
+            return Diagnostic(.peersOnline, "peers online: \(onlinePeers) of \(knownPeers)")
         }
         return Diagnostic(
-            .peersLocal, .good, "all peers are on this machine's LAN",
-            remedy: Remedy(addPeer, "if the mesh has machines on other networks"))
+            .peersLocal, remedy: Remedy(addPeer, "if the mesh has machines on other networks"))
     }
 
     private var relayFinding: Diagnostic? {
         guard !disabledRelays.isEmpty else { return nil }
-        return Diagnostic(
-            .relayDisabled, .note,
-            "no configured peer relays traffic, so machines behind NATs or without UDP may be cut off",
-            remedy: Self.enableRelay(on: disabledRelays))
+        return Diagnostic(.relayDisabled, remedy: Self.enableRelay(on: disabledRelays))
     }
 
     private static func enableRelay(on machines: [Remedy.Machine], _ condition: String? = nil)

@@ -32,9 +32,9 @@ extension Node {
                 percent: members.count * 100 / Members.memberLimit, resource: "the member table",
                 effect: "no machine can join",
                 remedy: Remedy(
-                    .manual(
-                        "run `edgevpn-swift forget` for the machines that are gone, and start "
-                            + "short-lived machines with --ephemeral"))),
+                    .run(.forget(Remedy.Machine(nil, name: "MACHINE")), on: .admin),
+                    "if machines are gone"
+                ).then(.manual("start short-lived machines with --ephemeral"))),
         ]
         return all.filter { $0.percent >= AdminBudget.warningPercent }.map {
             Diagnostic(

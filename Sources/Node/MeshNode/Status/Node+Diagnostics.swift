@@ -24,7 +24,7 @@ extension Node {
             records.duplicateHostnameProblem(mesh, mayBeGone: mayBeGone),
             unmanagedDatastoreProblem,
             records.zoneProblem(among: members),
-            isAlone ? reachability.differentMeshProblem(settings.hostname) : nil,
+            isAlone ? reachability.differentMeshProblem(settings.hostname, node: id) : nil,
         ].compactMap(\.self)
     }
 
@@ -44,15 +44,17 @@ extension Node {
             cluster.founding.readyCAHash != nil
         else { return nil }
         return Diagnostic(
-            .datastoreUnmanaged, .problem,
-            "this machine has a cluster's data, but its node runs without a datastore",
+            .datastoreUnmanaged,
             remedy: Remedy(.configure(.cluster(cluster.datastoreOption(records)), on: .thisMachine))
         )
     }
 
     /// Adds the findings that require examining every machine.
-    package func addFindings(to status: inout NodeStatus) {
+    ///
+    /// - Parameter hasTraffic: `false` for a hub that only relays, and so needs no access rule.
+    package func addFindings(to status: inout NodeStatus, hasTraffic: Bool = true) {
         let health = clusterHealth(at: status.takenAt)
+        status.discardGuard = health.discardGuard
         status.cluster.findings = health.findings.map { finding in
             var named = finding
             named.remedy = withUniqueNames(finding.remedy)
@@ -61,9 +63,12 @@ extension Node {
         status.placement = health.placement
         if !health.voters.isEmpty { status.servers = (health.voters.count, health.responding) }
         if status.membershipProblem == nil {
-            status.bootstrap = BootstrapAdvice(self).diagnostic(
-                status.cluster, isOverdue: !health.hasJustStarted,
+            let pending = BootstrapAdvice(self).diagnostic(
+                status.cluster, discardGuard: status.discardGuard,
                 isDiscovering: uptime(at: status.takenAt) < Cluster.discoveryTimeout)
+            status.bootstrap = pending.flatMap {
+                [$0.lasting(timePending(status, health))].reported(status.discardGuard).first
+            }
         } else if status.cluster.phase != .none {
             status.cluster.reason = "this machine is not a member of the mesh"
         }
@@ -76,8 +81,8 @@ extension Node {
         status.contact = MeshContact(self, status)
         var all = status.problems + status.contact.findings + evidence(in: status, health)
         all += pendingFindings + sponsorFindings + historyFindings + capacityFindings
-        all += accessProblems + relayLimitFindings + trustAlarms
-        status.diagnostics = all.map { finding in
+        all += accessProblems(hasTraffic: hasTraffic) + relayLimitFindings + trustAlarms
+        status.diagnostics = all.reported(status.discardGuard).map { finding in
             var named = finding
             named.remedy = withUniqueNames(finding.remedy).replacingActions { action in
                 [action.retargeted { machines(for: $0, status) }]
@@ -98,7 +103,15 @@ extension Node {
         }
     }
 
-    func uptime(at now: BootInstant) -> Duration { now - restricted.startedAt }
+    package func uptime(at now: BootInstant) -> Duration { now - restricted.startedAt }
+
+    /// An election can only begin once the last machine has arrived.
+    private func timePending(_ status: NodeStatus, _ health: ClusterHealthState) -> Duration {
+        guard status.cluster.phase == .waiting,
+            let arrival = residents.values.filter(\.isPresent).map(\.lastPresent).max()
+        else { return health.timePending }
+        return min(health.timePending, status.takenAt - arrival)
+    }
 
     /// Replaces "a server" and "a voter" with the online machines that have that role.
     private func machines(for target: Remedy.Target, _ status: NodeStatus) -> Remedy.Target {
@@ -106,7 +119,7 @@ extension Node {
         switch target {
         case .server: candidates = cluster.coordinator.readyServers
         case .voter: candidates = status.founding.votersSeen
-        case .thisMachine, .oneOf, .admin: return target
+        case .thisMachine, .oneOf, .admin, .described: return target
         }
         if candidates.contains(id) { return .thisMachine }
         let online = candidates.filter { members[$0]?.state == .alive }.map(status.machine)
@@ -138,9 +151,9 @@ extension Node {
         guard count > 0 else { return [] }
         return [
             Diagnostic(
-                .peersPending, .note,
+                .peersPending,
                 "\(count == 1 ? "1 node has" : "\(count) nodes have") tried to join with a token "
-                    + "or invitation that is no longer valid", remedy: Remedy(.admitPending))
+                    + "or invitation that is no longer valid")
         ]
     }
 
@@ -154,7 +167,7 @@ extension Node {
             else { return nil }
             // The sponsor's replacement may have its hostname, so the command gets the ID.
             return Diagnostic(
-                .sponsorsOffline, .note,
+                .sponsorsOffline,
                 "invitation \(invitation.terms.issuer.short) cannot admit machines, because none of its sponsors is online",
                 remedy: Remedy(
                     .start([Remedy.Machine(sponsor, name: hostnames[sponsor] ?? sponsor.short)])
@@ -165,7 +178,7 @@ extension Node {
         }
     }
 
-    private var accessProblems: [Diagnostic] {
+    private func accessProblems(hasTraffic: Bool) -> [Diagnostic] {
         guard let evaluator = access.evaluator, evaluator.failure == nil else { return [] }
         let (policy, endpoint) = (evaluator.policy, machines.endpoint(of: id))
         let own = Remedy.Machine(id, name: hostnames[id] ?? settings.hostname)
@@ -175,17 +188,15 @@ extension Node {
             ]
             + policy.networks.values.map(\.via)
         var result: [Diagnostic] = []
-        if !lists.contains(where: endpoint.matches) {
+        let isListed = lists.contains(where: endpoint.matches)
+        if !isListed, hasTraffic {
             result.append(
                 Diagnostic(
-                    .policyIsolates, .problem,
-                    "no rule of the access policy applies to this machine, so all its traffic is denied",
-                    remedy: Remedy(.addToAccessPolicy(own, list: "a group"))))
-        } else if let group = groupOfPreviousInstallation(in: policy) {
+                    .policyIsolates, remedy: Remedy(.addToAccessPolicy(own, list: "a group"))))
+        } else if isListed, let group = groupOfPreviousInstallation(in: policy) {
             result.append(
                 Diagnostic(
-                    .policyOutdated, .problem,
-                    "the access policy lists an offline machine with this hostname, but not this machine",
+                    .policyOutdated,
                     remedy: Remedy(
                         .addToAccessPolicy(own, list: "the group \(group)"),
                         "if this machine was reinstalled")))
@@ -193,9 +204,7 @@ extension Node {
         if settings.offersExit, !machines.mayBeExit(id) {
             result.append(
                 Diagnostic(
-                    .policyDeniesExit, .problem,
-                    "the access policy does not allow this machine to be an exit node",
-                    remedy: Remedy(.addToAccessPolicy(own, list: "exits"))))
+                    .policyDeniesExit, remedy: Remedy(.addToAccessPolicy(own, list: "exits"))))
         }
         return result
     }
@@ -217,7 +226,7 @@ extension NodeStatus {
     }
 
     package var clusterDiagnostics: [Diagnostic] {
-        cluster.findings.map(Diagnostic.init) + placement.findings
+        cluster.findings + placement.findings
     }
 
     func machine(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: names[id] ?? id.short) }

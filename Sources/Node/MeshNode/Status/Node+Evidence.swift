@@ -15,7 +15,7 @@ extension Node {
     private static let probeLimit: Int = 3
 
     func evidence(in status: NodeStatus, _ health: ClusterHealthState) -> [Diagnostic] {
-        let cluster = status.clusterEvidence
+        let cluster = status.clusterEvidence(pendingFor: health.timePending)
         var reported = Set(cluster.filter { $0.level >= .problem }.compactMap(\.machine?.id))
         if status.cluster.role == .server {
             // etcd keeps dialing a removed server until it restarts.
@@ -45,15 +45,14 @@ extension Node {
         let failed = online.filter { $0.tunnel == .failed }.map { status.machine($0.id) }
         guard failed.isEmpty else {
             return Diagnostic(
-                .tunnelFailed, .problem,
+                .tunnelFailed,
                 "packets through the tunnel to \(failed.names(joinedBy: "and")) get no response",
                 remedy: Self.tunnelRemedy)
         }
         guard peersToProbe(at: status.takenAt).isEmpty else {
-            return Diagnostic(
-                .tunnelUnproven, .starting, "no packet has arrived through a tunnel recently")
+            return Diagnostic(.tunnelUnproven)
         }
-        return Diagnostic(.tunnelWorks, .good, "packets arrive through the tunnels")
+        return Diagnostic(.tunnelWorks)
     }
 
     private static let tunnelRemedy: Remedy = Remedy(
@@ -61,9 +60,9 @@ extension Node {
             "allow outbound TCP to the port of a peer that has a public address, and inbound TCP "
                 + "on that peer"), "if this network filters UDP or VPN traffic"
     ).or(
-        .manual("run `edgevpn-swift set --relay-tls on` on such a peer and restart it"),
+        .set("relay-tls", "on", on: .described("such a peer")),
         "if this network allows only port 443"
-    ).or(
+    ).then(.restartNode(on: .described("that peer"))).or(
         .manual("add a machine that both ends reach, and list it in their peer option"),
         "if no peer with a public address reaches both")
 
@@ -90,7 +89,7 @@ extension Node {
         }.map { status.machine($0.id) }
         guard !offline.isEmpty else { return nil }
         return Diagnostic(
-            .peerOffline, .problem,
+            .peerOffline,
             "this machine sends packets to \(offline.names(joinedBy: "and")), which "
                 + "\(offline.count == 1 ? "is" : "are") offline",
             remedy: Remedy(.start(offline))
@@ -106,7 +105,7 @@ extension NodeStatus {
         }
         let remedy = Remedy(.manual("allow outbound UDP on this network"))
             .or(
-                .subcommand("set --dht-bootstrap ADDRESS:PORT"),
+                .set("dht-bootstrap", "ADDRESS:PORT"),
                 "if the default bootstrap nodes are blocked")
         return Diagnostic(
             .dhtUnreachable, contact.isolation, "public, but no DHT node responds", remedy: remedy)
@@ -114,31 +113,36 @@ extension NodeStatus {
 
     fileprivate var exitProblem: Diagnostic? {
         guard let exit, exit.state.families.isEmpty else { return nil }
+        let isBlocking = exit.fallback == .block && !exit.isBypassed
+        let effect = isBlocking ? "is blocked" : "bypasses the exit node"
+        let mayBePortal = isBlocking && (exit.state == .unknown || exit.state == .unreached)
         return Diagnostic(
-            .exitUnavailable, .problem, exit.state.text(name: exit.name), remedy: exit.remedy)
+            .exitUnavailable, "\(exit.state.text(name: exit.name)); Internet traffic \(effect)",
+            remedy: mayBePortal
+                ? exit.remedy.or(.passingPortal("if this network has a captive portal"))
+                : exit.remedy)
     }
 
     fileprivate var unreachableRoutes: [Diagnostic] {
         routes.filter { $0.state == .unreached }.map { route in
             let routers = route.offeredBy.map(machine)
             return Diagnostic(
-                .routeUnreachable, .waiting,
+                .routeUnreachable,
                 "\(route.network) from \(routers.names(joinedBy: "and")) is unreachable: no response",
-                action: .start(routers))
+                remedy: Remedy(.start(routers)))
         }
     }
 
-    /// The cluster's findings, and this machine's own state unless one of them explains it.
-    fileprivate var clusterEvidence: [Diagnostic] {
-        let findings =
-            cluster.findings.map { finding in
-                var diagnostic = Diagnostic(finding)
-                // The cluster's API reports a start as an outage, because clients must wait for it.
-                if finding.issue == .starting { diagnostic.level = .starting }
-                return diagnostic
-            } + placement.findings
-        guard !findings.contains(where: { $0.level > .note }) else { return findings }
-        return [bootstrap ?? datastoreState].compactMap(\.self) + findings
+    /// This machine's own state, and the cluster's findings.
+    fileprivate func clusterEvidence(pendingFor duration: Duration) -> [Diagnostic] {
+        let findings = cluster.findings.map { finding in
+            var shown = finding
+            // The cluster's API reports a start as an outage, because clients must wait for it.
+            if finding.has(.datastoreStarting) { shown.level = .starting }
+            return shown
+        }
+        let own = bootstrap ?? datastoreState?.lasting(duration)
+        return [own].compactMap(\.self) + findings + placement.findings
     }
 
     private var datastoreState: Diagnostic? {
@@ -150,24 +154,28 @@ extension NodeStatus {
             guard case .run(.clusterRejoin, _)? = clusterEntry.steps.first?.action else {
                 return nil
             }
-            return Diagnostic(
-                .clusterLeft, .note, "this machine has left the cluster", remedy: clusterEntry)
+            return Diagnostic(.clusterLeft, remedy: clusterEntry)
         case .ready where cluster.isServing, .joined where cluster.isServing:
             let servers = cluster.members.count { $0.isVoter && $0.isStarted }
             let agents = cluster.agents.count
             return Diagnostic(
-                .clusterHealthy, .good,
+                .clusterHealthy,
                 "the cluster is healthy: \(servers) server\(servers == 1 ? "" : "s"), "
                     + "\(agents) agent\(agents == 1 ? "" : "s")")
         case .refused, .fenced, .alarm:
             return Diagnostic(
-                .clusterRefused, .problem,
-                "this node will not bootstrap or join a cluster\(suffix)",
-                action: .subcommand("cluster explain"))
+                .clusterRefused, "this node will not bootstrap or join a cluster\(suffix)",
+                remedy: Remedy(.local(.explain)))
         case .waiting, .claiming, .starting, .joining, .ready, .joined:
             return Diagnostic(
                 .clusterPending, cluster.phase == .waiting ? .waiting : .starting,
                 "this node has not joined a cluster yet (\(cluster.phase.rawValue))\(suffix)")
         }
+    }
+}
+
+extension Remedy {
+    package static func passingPortal(_ condition: String? = nil) -> Remedy {
+        Remedy(.local(.bypassExit), condition).then(.manual("sign in with a browser"))
     }
 }

@@ -37,7 +37,7 @@ extension Node {
             members[$0]?.facts.hasReachedRelayLimit == true
         }
         return ((hasDroppedRecently ? [id] : []) + others.sorted()).map {
-            Diagnostic(.relayLimitReached, .note, relayLimitText($0), remedy: relayLimitRemedy($0))
+            Diagnostic(.relayLimitReached, relayLimitText($0), remedy: relayLimitRemedy($0))
         }
     }
 
@@ -53,7 +53,7 @@ extension Node {
 
     private func relayLimitRemedy(_ relay: NodeID) -> Remedy {
         let machine = Remedy.Machine(relay, name: relayName(relay))
-        return Remedy(.subcommand("set --relay unlimited", on: .machine(machine)))
+        return Remedy(.set("relay", "unlimited", on: .machine(machine)))
             .or(.manual("set a higher limit there"))
     }
 

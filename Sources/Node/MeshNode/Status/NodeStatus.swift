@@ -71,6 +71,8 @@ package struct NodeStatus: Sendable {
     package var diagnostics: [Diagnostic] = []
     /// Set together with the cluster's findings.
     package var contact: MeshContact = MeshContact()
+    /// Set together with the cluster's findings.
+    package var discardGuard: DiscardGuard = DiscardGuard()
     /// For a token without a bootstrap policy. Set together with the cluster's findings.
     var replacementTokenCommand: String = "edgevpn-swift token new --nodes 3"
 }

@@ -22,7 +22,8 @@ package struct StartupProgress: Sendable {
         case members(known: Int)
         /// This node was invited and has not joined, for this reason.
         case join(String)
-        case cluster(ClusterView.Phase, [ClusterFinding.Issue])
+        /// With the summaries of the cluster's problems.
+        case cluster(ClusterView.Phase, [String])
     }
 
     package enum Event: Hashable, Sendable {
@@ -162,7 +163,7 @@ package struct StartupProgress: Sendable {
         if !wantsCluster || status.respondingPeers.isEmpty && status.needsOthers {
             return .members(known: status.peers.count)
         }
-        let issues = status.cluster.findings.filter { $0.level > .note }.map(\.issue)
+        let issues = status.cluster.findings.filter { $0.level > .note }.map(\.summary)
         return .cluster(status.cluster.phase, issues)
     }
 

@@ -42,7 +42,7 @@ struct UnreachedMachines: Sendable {
                 (
                     "one router gives each connection a random port, and birthday punching is off",
                     Remedy(
-                        .manual("run `edgevpn-swift set --birthday-punching auto` on both machines")
+                        .set("birthday-punching", "auto", on: .described("both machines"))
                     ).or(forward)
                 )
             case .noResponse:
@@ -55,7 +55,7 @@ struct UnreachedMachines: Sendable {
                 )
             }
         return Diagnostic(
-            .peerNotReached, .problem,
+            .peerNotReached,
             "found \(machines.names(joinedBy: "and")) in the DHT, but cannot connect: \(cause)",
             remedy: remedy)
     }

@@ -80,7 +80,7 @@ package struct Joins: Sendable {
 
     private func explain(_ notice: JoinNotice?) -> Diagnostic {
         func problem(_ text: String, _ remedy: Remedy) -> Diagnostic {
-            Diagnostic(.notJoined, .problem, text, remedy: remedy)
+            Diagnostic(.notJoined, text, remedy: remedy)
         }
         let replace = Remedy.Action.useToken(.newInvitation, on: .thisMachine)
         let admit = Remedy.Action.run(.admit(key.publicKey), on: .admin)
@@ -101,7 +101,9 @@ package struct Joins: Sendable {
                 Remedy(
                     .manual("start one, by default the node on which the invitation was created")
                 ).or(
-                    .manual("run `edgevpn-swift forget SPONSOR` on a member with the admin key"),
+                    .run(
+                        .forget(Remedy.Machine(nil, name: "SPONSOR")),
+                        on: .described("a member with the admin key")),
                     "if the sponsor is gone"
                 ).or(replace))
         case .notYetValid?:

@@ -44,7 +44,7 @@ extension Node {
         guard let (key, savings) = largestSavings, savings >= AdminLimits.overdueSavings else {
             return findings
         }
-        let command = Remedy.Action.shell("edgevpn-swift admin checkpoint", on: .admin)
+        let command = Remedy.Action.admin(.checkpoint)
         let condition =
             "if you have " + (key == log.owner ? "the owner key" : "admin key \(key.short)")
         let remedy =
@@ -54,7 +54,7 @@ extension Node {
                 .or(.manual("`forget` those that are gone")).then(command)
         return findings + [
             Diagnostic(
-                .adminLogHistory, .note,
+                .adminLogHistory,
                 "the admin log has about \(savings / 1_024) KiB of history, which every new machine "
                     + "must download", remedy: remedy)
         ]

@@ -1,14 +1,6 @@
 import AdminLog
 import MeshBase
 
-package enum TrustCode: String, FindingCode {
-    /// A neighbor follows another owner key, as after `admin new`. Set `owner` on the machine that
-    /// is wrong. (problem)
-    case ownerConflict = "owner-conflict"
-
-    package var section: String { DoctorCode.awaitingOwner.section }
-}
-
 /// The conditions of the admin log that need an operator.
 extension Node {
     package var trustAlarms: [Diagnostic] { trust.alarms.map(\.diagnostic) }
@@ -43,7 +35,7 @@ extension Node {
         let effect = "so the revocations and the access policy of one owner do not apply everywhere"
         guard case .follows(let other)? = conflict else {
             return Diagnostic(
-                code: TrustCode.ownerConflict, .problem,
+                .ownerConflict,
                 "\(list) \(peers.count == 1 ? "does" : "do") not follow the owner key "
                     + "\(owner.short), \(effect)", remedy: convert)
         }
@@ -51,10 +43,10 @@ extension Node {
             following: other, on: .thisMachine,
             "if `edgevpn-swift audit` shows that owner on a machine that you trust")
         let revoke = Remedy(
-            .shell("edgevpn-swift revoke \(peers[0])", on: .admin),
+            .admin(.revoke(peers[0])),
             "if you do not know that key, because any member can create one")
         return Diagnostic(
-            code: TrustCode.ownerConflict, .problem,
+            .ownerConflict,
             "this machine follows the owner key \(owner.short), and \(list) "
                 + "\(peers.count == 1 ? "follows" : "follow") \(other.short), \(effect)",
             remedy: (log.needsOwnerSetting ? convert.or(follow) : follow.or(convert)).or(revoke))
@@ -72,55 +64,46 @@ extension Remedy {
 
 extension AdminAlarm {
     package var diagnostic: Diagnostic {
-        func admin(_ command: String) -> Remedy.Action {
-            .shell("edgevpn-swift \(command)", on: .admin)
-        }
         switch self {
         case .rivalTransfer(let previous, let rival):
             return Diagnostic(
-                .rivalTransfer, .problem,
+                .rivalTransfer,
                 "the previous owner key \(previous.short) also transferred the mesh to key "
                     + "\(rival.short), so it may have been stolen",
                 remedy: Remedy(
                     .restartNode(), "if `edgevpn-swift audit` shows your owner key on every machine"
                 ).or(Remedy(following: rival, on: .thisMachine, "if \(rival.short) is your key"))
-                    .or(.manual("run `edgevpn-swift doctor` on the machines that show another key"))
-            )
+                    .or(.run(.doctor, on: .described("the machines that show another key"))))
         case .revocationVoided(let node):
             return Diagnostic(
-                .revocationVoided, .problem,
+                .revocationVoided,
                 "node \(node.short) is no longer revoked, because the key that revoked it was "
                     + "dismissed or replaced",
-                remedy: Remedy(admin("revoke \(node)"))
-                    .or(admin("admit \(node)"), "if you want to keep the node"))
+                remedy: Remedy(.admin(.revoke(node)))
+                    .or(.run(.admit(node), on: .admin), "if you want to keep the node"))
         case .closingVoided(let credential):
-            let (subject, command) =
+            let (subject, command): (String, Remedy.AdminCommand) =
                 switch credential {
-                case .token: ("the token", "token close")
-                case .invitation(let issuer): ("an invitation", "invite close \(issuer)")
+                case .token: ("the token", .closeToken)
+                case .invitation(let issuer): ("an invitation", .closeInvitation("\(issuer)"))
                 }
             return Diagnostic(
-                .closingVoided, .problem,
+                .closingVoided,
                 "\(subject) is open again, because the key that closed it was dismissed or replaced",
-                remedy: Remedy(admin(command)))
+                remedy: Remedy(.admin(command)))
         case .quotaExceeded(let key):
             return Diagnostic(
-                .adminQuotaExceeded, .problem,
+                .adminQuotaExceeded,
                 "admin key \(key.short) has exceeded its quota, so nodes may hold different entries",
-                remedy: Remedy(admin("admin dismiss \(key)")))
+                remedy: Remedy(.admin(.dismiss(key))))
         case .logFull:
-            return Diagnostic(
-                .adminLogFull, .problem, "the admin log is full and rejects new entries",
-                remedy: Remedy(admin("admin checkpoint")).or(
-                    .manual(
-                        "run `edgevpn-swift admin move FILE --keep ENTRIES` with only the entries "
-                            + "that you need")))
+            return Diagnostic(.adminLogFull)
         case .awaitingOwner(let owner):
             return Diagnostic(
-                .awaitingOwner, .problem,
+                .awaitingOwner,
                 "this node accepts no revocations until it receives the transfer to its "
                     + "configured owner, \(owner.short)",
-                remedy: Remedy(admin("admin new"), "if you have just created that key").or(
+                remedy: Remedy(.admin(.newOwner), "if you have just created that key").or(
                     .manual("set `owner` to the key that `edgevpn-swift audit` shows on a member")
                 ).then(.restartNode()))
         }

@@ -88,14 +88,14 @@ extension Trust {
         switch rules.ownStatus {
         case .revoked:
             return Diagnostic(
-                .nodeRevoked, .problem, "this machine's certificate was revoked with the admin key",
+                .nodeRevoked, "this machine's certificate was revoked with the admin key",
                 remedy: Remedy.rejoinAsNewMachine("if this machine should be a member again"))
         case .pending:
             let credential = rules.credential(of: rules.own.delegation)
             // An open invitation still lets this node join.
             if let credential, log.state.closings[credential] == nil { return nil }
             return Diagnostic(
-                .nodeRevoked, .problem,
+                .nodeRevoked,
                 "this machine is not a member, because its token or invitation is closed",
                 remedy: Remedy(.run(.admit(node), on: .admin)))
         case .member, .unknownInvitation:

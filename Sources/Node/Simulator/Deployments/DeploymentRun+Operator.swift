@@ -109,7 +109,10 @@ extension DeploymentRun {
         for action in remedy.steps.map(\.action) {
             var machine: Int? = adminMachine
             switch action {
-            case .manual, .shell, .run(.doctor, _), .run(.clusterRestoreSnapshot, _): continue
+            case .manual, .shell, .run(.doctor, _), .run(.clusterRestoreSnapshot, _),
+                .run(.local, _), .run(.admin, _), .changeMesh:
+                continue
+            case .run(.admit(let node), _) where !isTurnedAway(node): continue
             case .start(let machines):
                 // The remaining steps are for machines that are gone.
                 if machines.contains(where: { index(of: $0.id) != nil }) { return nil }
@@ -163,7 +166,14 @@ extension DeploymentRun {
         case .voter:
             simulation.status(of: reporter)?.founding.votersSeen.lazy.compactMap(index).first
         case .admin: deployment.token.isDerived ? nil : adminMachine
+        case .described: nil
         }
+    }
+
+    /// Whether the closing of its token or invitation keeps a node out.
+    private func isTurnedAway(_ node: NodeID) -> Bool {
+        index(of: node).flatMap { simulation.node(of: $0) }?.ownStatus == .pending
+            || model.present.contains { ownPendingNodes(on: $0.index).contains(node) }
     }
 
     /// A peer that has never responded is named by its address.

@@ -26,7 +26,7 @@ extension DeploymentRun {
 
     private func perform(_ action: Remedy.Action, on index: Int) throws(DeploymentFailure) {
         switch action {
-        case .wait, .manual, .shell: break
+        case .wait, .manual, .shell, .changeMesh: break
         case .restartNode: try restart(index) { _ in }
         case .start, .addMachines: startLateMachines()
         case .admitPending:
@@ -55,7 +55,7 @@ extension DeploymentRun {
             try require(on: index) { try $0.cluster.execute(order, &$0.context) }
         }
         switch command {
-        case .doctor, .clusterRestoreSnapshot: break
+        case .doctor, .clusterRestoreSnapshot, .local, .admin: break
         case .reload: try require(on: index) { $0.cluster.retry(&$0.context) }
         case .set(let option) where command.needsRestart:
             try restart(index) { _ in set(option, on: index) }

@@ -71,5 +71,5 @@ extension Remedy {
     }
 
     package static let openFirewall: Remedy =
-        Remedy(.shell("edgevpn-swift set --open-firewall")).then(.restartNode())
+        Remedy(.set("open-firewall")).then(.restartNode())
 }

@@ -33,7 +33,7 @@ package struct Flow: Hashable, Sendable {
     var opening: Opening
     var policy: OpeningPolicy = .defaultDeny
     /// Where a drop is reported; `nil` if the caller reports it.
-    var subject: HostSection?
+    var subject: FindingCode.Section?
     /// Whether hosts outside the mesh open the connections.
     var isFromLAN: Bool = false
     /// Whether this machine sends the packets.
@@ -107,7 +107,7 @@ package struct Flow: Hashable, Sendable {
     static func fromMesh(
         _ mesh: String, to link: String, _ network: IPPrefix?, _ family: IPFamily
     ) -> [Flow] {
-        let subject: HostSection = network == nil ? .exit : .routes
+        let subject: FindingCode.Section = network == nil ? .exit : .routes
         return [
             Flow(
                 family: family, input: mesh, output: link, destination: network,

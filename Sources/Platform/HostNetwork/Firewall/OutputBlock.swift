@@ -73,7 +73,7 @@ package struct OutputBlock: Codable, Hashable, Sendable {
 
     private func finding(_ drop: Drop, _ level: Diagnostic.Level, _ traffic: String) -> Diagnostic {
         Diagnostic(
-            code: HostCode.outputBlocked, level,
+            .outputBlocked, level,
             "this machine's firewall drops \(traffic), except to the ports that it lists: "
                 + drop.chain,
             remedy: Remedy(running: drop.commands, nodeCanOpen: false)

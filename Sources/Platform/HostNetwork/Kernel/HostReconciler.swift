@@ -239,7 +239,7 @@ package final class HostReconciler: Sendable {
             after = try convergence.run(intent, readsFirewall: readsFirewall)
         } catch {
             after.findings = [
-                Diagnostic(.hostUnreadable, .problem, "\(error)", remedy: .readKernelLog)
+                Diagnostic(.hostUnreadable, "\(error)", remedy: .readKernelLog)
             ]
         }
         shared.withLock { shared in

@@ -11,7 +11,7 @@ extension DesiredState {
     /// - Parameter alternative: how to do without the role.
     mutating func supports(
         _ features: Set<KernelFeature>, else consequence: String, _ level: Diagnostic.Level,
-        under section: HostSection, alternative: Remedy = Remedy()
+        under section: FindingCode.Section, alternative: Remedy = Remedy()
     ) -> Bool {
         usedFeatures.formUnion(features)
         let options = features.intersection(missingFeatures).sorted().map(\.option)
@@ -20,7 +20,7 @@ extension DesiredState {
             Remedy(.manual("install a kernel or modules with these options")).then(.restartNode()))
         unsupported.append(
             Diagnostic(
-                code: HostCode.kernelFeatureMissing, level,
+                .kernelFeatureMissing, level,
                 "\(consequence), because the kernel lacks \(options.joined(separator: ", "))",
                 remedy: level == .detail ? Remedy() : remedy
             ).listed(under: section))

@@ -81,12 +81,13 @@ package struct DesiredState: Sendable {
             return intent.forwarding
         }
         let role = forwarding.offersExit ? "be an exit node" : "advertise subnet routes"
-        let change = forwarding.offersExit ? "--no-offer-exit" : "--route none"
+        let change: Remedy.Action =
+            forwarding.offersExit ? .set("no-offer-exit") : .set("route", "none")
         canRoute = supports(
             forwarding.features, else: "this machine cannot \(role)", .problem,
             under: forwarding.offersExit ? .exit : .routes,
             alternative: Remedy(
-                .shell("edgevpn-swift set \(change)"), "if another machine can do that"))
+                change, "if another machine can do that"))
         if !canRoute {
             forwarding.subnets = []
             forwarding.offersExit = false

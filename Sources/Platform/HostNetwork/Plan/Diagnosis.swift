@@ -79,7 +79,7 @@ extension DesiredState {
             let first = failed.first ?? sysctl
             let traffic = first.name == Sysctl.inheritMark ? "TCP connections" : "pings"
             return Diagnostic(
-                code: HostCode.inboundTCPBlocked, .note,
+                .inboundTCPBlocked,
                 "\(traffic) from the Internet fail while this machine uses an exit node: "
                     + "cannot \(HostChange.setSysctl(first).action)",
                 remedy: Remedy(.setPermanently(failed)).or(
@@ -125,12 +125,11 @@ extension DesiredState {
                         + "CONFIG_NF_TABLES_IPV4 and CONFIG_NF_TABLES_IPV6)"))
         default: remedy = .readKernelLog
         }
-        return Diagnostic(
-            .hostChangeFailed, .problem, "cannot \(action): \(cause)", remedy: remedy
-        ).listed(under: subject(of: change))
+        return Diagnostic(.hostChangeFailed, "cannot \(action): \(cause)", remedy: remedy).listed(
+            under: subject(of: change))
     }
 
-    private var routerSubject: HostSection? {
+    private var routerSubject: FindingCode.Section? {
         guard let forwarding = intent.forwarding else { return nil }
         return forwarding.offersExit ? .exit : forwarding.subnets.isEmpty ? nil : .routes
     }
@@ -142,7 +141,7 @@ extension DesiredState {
                 ? "" : "; hosts on this machine's networks can reach its mesh addresses")
     }
 
-    private func subject(of change: HostChange) -> HostSection {
+    private func subject(of change: HostChange) -> FindingCode.Section {
         switch change {
         case .addRoute(let route) where route.table == PolicyRouting.exitTable: .exit
         case .addRoute(let route)

@@ -243,39 +243,34 @@ struct ForwardingPlan {
         guard family == .ipv4 else { return findings }
         if wanted.offersExit, allUplinks.isEmpty {
             findings.append(
-                Diagnostic(
-                    .exitNoDefaultRoute, .problem, "this exit node has no default route",
-                    remedy: Remedy(.manual("connect this machine to the Internet"))
-                        .or(.shell("edgevpn-swift set --no-offer-exit"))))
+                Diagnostic(.exitNoDefaultRoute))
         }
         if wanted.offersExit, !wanted.servesDNS {
             findings.append(
-                Diagnostic(
-                    .exitNoDNS, .note,
-                    "this exit node does not serve DNS to the mesh, so its users have no DNS",
-                    remedy: Remedy(.shell("edgevpn-swift set --dns on"))
-                        .or(.manual("set dns-upstream on each of its users"))))
+                Diagnostic(.exitNoDNS))
         }
         findings += closedPublicSubnets.map { subnet in
             Diagnostic(
-                .exitClosedSubnet, .note,
+                .exitClosedSubnet,
                 "users of this exit node cannot reach other hosts in its own subnet \(subnet)",
                 remedy: Remedy(
-                    .shell("edgevpn-swift set --add --route \(subnet)"),
+                    .add("\(subnet)", to: "route"),
                     "if those hosts are public, as at a hosting provider"))
         }
-        let routes = wanted.subnets.map { " --route \($0.text)" }.joined()
+        let routes = wanted.subnets.map { Remedy.Edit.value("route", $0.text) }
         let allowed = wanted.masquerades ? [] : subnets.flatMap(interfaces)
         for link in topology.uplinks(.ipv4).subtracting(allowed).sorted()
         where intent.exit != nil && forwardsWithoutUs(link) {
             let attached = (host.link(named: link)?.addresses ?? []).map(\.prefix).only(.ipv4)
-                .filter { !subnets.map(\.lan).contains($0) }.map { " --route \($0)" }.joined()
+                .filter { !subnets.map(\.lan).contains($0) }.map {
+                    Remedy.Edit.value("route", "\($0)")
+                }
             findings.append(
                 Diagnostic(
-                    .exitUplinkHosts, .note,
+                    .exitUplinkHosts,
                     "hosts on the uplink \(link) cannot use the exit node through this machine",
                     remedy: Remedy(
-                        .shell("edgevpn-swift set\(routes)\(attached) --route-masquerade off"),
+                        .local(.set(routes + attached + [.value("route-masquerade", "off")])),
                         "if this machine is their gateway")))
         }
         return findings

@@ -41,7 +41,7 @@ struct PolicyRouting {
             features.union(families.map(KernelFeature.policyRouting)),
             else: "this machine cannot use an exit node", .problem, under: .exit,
             alternative: Remedy(
-                .shell("edgevpn-swift set --exit-node off"), "if it may use the Internet directly"))
+                .set("exit-node", "off"), "if it may use the Internet directly"))
     }
 
     /// Fails closed on a kernel that cannot use the exit node.
@@ -300,7 +300,7 @@ struct PolicyRouting {
         }
         guard let first = steps.first else { return nil }
         return Diagnostic(
-            .exitPolicyRule, .problem,
+            .exitPolicyRule,
             "the exit node's routing keeps connections from the transparent proxy of "
                 + "routing table \(rule.table)",
             remedy: steps.dropFirst().reduce(Remedy(first)) { $0.then($1) }
@@ -315,7 +315,7 @@ struct PolicyRouting {
         {
             findings.append(
                 Diagnostic(
-                    .exitPolicyRule, .problem,
+                    .exitPolicyRule,
                     "another program's policy rule routes Internet traffic to \(link.name), "
                         + (exit.blocks ? "where the kill switch drops it" : "past the exit node"),
                     remedy: Remedy(.manual("start that VPN before this node")).or(
@@ -331,7 +331,7 @@ struct PolicyRouting {
             let others = bypasses.count > 1 ? " and \(bypasses.count - 1) more networks" : ""
             findings.append(
                 Diagnostic(
-                    .exitStaticRoute, .note,
+                    .exitStaticRoute,
                     "a static route sends traffic to \(first)\(others) past the exit node",
                     remedy: Remedy(.shell("ip route del \(first)"), "if that is not intended")
                         .then(.manual("remove the route from the network configuration"))))

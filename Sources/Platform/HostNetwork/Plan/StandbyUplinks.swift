@@ -24,7 +24,7 @@ extension HostState {
             guard modes.max() == "1" else { return nil }
             let loose = Sysctl(name: Sysctl.reversePathFilter(link), value: "2")
             return Diagnostic(
-                code: HostCode.standbyUplinkFiltered, .note,
+                .standbyUplinkFiltered,
                 "the node cannot fail over to the standby uplink \(link), because its strict "
                     + "rp_filter drops the responses", remedy: Remedy(.setPermanently([loose])))
         }

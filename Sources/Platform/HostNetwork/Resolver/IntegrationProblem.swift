@@ -68,7 +68,7 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
         case .unasked:
             repair = Remedy(.setIntegration(.auto), "if the node may override resolv.conf")
         case .noUpstreams: repair = Remedy(.manual("add a nameserver line to /etc/resolv.conf"))
-        case .answersNothing: repair = Remedy(.shell("edgevpn-swift set --dns on"))
+        case .answersNothing: repair = Remedy(.set("dns", "on"))
         case .sameZone: repair = Remedy(.manual("set dns-zone on one of the two nodes"))
         case .lookupFails, .needsDevice, .missing, .bus: repair = Remedy(.setIntegration(.file))
         case .mountDenied:
@@ -110,9 +110,7 @@ extension Result<DNSIntegrationMode, IntegrationProblem> {
     var finding: Diagnostic {
         switch self {
         case .success(let method):
-            Diagnostic(
-                .hostnameResolves, .good, "configured the system resolver (\(method.rawValue))",
-                remedy: Remedy())
+            Diagnostic(.hostnameResolves, "configured the system resolver (\(method.rawValue))")
         case .failure(let problem): problem.finding
         }
     }
@@ -120,7 +118,7 @@ extension Result<DNSIntegrationMode, IntegrationProblem> {
 
 extension Remedy.Action {
     package static func setIntegration(_ mode: DNSIntegrationMode) -> Remedy.Action {
-        .shell("edgevpn-swift set --dns-integration \(mode.rawValue)")
+        .set("dns-integration", mode.rawValue)
     }
 }
 

@@ -12,7 +12,7 @@ package struct BackupWatch: Sendable {
     /// Enough to add a grant, or for several retries.
     private static let gracePeriod: Duration = .seconds(1_800)
     /// Enough to fetch the largest backup twice.
-    private static let firstCopyLimit: Duration = .seconds(BackupID.interval)
+    package static let firstCopyLimit: Duration = .seconds(BackupID.interval)
 
     package init() {}
 
@@ -49,7 +49,11 @@ package struct BackupWatch: Sendable {
 
     /// Whether the machine should have had its first copy by now.
     package func isFirstCopyOverdue(_ keeper: NodeID) -> Bool {
-        emptySince[keeper].map { now - $0 >= Self.firstCopyLimit } ?? false
+        timeWithoutCopy(keeper) >= Self.firstCopyLimit
+    }
+
+    package func timeWithoutCopy(_ keeper: NodeID) -> Duration {
+        emptySince[keeper].map { now - $0 } ?? .zero
     }
 
     /// Whether the cluster or its owner is too new for the machine to have fetched a copy.

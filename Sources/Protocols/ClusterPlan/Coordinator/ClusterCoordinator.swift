@@ -338,6 +338,7 @@ package struct ClusterCoordinator: Sendable {
         }
         if case .retired = lifecycle.stage { publisher.clearAgentRole(mesh: mesh, into: &actions) }
         health.update(members, at: now.boot)
+        health.note(lifecycle.viewPhase(mesh), isServing: members.isServing, at: now.boot)
         let role = lifecycle.stage.joinedRole
 
         if let status = joinProgress.update(

@@ -224,7 +224,7 @@ package struct ClusterView: Hashable, Sendable {
     /// Whether the address is in a certificate, after which it must not change.
     package var isAddressFixed: Bool
     /// The findings, most severe first. The caller, which knows peer liveness, fills them in.
-    package var findings: [ClusterFinding] = []
+    package var findings: [Diagnostic] = []
 }
 
 /// A side effect that the coordinator requests. The caller executes actions in order.

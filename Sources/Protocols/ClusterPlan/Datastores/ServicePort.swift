@@ -44,11 +44,7 @@ extension [ServicePort] {
 ///     3   each: transport protocol, port
 ///     n   fields of later releases; ignored
 package struct FirewallReport: Hashable, Sendable {
-    /// The key in the ledger bucket `cluster`, and the code of this finding:
-    ///
-    /// A machine's firewall drops traffic from the mesh, for example to the datastore's ports.
-    /// Run `doctor` on that machine for the missing rule, or set `open-firewall: true` there.
-    /// (problem)
+    /// The key in the ledger bucket `cluster`.
     package static let key = "firewall"
     /// No datastore uses more ports.
     private static let portLimit = 16

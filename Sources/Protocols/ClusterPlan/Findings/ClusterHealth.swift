@@ -1,136 +1,38 @@
 import MeshBase
 
-/// A cluster health issue to report to the operator. Code inspects ``issue``; the text is derived
-/// from it.
-package struct ClusterFinding: Hashable, Sendable {
-    package enum Issue: Hashable, Sendable {
-        /// The responsive servers are not a majority of the voters.
-        case quorumLost(answering: Int, voters: Int)
-        /// The servers that this machine cannot reach may have a quorum without it.
-        case quorumUnknown(answering: Int, voters: Int)
-        /// Datastores are stopped for a restore, an upgrade or a token rotation.
-        case maintenance(isOutage: Bool)
-        /// The datastore lists a machine whose node runs without `--cluster`.
-        case notConfigured
-        /// Running servers reject the token that a new server would get.
-        case tokenNotLoaded
-        case datastoreFull
-        /// A server's node is unreachable.
-        case serverAbsent(MachinePresence)
-        /// A server's node is reachable, but its datastore is not working.
-        case serverFails
-        /// The datastore on this machine has not responded since it started.
-        case starting
-        /// The datastore does not list this server as a voting member.
-        case notListed
-        /// This machine is being removed from the datastore.
-        case leaving
-        /// A server was admitted but never started or caught up.
-        case serverStalled
-        /// The node reports that it is a server, but the datastore lists it as an agent.
-        case serverListedAsAgent
-        /// A datastore member matches no node in the mesh.
-        case memberUnknown
-        /// The node was revoked, but the datastore still lists it.
-        case memberRevoked
-        case agentAbsent(MachinePresence)
-        case agentFails
-        /// The node is unable to join the datastore.
-        case joinFails(JoinObstacle)
-        /// This machine is the founder, and its datastore fails to start.
-        case foundingFails
-        /// This machine was revoked.
-        case revoked
-        /// The responsive lease voters are not a majority.
-        case leaseVotersLost(answering: Int, voters: Int)
-        /// No voter of the bootstrap is still a member.
-        case votersLost
-        /// The cluster has fewer servers than its target.
-        case serversMissing(present: Int, wanted: Int, AgentPromotion)
-    }
-
-    package var issue: Issue
-    /// The affected node; `nil` for cluster-wide issues and for members outside the mesh.
-    package var machine: NodeID?
-    /// The display name: the hostname, or else the datastore name.
-    package var name: String
-    /// The datastore name, if `cluster remove` needs it.
-    package var memberName: String?
-    /// Whether the finding is about the local machine.
-    package var isOwn: Bool
-    /// The local datastore's last error; empty for other machines, unless they are paused.
-    package var detail: String = ""
-    package var remedy: Remedy = Remedy()
-}
-
-extension ClusterFinding {
-    package var level: Diagnostic.Level {
-        switch issue {
-        case .maintenance(let isOutage): isOutage ? .outage : .note
-        case .quorumLost, .quorumUnknown, .revoked, .foundingFails, .starting, .notListed, .leaving,
-            .datastoreFull:
-            .outage
-        case .serverFails, .agentFails, .joinFails: isOwn ? .outage : .problem
-        case .serverAbsent, .serverStalled, .serverListedAsAgent, .memberUnknown, .memberRevoked,
-            .notConfigured, .leaseVotersLost, .votersLost:
-            .problem
-        case .agentAbsent, .serversMissing, .tokenNotLoaded: .note
-        }
-    }
-}
-
-// MARK: - Evaluation
-
+/// Determines what is wrong with the cluster, and with which machines.
 extension ClusterHealthState {
     /// The findings, most severe first. The result and its order are deterministic.
-    package var findings: [ClusterFinding] {
-        var result: [ClusterFinding] = []
-        if revoked.contains(node) { result.append(makeFinding(node, .revoked)) }
-        if isFounderStartFailing { result.append(makeFinding(node, .foundingFails)) }
+    package var findings: [Diagnostic] {
+        var result: [Diagnostic] = []
+        if revoked.contains(node) { result.append(finding(.revokedFromCluster, about: node)) }
+        if isFounderStartFailing {
+            let text =
+                "\(hostname(node)) cannot bootstrap the cluster: its datastore failed to start"
+            result.append(finding(.foundingFailing, about: node, text, startRemedy))
+        }
         if founding == .ready, !isAbandoned {
-            result +=
-                quorumFindings + members.flatMap(memberFindings) + agentFindings + dutyFindings
-            if agentPromotion != .complete {
-                result.append(
-                    ClusterFinding(
-                        issue: .serversMissing(
-                            present: members.count, wanted: serverLimit, agentPromotion),
-                        machine: promotionCandidate, name: promotionCandidate.map(hostname) ?? "",
-                        isOwn: promotionCandidate == node))
-            }
-            if isFull {
-                result.append(ClusterFinding(issue: .datastoreFull, name: "", isOwn: false))
-            }
-            if !serversRejectingToken.isEmpty {
-                result.append(ClusterFinding(issue: .tokenNotLoaded, name: "", isOwn: false))
-            }
+            result += quorumFindings + members.flatMap(memberFindings) + agentFindings
+            result += dutyFindings + capacityFindings
         }
         result += joinFindings
-        if machines[node]?.isLeaving == true {
-            var leaving = makeFinding(node, .leaving)
-            if let blocker = leaveBlocker(among: result) {
-                leaving.detail = blocker.leaveBlockerText
-            }
-            result.append(leaving)
-        }
+        let isLeaving = machines[node]?.isLeaving == true
         // This machine is not ready even if no member list mentions it.
-        if condition != .working, !result.contains(where: { $0.level == .outage }) {
-            result.append(makeFinding(node, failure(of: node, as: machines[node]?.role)))
+        if condition != .working, !isLeaving, !result.contains(where: { $0.level == .outage }) {
+            result.append(failure(of: node, as: machines[node]?.role))
         }
-        if result.contains(where: \.isCausedByAuthentication) {
+        if needsAuthentication,
+            result.contains(where: { $0.has(.serverFailing) && $0.machine?.id == node })
+        {
             // The setting applies to all servers, which only appear to be down.
-            result.removeAll { finding in
-                if case .quorumLost = finding.issue { return !isMajorityUnreachable }
-                return finding.issue == .serverFails && !finding.isOwn
+            result.removeAll {
+                $0.has(.quorumLost) && !isMajorityUnreachable
+                    || $0.has(.serverFailing) && $0.machine?.id != node
             }
         }
         result = summarizingMaintenance(result)
-        result = result.map { finding in
-            var advised = finding
-            advised.remedy = remedy(for: finding, among: result)
-            return advised
-        }
-        return result.enumerated().sorted { left, right in
+        if isLeaving { result.append(departure(blockedBy: leaveBlocker(among: result))) }
+        return result.reported(discardGuard).enumerated().sorted { left, right in
             let (a, b) = (left.element, right.element)
             return a.level != b.level ? a.level > b.level : left.offset < right.offset
         }.map(\.element)
@@ -145,24 +47,28 @@ extension ClusterHealthState {
             }
     }
 
-    private var quorumFindings: [ClusterFinding] {
+    // MARK: - The whole cluster
+
+    private var quorumFindings: [Diagnostic] {
         guard !hasQuorum, isMajorityUnreachable || condition != .starting else { return [] }
         let unseen = voters.count {
             [.silent, .unheard].contains($0.node.flatMap { machines[$0] }?.presence)
         }
-        let issue: ClusterFinding.Issue =
-            unseen * 2 > voters.count
-            ? .quorumUnknown(answering: responding, voters: voters.count)
-            : .quorumLost(answering: responding, voters: voters.count)
-        return [ClusterFinding(issue: issue, name: "", isOwn: false)]
+        let count = "\(responding) of \(voters.count) servers are responding"
+        let mayBeCutOff = unseen * 2 > voters.count
+        let text =
+            mayBeCutOff
+            ? "this machine cannot reach a majority of the servers: \(count), so the others are "
+                + "down or this machine is cut off"
+            : "the datastore has no quorum: \(count), \(voters.count / 2 + 1) required"
+        return [Diagnostic(.quorumLost, text, remedy: quorumRemedy(mayBeCutOff: mayBeCutOff))]
     }
 
     /// The duties whose machines are gone although the datastore works. Only servers report them,
     /// because other machines learn of new lease voters late.
-    private var dutyFindings: [ClusterFinding] {
+    private var dutyFindings: [Diagnostic] {
         guard machines[node]?.role == .server, condition == .working, hasQuorum else { return [] }
-        var issues: [ClusterFinding.Issue] =
-            isCertificateVerifiable || hasJustStarted ? [] : [.votersLost]
+        var result = isCertificateVerifiable || hasJustStarted ? [] : [Diagnostic(.votersLost)]
         // A voter that is in neither the mesh nor a fully identified datastore is not booting.
         let mayAppear =
             hasJustStarted
@@ -170,88 +76,137 @@ extension ClusterHealthState {
                 || absentLeaseVoters.contains { machines[$0] != nil })
         let answering = leaseVoters.count - absentLeaseVoters.count
         if !leaseVoters.isEmpty, !mayAppear, answering * 2 <= leaseVoters.count {
-            issues.append(.leaseVotersLost(answering: answering, voters: leaseVoters.count))
+            let text =
+                "`lock` and `elect` do not work: \(answering) of \(leaseVoters.count) lease voters "
+                + "are responding, \(leaseVoters.count / 2 + 1) required"
+            result.append(Diagnostic(.leaseVotersLost, text, remedy: leaseRemedy))
         }
-        return issues.map { ClusterFinding(issue: $0, name: "", isOwn: false) }
+        return result
     }
 
     var absentLeaseVoters: [NodeID] { leaseVoters.filter { machines[$0]?.presence != .here } }
 
-    /// Replaces the failures that maintenance causes on purpose with one finding.
-    private func summarizingMaintenance(_ findings: [ClusterFinding]) -> [ClusterFinding] {
+    private var capacityFindings: [Diagnostic] {
+        var result: [Diagnostic] = []
+        let promotion = agentPromotion
+        if promotion != .complete {
+            var missing = Diagnostic(
+                .serversMissing, "the cluster has only \(members.count) of \(serverLimit) servers",
+                remedy: remedy(for: promotion, missing: serverLimit - members.count))
+            if case .promotionCandidate(let id) = promotion { missing.machine = named(id) }
+            result.append(missing)
+        }
+        if isFull { result.append(Diagnostic(.datastoreFull)) }
+        if !serversRejectingToken.isEmpty {
+            let restart = Remedy(.restartDatastore(serversRejectingToken.map(named)))
+            result.append(Diagnostic(.serverTokenNotLoaded, remedy: restart))
+        }
+        return result
+    }
+
+    /// A datastore that maintenance has stopped on purpose has not failed.
+    private func summarizingMaintenance(_ findings: [Diagnostic]) -> [Diagnostic] {
         guard let maintainer, machines[maintainer]?.presence == .here else { return findings }
-        func isExpected(_ finding: ClusterFinding) -> Bool {
-            if finding.isCausedByAuthentication { return false }
-            if case .quorumLost = finding.issue { return !isMajorityUnreachable }
-            return [.serverFails, .agentFails, .notListed, .joinFails(.noServer)].contains(
-                finding.issue)
+        func isExpected(_ finding: Diagnostic) -> Bool {
+            let id = finding.machine?.id
+            return switch finding.declaration {
+            case .quorumLost: !isMajorityUnreachable
+            case .serverFailing: id != node || !needsAuthentication
+            case .joinStuck: id.flatMap { machines[$0] }?.standing?.obstacle == .noServer
+            default: finding.has(.agentFailing) || finding.has(.notAMember)
+            }
         }
         guard let level = findings.filter(isExpected).map(\.level).max() else { return findings }
-        let summary = ClusterFinding(
-            issue: .maintenance(isOutage: level == .outage), name: hostname(maintainer),
-            isOwn: false, detail: detail)
+        let name = hostname(maintainer)
+        let summary = Diagnostic(
+            .maintenance, level == .outage ? .outage : .note,
+            "datastores are restarting for a restore, an upgrade or a token rotation on \(name)",
+            cause: detail, about: Remedy.Machine(nil, name: name))
         return [summary] + findings.filter { !isExpected($0) }
     }
 
-    private func memberFindings(_ member: Member) -> [ClusterFinding] {
+    // MARK: - Single machines
+
+    func memberFindings(_ member: Member) -> [Diagnostic] {
         guard let id = member.node, let machine = machines[id] else {
             return [stranger(member.name, node: member.node)]
         }
-        var finding = makeFinding(id, .serverAbsent(machine.presence))
-        finding.memberName = member.name.isEmpty ? nil : member.name
-        if machine.presence != .here { return [finding] }
+        guard machine.presence == .here else {
+            let text = "server \(machine.name) \(machine.presence.words)"
+            let remedy = absenceRemedy(id, memberName: member.name, isAgent: false)
+            return [finding(.serverDown, about: id, text, remedy)]
+        }
         if member.isStalled, machine.standing?.obstacle != .startFails {
-            finding.issue = .serverStalled
-            return [finding]
+            let text = "\(machine.name) was admitted as a server but has not started"
+            return [finding(.serverNotStarted, about: id, text, startRemedy(on: id))]
         }
         // No datastore works without a quorum, so do not report the reachable servers.
         guard machine.role == .server, !machine.isReady, !machine.isLeaving,
             hasQuorum || !isMajorityUnreachable
-        else {
-            return []
-        }
-        finding.issue = failure(of: id, as: .server)
-        return [finding]
+        else { return [] }
+        return [failure(of: id, as: .server)]
     }
 
-    /// What to report about a machine whose datastore is not ready.
-    private func failure(of id: NodeID, as role: DatastoreRole?) -> ClusterFinding.Issue {
-        if siteFacts[id]?.preference == RolePreference.none { return .notConfigured }
-        return switch id == node ? condition : .failing {
-        case .starting: .starting
-        case .unlisted: .notListed
-        case .leaving: .leaving
-        case .working, .failing: role == .agent ? .agentFails : .serverFails
-        }
-    }
-
-    private var agentFindings: [ClusterFinding] {
+    private var agentFindings: [Diagnostic] {
         let servers = Set(members.compactMap(\.node))
-        return agents.compactMap { agent in
-            guard let machine = machines[agent.node] else {
-                return stranger(agent.name, node: agent.node)
+        return agents.compactMap { agent -> Diagnostic? in
+            let id = agent.node
+            guard let machine = machines[id] else { return stranger(agent.name, node: id) }
+            guard !servers.contains(id) else { return nil }
+            guard machine.presence == .here else {
+                let remedy = absenceRemedy(id, memberName: agent.name, isAgent: true)
+                return finding(
+                    .agentDown, about: id, "agent \(machine.name) \(machine.presence.words)", remedy
+                )
             }
-            guard !servers.contains(agent.node) else { return nil }
-            var finding = makeFinding(agent.node, .agentAbsent(machine.presence))
-            finding.memberName = agent.name
-            if machine.presence != .here { return finding }
             if machine.role == .server, machine.isReady {
-                finding.issue = .serverListedAsAgent
-                return finding
+                return finding(
+                    .serverListedAsAgent, about: id,
+                    "\(machine.name) reports that it is a server, but the datastore lists it as an agent",
+                    listingRemedy(id))
             }
             guard machine.role == .agent, !machine.isReady, !machine.isLeaving, hasQuorum,
                 machine.standing?.obstacle != .becomesServer
             else { return nil }
-            finding.issue = failure(of: agent.node, as: .agent)
-            return finding
+            return failure(of: id, as: .agent)
         }
     }
 
+    /// What to report about a machine whose datastore is not ready.
+    private func failure(of id: NodeID, as role: DatastoreRole?) -> Diagnostic {
+        let (target, isOwn) = (target(id), id == node)
+        if siteFacts[id]?.preference == RolePreference.none {
+            return finding(
+                .datastoreNotConfigured, about: id,
+                "\(target.text) is in the cluster, but its node runs without a datastore",
+                Remedy(.configure(.cluster(datastore), on: target)).or(
+                    .configure(.automaticRole, on: target),
+                    "if the configuration has \"role: none\""))
+        }
+        switch isOwn ? condition : .failing {
+        case .starting: return finding(.datastoreStarting, about: id)
+        case .unlisted:
+            return finding(.notAMember, about: id, nil, FindingCode.notAMember.remedy.or(ownRepair))
+        case .leaving: return finding(.leaving, about: id)
+        case .working, .failing: break
+        }
+        if role == .agent {
+            let agent = isOwn ? "this agent" : "agent \(hostname(id))"
+            return finding(
+                .agentFailing, about: id, "\(agent) cannot reach the datastore", agentRemedy(id))
+        }
+        let text =
+            isOwn && needsAuthentication
+            ? "etcd rejects the node's requests, because its user authentication is enabled"
+            : "the datastore on \(isOwn ? "" : "server ")\(target.text) is not responding"
+        return finding(.serverFailing, about: id, text, serverRemedy(id))
+    }
+
     /// Findings for machines that have not joined and have published an obstacle.
-    private var joinFindings: [ClusterFinding] {
+    private var joinFindings: [Diagnostic] {
         let inside = Set(members.compactMap(\.node) + agents.map(\.node))
         let started = Set(voters.compactMap(\.node) + agents.map(\.node))
-        return machines.keys.sorted().compactMap { id in
+        return machines.keys.sorted().compactMap { id -> Diagnostic? in
             guard let machine = machines[id], machine.presence == .here,
                 let obstacle = machine.standing?.obstacle
             else { return nil }
@@ -267,37 +222,109 @@ extension ClusterHealthState {
                 case .noPlace, .notNamed, .deniedByPolicy, .addressInUse, .refused, .other:
                     isCurrent && !inside.contains(id)
                 }
-            return isReported ? makeFinding(id, .joinFails(obstacle)) : nil
+            guard isReported else { return nil }
+            let code: FindingCode =
+                obstacle == .alarm
+                ? .alarm : obstacle == .foreignDatastore ? .foreignDatastore : .joinStuck
+            return finding(
+                code, about: id, "\(target(id).text) \(obstacle.words)", remedy(for: obstacle, id))
         }
+    }
+
+    private func departure(blockedBy blocker: Diagnostic?) -> Diagnostic {
+        var leaving = finding(.leaving, about: node, nil, blocker?.remedy)
+        if let blocker { leaving.cause = blocker.leaveBlockerText }
+        leaving.remedy = leaving.remedy.or(.local(.cancelLeave), "if you want to cancel the leave")
+        return leaving
+    }
+
+    private func stranger(_ listedName: String, node: NodeID?) -> Diagnostic {
+        // The name may come from a server of an earlier release.
+        let name = MemberName.sanitized(listedName)
+        let machine = Remedy.Machine(node, name: MemberName(name)?.hostname ?? name)
+        let subject = machine.name.isEmpty ? nil : machine
+        guard node.map(revoked.contains) ?? isRevoked(memberName: name) else {
+            let listed = name.isEmpty ? "a member without a name" : name
+            let start = Remedy(.start([machine]), "if that machine still exists")
+            return Diagnostic(
+                .memberUnknown, "the datastore lists \(listed), which is not in this mesh",
+                about: subject,
+                remedy: canRemove && !hasJustStarted
+                    ? start.or(removal(name), "if it is permanently lost") : start)
+        }
+        return Diagnostic(
+            .memberRevoked, "\(machine.name) was revoked, but the datastore still lists it",
+            about: subject,
+            remedy: Remedy(
+                canRemove ? removal(name) : .manual("restore the datastore's quorum first")))
+    }
+
+    private func finding(
+        _ code: FindingCode, about id: NodeID, _ text: String? = nil, _ remedy: Remedy? = nil
+    ) -> Diagnostic {
+        Diagnostic(
+            code, code.levels[id == node ? 0 : code.levels.count - 1], text,
+            cause: id == node ? detail : isPaused(id) ? DatastoreFault.pauseText : "",
+            about: named(id), remedy: remedy)
     }
 
     func isRevoked(memberName: String) -> Bool {
         revoked.contains { $0.matchesDigits(memberName: memberName) }
     }
 
-    private func stranger(_ listedName: String, node: NodeID?) -> ClusterFinding {
-        // The name may come from a server of an earlier release.
-        let memberName = MemberName.sanitized(listedName)
-        let isRevoked = node.map(revoked.contains) ?? self.isRevoked(memberName: memberName)
-        let host = MemberName(memberName)?.hostname ?? memberName
-        return ClusterFinding(
-            issue: isRevoked ? .memberRevoked : .memberUnknown, machine: node, name: host,
-            memberName: memberName.isEmpty ? nil : memberName, isOwn: false)
-    }
-
-    private func makeFinding(_ id: NodeID, _ issue: ClusterFinding.Issue) -> ClusterFinding {
-        ClusterFinding(
-            issue: issue, machine: id, name: hostname(id), isOwn: id == node,
-            detail: id == node ? detail : isPaused(id) ? DatastoreFault.pauseText : "")
-    }
-
     func isPaused(_ id: NodeID) -> Bool {
         machines[id].map { $0.presence == .here && $0.standing?.obstacle == .paused } ?? false
     }
 
-    private var promotionCandidate: NodeID? {
-        if case .promotionCandidate(let id) = agentPromotion { id } else { nil }
-    }
+    var needsAuthentication: Bool { DatastoreFault(message: detail) == .authentication }
 
     func hostname(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
+
+    func named(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: hostname(id)) }
+
+    func target(_ id: NodeID) -> Remedy.Target { id == node ? .thisMachine : .machine(named(id)) }
+}
+
+extension Diagnostic {
+    var isAboutQuorum: Bool { has(.quorumLost) || has(.maintenance) }
+
+    /// Explains why this finding prevents a leave.
+    var leaveBlockerText: String {
+        isAboutQuorum
+            ? "the removal needs a quorum, but \(text)"
+            : "the remaining servers would have no quorum, because \(text)"
+    }
+}
+
+extension MachinePresence {
+    fileprivate var words: String {
+        switch self {
+        case .here: "is online"
+        case .stopped: "is down: its node was stopped"
+        case .silent: "is down or unreachable: it stopped responding"
+        case .unheard: "is down or unreachable: it has not been seen since this node started"
+        }
+    }
+}
+
+extension JoinObstacle {
+    /// The text that follows a machine's name.
+    fileprivate var words: String {
+        switch self {
+        case .none: "has joined the datastore"
+        case .noServer: "cannot join the datastore: no ready server is responding"
+        case .noPlace: "is waiting for a server slot: all slots are in use"
+        case .postponed: "cannot join the datastore: the servers keep postponing its request"
+        case .notNamed: "cannot become a server: it was not made a voter with the admin key"
+        case .deniedByPolicy: "cannot join the datastore: the access policy does not allow it"
+        case .addressInUse: "cannot join the datastore: another member has its address"
+        case .refused: "cannot join the datastore: the servers rejected its request"
+        case .startFails: "cannot join the datastore: its local datastore process failed to start"
+        case .foreignDatastore: "has a datastore that this mesh did not bootstrap"
+        case .becomesServer: "is joining as a server"
+        case .paused: "has a paused datastore"
+        case .alarm: "stopped bootstrapping: a safety check failed"
+        case .other: "cannot join the datastore"
+        }
+    }
 }

@@ -2,94 +2,93 @@ import MeshBase
 
 /// The remedies for cluster findings.
 extension ClusterHealthState {
-    func remedy(for finding: ClusterFinding, among findings: [ClusterFinding]) -> Remedy {
-        guard finding.issue == .leaving, machines[node]?.isLeaving == true else {
-            return remedy(for: finding)
-        }
-        return remedy(for: leaveBlocker(among: findings) ?? finding)
-            .or(.subcommand("cluster rejoin"), "if you want to cancel the leave")
+    /// What this machine knows about the servers that advice might give up.
+    package var discardGuard: DiscardGuard {
+        var result = DiscardGuard()
+        result.hasJustStarted = hasJustStarted
+        result.isServerBooting = unreachableServers.contains(where: mayBeBooting)
+        result.isMemberListDoubtful =
+            !isMemberListReliable
+            || hasJustStarted
+                && voters.contains { $0.node == nil && !isRevoked(memberName: $0.name) }
+        result.hasConflict = founding == .alarm || machines[node]?.standing?.obstacle == .alarm
+        result.isOnlyServer = voters.map(\.node) == [node]
+        return result
     }
 
-    private func remedy(for finding: ClusterFinding) -> Remedy {
-        if finding.isCausedByAuthentication {
-            let line = "eval \"$(edgevpn-swift cluster env)\" && etcdctl --user root auth disable"
-            return Remedy(.shell(line))
-        }
-        return safeRemedy(for: finding).or(lastResort(for: finding) ?? Remedy())
+    func quorumRemedy(mayBeCutOff: Bool) -> Remedy {
+        let (absent, recovery) = (unreachableServers.map(named), rebuild ?? quorumRecovery)
+        let first: Remedy =
+            if mayBeCutOff {
+                Remedy(.manual("check this machine's network connection"))
+                    .or(.start(absent), "if it works").or(admissionRemedy)
+            } else if !absent.isEmpty {
+                Remedy(.start(absent))
+            } else if isMajorityUnreachable {
+                recovery == nil
+                    ? Remedy(waitingBecause: "the other servers may still be starting") : Remedy()
+            } else if failingServers == [node] {
+                Remedy(.manual("fix the datastore's failure on this machine"))
+            } else {
+                Remedy(.run(.doctor, on: .oneOf(failingServers.filter { $0 != node }.map(named))))
+            }
+        return first.or(recovery ?? Remedy())
     }
 
-    func named(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: hostname(id)) }
-
-    private func wait(because reason: String) -> Remedy {
-        Remedy(.wait(ClusterTiming.bootLimit, because: reason))
+    /// For a machine whose node does not respond.
+    func absenceRemedy(_ id: NodeID, memberName: String, isAgent: Bool) -> Remedy {
+        let removal = removal(memberName.isEmpty ? hostname(id) : memberName)
+        let ifLost = "if it is permanently lost"
+        // A second `forget` would fail, because the machine that ran the first no longer lists it.
+        let isBeingRemoved = canRemove && forgotten.contains(id)
+        let first =
+            isBeingRemoved
+            ? Remedy(waitingBecause: "the servers remove a forgotten machine automatically")
+            : Remedy(.start([named(id)]), isAgent ? "unless it is off on purpose" : nil)
+        if isAgent, areAgentsSelfReported {
+            return first.or(forgetting(id), "\(ifLost) or has been removed")
+                .or(.run(.doctor, on: .server), "\(ifLost) and you have no admin key")
+        }
+        if isBeingRemoved { return first.or(removal, "if the problem persists") }
+        guard canRemove, !mayBeBooting(id) else { return first }
+        return first.or(forgetting(id), ifLost).or(removal, "\(ifLost) and you have no admin key")
     }
 
-    private func safeRemedy(for finding: ClusterFinding) -> Remedy {
-        let (machine, target) = (finding.subject, finding.target)
-        return switch finding.issue {
-        case .quorumLost where unreachableServers.isEmpty && !isMajorityUnreachable:
-            failingServers == [node]
-                ? Remedy(.manual("fix the datastore's failure on this machine"))
-                : Remedy(.run(.doctor, on: .oneOf(failingServers.filter { $0 != node }.map(named))))
-        case .quorumLost where unreachableServers.isEmpty:
-            lastResort(for: finding) == nil
-                ? wait(because: "the other servers may still be starting") : Remedy()
-        case .quorumLost: Remedy(.start(unreachableServers.map(named)))
-        case .quorumUnknown:
-            Remedy(.manual("check this machine's network connection"))
-                .or(.start(unreachableServers.map(named)), "if it works")
-                .or(admissionRemedy)
-        case .datastoreFull:
-            wait(
-                because:
-                    "the servers compact and defragment etcd, and clear its alarm if that frees space"
-            )
-            .or(.manual("delete the data that you no longer need"), "if this persists")
-            .or(
-                .manual(
-                    "raise etcd's quota-backend-bytes on every server, restart etcd, and run `etcdctl alarm disarm`"
-                ), "if you need all of it")
-        case .serverAbsent where isBeingRemoved(finding),
-            .agentAbsent where isBeingRemoved(finding):
-            wait(because: "the servers remove a forgotten machine automatically")
-        case .serverAbsent: Remedy(.start([machine]))
-        case .agentAbsent: Remedy(.start([machine]), "unless it is off on purpose")
-        case .memberUnknown: Remedy(.start([machine]), "if that machine still exists")
-        case .serverFails where finding.machine.map(isPaused) == true,
-            .agentFails where finding.machine.map(isPaused) == true:
-            Remedy(.subcommand("cluster resume", on: target), "if the maintenance is finished")
-        case .serverFails where !finding.isOwn:
-            Remedy(.run(.doctor, on: target), "unless it is starting")
-        case .serverFails, .foundingFails:
-            startRemedy
-        case .starting, .maintenance:
-            wait(because: "`edgevpn-swift wait-for cluster` returns when the datastore is ready")
-        case .notListed: wait(because: "a server that was removed rejoins automatically")
-        case .leaving: wait(because: "another server removes this machine as soon as one is ready")
-        case .notConfigured:
-            Remedy(.configure(.cluster(datastore), on: target))
-                .or(
-                    .configure(.automaticRole, on: target),
-                    "if the configuration has \"role: none\"")
-        case .serverStalled, .agentFails:
-            finding.isOwn ? startRemedy : Remedy(.run(.doctor, on: target))
-        case .serverListedAsAgent: Remedy(.restartDatastore([machine]))
-        case .tokenNotLoaded: Remedy(.restartDatastore(serversRejectingToken.map(named)))
-        case .memberRevoked:
-            canRemove ? Remedy() : Remedy(.manual("restore the datastore's quorum first"))
-        case .joinFails(let obstacle): remedy(for: obstacle, finding)
-        case .revoked:
-            Remedy(.manual("stop this node"))
-                .or(Remedy.rejoinAsNewMachine("if this machine should be a member again"))
-        case .leaseVotersLost: leaseRemedy
-        case .votersLost: Remedy(.run(.clusterAppoint, on: .thisMachine))
-        case .serversMissing(let present, let wanted, let promotion):
-            remedy(for: promotion, missing: wanted - present)
+    func serverRemedy(_ id: NodeID) -> Remedy {
+        guard id == node else {
+            return resumption(id) ?? Remedy(.run(.doctor, on: target(id)), "unless it is starting")
         }
+        guard needsAuthentication else { return (resumption(id) ?? startRemedy).or(ownRepair) }
+        return Remedy(
+            .shell("eval \"$(edgevpn-swift cluster env)\" && etcdctl --user root auth disable"))
+    }
+
+    func agentRemedy(_ id: NodeID) -> Remedy {
+        let first = resumption(id) ?? startRemedy(on: id)
+        guard id == node else { return first }
+        guard !voters.isEmpty else { return first.or(rebuild ?? Remedy()) }
+        guard othersHaveQuorum else { return first }
+        return first.or(
+            DatastoreFault(message: detail) == .credentials ? rejoin(.thisMachine) : ownRepair)
+    }
+
+    /// For a server that the datastore lists as an agent.
+    func listingRemedy(_ id: NodeID) -> Remedy {
+        let restart = Remedy(.restartDatastore([named(id)]))
+        return canRemove && !hasJustStarted ? restart.or(rejoin(target(id))) : restart
+    }
+
+    private func resumption(_ id: NodeID) -> Remedy? {
+        isPaused(id)
+            ? Remedy(.local(.resume, on: target(id)), "if the maintenance is finished") : nil
+    }
+
+    func startRemedy(on id: NodeID) -> Remedy {
+        id == node ? startRemedy : Remedy(.run(.doctor, on: target(id)))
     }
 
     /// For an error of the datastore on this machine.
-    private var startRemedy: Remedy {
+    var startRemedy: Remedy {
         if DatastoreFault(message: detail) == .damagedRecord {
             return Remedy(
                 .manual("put the file cluster/record back into the state directory"),
@@ -116,10 +115,10 @@ extension ClusterHealthState {
             !agents.contains(where: { $0.node == node })
         else { return Remedy() }
         return Remedy(
-            .subcommand("admit \(node)", on: .admin), "if they are running and the token is closed")
+            .run(.admit(node), on: .admin), "if they are running and the token is closed")
     }
 
-    private var leaseRemedy: Remedy {
+    var leaseRemedy: Remedy {
         let members = absentLeaseVoters.filter { machines[$0] != nil }
         let appointment = Remedy.Action.run(.clusterAppoint, on: .thisMachine)
         return members.isEmpty
@@ -127,36 +126,38 @@ extension ClusterHealthState {
             : Remedy(.start(members.map(named))).or(appointment, "if that is impossible")
     }
 
-    private func remedy(for obstacle: JoinObstacle, _ finding: ClusterFinding) -> Remedy {
-        let target = finding.target
+    func remedy(for obstacle: JoinObstacle, _ id: NodeID) -> Remedy {
+        let target = target(id)
         let becomeAgent: Remedy.Action =
-            machines[finding.machine ?? node]?.isListedAsAgent == false
-            ? .addToAccessPolicy(finding.subject, list: "cluster.agents")
+            machines[id]?.isListedAsAgent == false
+            ? .addToAccessPolicy(named(id), list: "cluster.agents")
             : .configure(.automaticRole, on: target)
         return switch obstacle {
         case .none, .becomesServer, .paused: Remedy()
+        case .noServer where id == node && voters.isEmpty:
+            Remedy(.run(.doctor, on: .server)).or(rebuild ?? Remedy())
         case .noServer, .postponed: Remedy(.run(.doctor, on: .server))
         case .noPlace:
             Remedy(becomeAgent, "if \(target.text) may be an agent")
                 .or(
-                    .manual(
-                        serverLimit > 1
-                            ? "free a slot with `edgevpn-swift cluster leave` on a server"
-                            : "bootstrap a new cluster with more servers, because this one's policy is fixed at one"
-                    ))
-        case .notNamed: Remedy(.useToken(.voter(finding.machine ?? node), on: target))
+                    serverLimit > 1
+                        ? .local(.leave, on: .described("a server, to free its slot"))
+                        : .manual(
+                            "bootstrap a new cluster with more servers, because this one's policy is fixed at one"
+                        ))
+        case .notNamed: Remedy(.useToken(.voter(id), on: target))
         case .deniedByPolicy:
-            Remedy(.addToAccessPolicy(finding.subject, list: "cluster.servers or cluster.agents"))
+            Remedy(.addToAccessPolicy(named(id), list: "cluster.servers or cluster.agents"))
                 .or(.manual("start \(target.text) without --cluster"))
         case .addressInUse:
             Remedy(
-                .manual("remove it with `edgevpn-swift cluster remove`"),
+                .run(.clusterRemove("NAME"), on: .described("a server")),
                 "if the member that has the address is permanently lost")
         case .refused: Remedy(.manual("check the node's log on \(target.text)"))
-        case .startFails: finding.isOwn ? startRemedy : Remedy(.run(.doctor, on: target))
+        case .startFails: startRemedy(on: id)
         case .foreignDatastore where isAbandoned:
             Remedy(.configure(.cluster("none"), on: target), "if K3s is to run without the mesh")
-                .or(.subcommand("cluster adopt", on: .server))
+                .or(.local(.adopt, on: .server))
         case .foreignDatastore where isAdopted:
             // A second adoption would replace the running cluster.
             Remedy(
@@ -175,19 +176,19 @@ extension ClusterHealthState {
                         + target.text)
             )
             .or(
-                .subcommand("cluster adopt", on: target),
+                .local(.adopt, on: target),
                 "if it is the server of a K3s that you want to keep")
-        case .alarm, .other: finding.isOwn ? alarmRemedy : Remedy(.run(.doctor, on: target))
+        case .alarm, .other: id == node ? alarmRemedy : Remedy(.run(.doctor, on: target))
         }
     }
 
-    private func remedy(for promotion: AgentPromotion, missing: Int) -> Remedy {
+    func remedy(for promotion: AgentPromotion, missing: Int) -> Remedy {
         switch promotion {
         case .complete: return Remedy()
-        case .joining: return wait(because: "a machine is joining as a server")
+        case .joining: return Remedy(waitingBecause: "a machine is joining as a server")
         case .promotionCandidate(let id):
             let agent = id == node ? "this agent" : "agent \(hostname(id))"
-            return wait(because: "\(agent) will be promoted in a few minutes")
+            return Remedy(waitingBecause: "\(agent) will be promoted in a few minutes")
         case .postponed where !agents.isEmpty:
             return Remedy(.manual("an agent can be promoted once all servers are ready"))
         case .postponed, .nobody:
@@ -211,52 +212,18 @@ extension ClusterHealthState {
         }
     }
 
-    /// The one place that advises removing a member or discarding data. It does neither while the
-    /// member list may be outdated, or while a machine involved may still be starting.
-    private func lastResort(for finding: ClusterFinding) -> Remedy? {
-        let removal = Remedy.Action.run(
-            .clusterRemove(finding.memberName ?? finding.name), on: .server)
-        let ifLost = "if it is permanently lost"
-        switch finding.issue {
-        case .quorumLost, .quorumUnknown: return rebuild ?? quorumRecovery
-        case .agentFails where finding.isOwn && othersHaveQuorum && !voters.isEmpty:
-            return DatastoreFault(message: detail) == .credentials
-                ? rejoin(.thisMachine) : ownRepair
-        case .joinFails(.noServer), .agentFails:
-            return finding.isOwn && voters.isEmpty ? rebuild : nil
-        case .agentAbsent where areAgentsSelfReported:
-            return Remedy(forgetting(finding), "\(ifLost) or has been removed")
-                .or(.run(.doctor, on: .server), "\(ifLost) and you have no admin key")
-        case .serverAbsent, .agentAbsent:
-            if isBeingRemoved(finding) { return Remedy(removal, "if the problem persists") }
-            guard canRemove, finding.machine.map(mayBeBooting) == false else { return nil }
-            return Remedy(forgetting(finding), ifLost)
-                .or(removal, "\(ifLost) and you have no admin key")
-        case .memberUnknown: return canRemove && !hasJustStarted ? Remedy(removal, ifLost) : nil
-        case .memberRevoked: return canRemove ? Remedy(removal) : nil
-        case .serverFails, .notListed: return finding.isOwn ? ownRepair : nil
-        case .serverListedAsAgent:
-            return canRemove && !hasJustStarted ? rejoin(finding.target) : nil
-        case .starting, .leaving, .serverStalled, .joinFails, .foundingFails, .revoked,
-            .leaseVotersLost, .votersLost, .datastoreFull,
-            .serversMissing, .maintenance, .notConfigured, .tokenNotLoaded:
-            return nil
-        }
+    func removal(_ memberName: String) -> Remedy.Action {
+        .run(.clusterRemove(memberName), on: .server)
     }
 
     /// `forget` rejects a hostname that two machines request. The second is shown with a suffix.
-    private func forgetting(_ finding: ClusterFinding) -> Remedy.Action {
-        let isShared = machines.values.contains { $0.name.hasPrefix("\(finding.name)-") }
-        let name = isShared ? finding.machine?.short ?? finding.name : finding.name
-        return .run(.forget(Remedy.Machine(finding.machine, name: name)), on: .admin)
+    private func forgetting(_ id: NodeID) -> Remedy.Action {
+        let name = hostname(id)
+        let isShared = machines.values.contains { $0.name.hasPrefix("\(name)-") }
+        return .run(.forget(Remedy.Machine(id, name: isShared ? id.short : name)), on: .admin)
     }
 
-    private var canRemove: Bool { isMemberListReliable && hasQuorum }
-
-    /// A second `forget` would fail, because the machine that ran the first no longer lists it.
-    private func isBeingRemoved(_ finding: ClusterFinding) -> Bool {
-        canRemove && finding.machine.map(forgotten.contains) == true
-    }
+    var canRemove: Bool { isMemberListReliable && hasQuorum }
 
     private func mayBeBooting(_ node: NodeID) -> Bool { machines[node]?.mayBeBooting ?? false }
 
@@ -267,8 +234,7 @@ extension ClusterHealthState {
     /// The way out when no machine that is online has the cluster's data.
     private var rebuild: Remedy? {
         let online = machines.filter { $1.presence == .here }
-        guard !hasJustStarted, !online.values.contains(where: { $0.role == .server }),
-            !unreachableServers.contains(where: mayBeBooting)
+        guard discardGuard.mayReplaceCluster, !online.values.contains(where: { $0.role == .server })
         else { return nil }
         let condition = "if every server is permanently lost"
         let (configured, willing) = configuredMachines
@@ -299,10 +265,7 @@ extension ClusterHealthState {
         // A revoked or forgotten server is no longer in the mesh, but still counts as a voter.
         let unknown = voters.filter { $0.node == nil }.map { Remedy.Machine(nil, name: $0.name) }
         let lost = unreachableServers.map(named) + unknown
-        let mayAppear = hasJustStarted && unknown.contains { !isRevoked(memberName: $0.name) }
-        guard isMemberListReliable, isMajorityUnreachable, !lost.isEmpty,
-            !unreachableServers.contains(where: mayBeBooting), !mayAppear
-        else { return nil }
+        guard discardGuard.mayDropServers, isMajorityUnreachable, !lost.isEmpty else { return nil }
         let condition =
             "if \(lost.names(joinedBy: "and")) \(lost.count == 1 ? "is" : "are") permanently lost"
         let remaining = voters.compactMap(\.node).filter { machines[$0]?.presence == .here }
@@ -328,7 +291,7 @@ extension ClusterHealthState {
         )
     }
 
-    private var ownRepair: Remedy {
+    var ownRepair: Remedy {
         let fault = DatastoreFault(message: detail)
         // A rejoin would remove this server, which could then not join again.
         guard fault != .version, fault != .host, fault != .paused else { return Remedy() }
@@ -362,14 +325,5 @@ extension ClusterHealthState {
         return Remedy(
             .run(.clusterRestore(without: []), on: .oneOf(others)),
             "if only this machine's data is damaged")
-    }
-}
-
-extension ClusterFinding {
-    var subject: Remedy.Machine { Remedy.Machine(machine, name: name) }
-    var target: Remedy.Target { isOwn ? .thisMachine : .machine(subject) }
-
-    var isCausedByAuthentication: Bool {
-        issue == .serverFails && isOwn && DatastoreFault(message: detail) == .authentication
     }
 }

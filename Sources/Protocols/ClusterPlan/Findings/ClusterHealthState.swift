@@ -102,6 +102,8 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var isCrashLooping = false
     /// Whether this machine's datastore has been down for longer than a start takes.
     package var isOutageLong = false
+    /// For how long this machine has been on its way into the cluster, or has waited for others.
+    package var timePending: Duration = .zero
     /// Whether the other servers have a quorum. Set only while this machine's datastore is down.
     package var othersHaveQuorum = false
     /// Whether machines that were powered on together with this one may still be booting.
@@ -198,16 +200,12 @@ extension ClusterHealthState {
     /// Returns the finding that prevents this machine's removal, if any.
     ///
     /// etcd removes a running voter only if a majority of the remaining voters responds.
-    func leaveBlocker(among findings: [ClusterFinding]) -> ClusterFinding? {
+    func leaveBlocker(among findings: [Diagnostic]) -> Diagnostic? {
         let remaining = voters.filter { $0.node != node && !isDeparting($0) }
         let down = remaining.filter { !answers($0) }
         guard !down.isEmpty, down.count * 2 >= remaining.count else { return nil }
-        return findings.first { finding in
-            switch finding.issue {
-            case .quorumLost, .quorumUnknown, .maintenance: true
-            default: down.contains { $0.name == finding.memberName }
-            }
-        }
+        let causes = down.flatMap(memberFindings).map(\.text)
+        return findings.first { $0.isAboutQuorum || causes.contains($0.text) }
     }
 }
 

@@ -7,8 +7,8 @@ extension Remedy {
     /// Gives a revoked machine a new identity, because its old one is never accepted again.
     package static func rejoinAsNewMachine(_ condition: String) -> Remedy {
         Remedy(stopNode, condition)
-            .then(.subcommand("leave-mesh"))
+            .then(.local(.leaveMesh(stateDirectory: nil)))
             .then(.shell("rm -f /etc/edgevpn/token"))
-            .then(.manual("pass a new invitation to `edgevpn-swift install --token-file FILE`"))
+            .then(.manual("save a new invitation as FILE")).then(.local(.install))
     }
 }

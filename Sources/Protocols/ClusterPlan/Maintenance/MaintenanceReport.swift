@@ -90,14 +90,6 @@ package struct UpkeepFinding: Codable, Hashable, Sendable {
     }
 }
 
-extension Diagnostic {
-    fileprivate init(upkeep text: String, remedy: Remedy) {
-        // Snapshots are off or were missed twice, a certificate expires within 30 days or was not
-        // renewed, K3s versions differ, or images are missing. (note)
-        self.init(code: "upkeep", level: .note, text: text, remedy: remedy)
-    }
-}
-
 extension MaintenanceReport {
     /// - Parameters:
     ///   - now: seconds since 1970 by this machine's clock.
@@ -123,21 +115,21 @@ extension MaintenanceReport {
             "\(version) on \((hosts[version] ?? []).map(\.host).sorted().joined(separator: ", "))"
         }
         return Diagnostic(
-            upkeep: "K3s versions differ: \(groups.joined(separator: " and "))",
+            .upkeep, "K3s versions differ: \(groups.joined(separator: " and "))",
             remedy: Remedy(
                 hasImages
                     ? .manual(
                         "upgrade the system image on the machines with the older version, servers "
                             + "first and one at a time")
-                    : .subcommand("cluster upgrade --k3s FILE", on: .server)))
+                    : .local(.upgrade, on: .server)))
     }
 
     private func imagesFinding(_ host: String) -> Diagnostic? {
         guard lacksImages else { return nil }
         return Diagnostic(
-            upkeep: "K3s on \(host) has no container images and cannot pull any",
+            .upkeep, "K3s on \(host) has no container images and cannot pull any",
             remedy: Remedy(
-                .subcommand("install --k3s-images FILE", on: target(host)),
+                .local(.installImages, on: target(host)),
                 "if it has no Internet access, and FILE has the images for its K3s version"
             ).then(restartK3s(host)))
     }
@@ -146,7 +138,7 @@ extension MaintenanceReport {
         guard let since else { return nil }
         guard takesSnapshots else {
             return Diagnostic(
-                upkeep: "datastore snapshots are disabled on \(host)",
+                .upkeep, "datastore snapshots are disabled on \(host)",
                 remedy: Remedy(
                     .manual("remove `etcd-disable-snapshots` from the K3s configuration there")
                 ).then(restartK3s(host)))
@@ -159,7 +151,7 @@ extension MaintenanceReport {
             "is \(MaintenanceReport.words(now > $0 ? now - $0 : 0)) old"
         }
         return Diagnostic(
-            upkeep: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
+            .upkeep, "the latest datastore snapshot on \(host) \(age ?? "is missing")",
             remedy: Remedy(.manual("free disk space there"), "if its disk is full").or(
                 .manual("search the datastore log there for `snapshot`")))
     }
@@ -172,7 +164,7 @@ extension MaintenanceReport {
         else { return nil }
         let state = end <= now ? "has expired" : "expires in \(Self.words(end - now))"
         return Diagnostic(
-            upkeep: "a K3s certificate on \(host) \(state), and a restart did not renew it",
+            .upkeep, "a K3s certificate on \(host) \(state), and a restart did not renew it",
             remedy: Remedy(.manual("correct the clocks there and on the servers"))
                 .or(
                     .shell("rm -- \(certificateFile.shellQuoted)", on: target(host)),
@@ -184,7 +176,8 @@ extension MaintenanceReport {
     private func certificateFinding(_ now: UInt64, _ host: String) -> Diagnostic? {
         guard let end = certificateExpiry, end < now + MaintenanceReport.notice else { return nil }
         return Diagnostic(
-            upkeep: end <= now
+            .upkeep,
+            end <= now
                 ? "K3s certificates on \(host) have expired"
                 : "K3s certificates on \(host) expire in \(MaintenanceReport.words(end - now))",
             remedy: Remedy(restartK3s(host)))
@@ -193,7 +186,8 @@ extension MaintenanceReport {
     private func caExpiryFinding(_ now: UInt64) -> Diagnostic? {
         guard let end = caExpiry, end < now + MaintenanceReport.notice else { return nil }
         return Diagnostic(
-            upkeep: end <= now
+            .upkeep,
+            end <= now
                 ? "the cluster CA has expired"
                 : "the cluster CA expires in \(MaintenanceReport.words(end - now))",
             remedy: Remedy(.manual("follow the K3s manual for `k3s certificate rotate-ca`")))

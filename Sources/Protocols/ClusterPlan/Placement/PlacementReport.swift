@@ -12,23 +12,12 @@ package struct PlacementReport: Hashable, Sendable {
         /// The attempts to move the leadership to the site with the most servers have failed.
         case remoteLeader(LeaderPlacement.Misplacement)
 
-        var code: String {
+        var code: FindingCode {
             switch self {
-            // The cluster spans several [sites](docs/reference/sites.md), and has no quorum without
-            // one of them. Run the `cluster move` command that `doctor` prints. That needs machines
-            // with `role: auto` at three sites. (note)
-            case .criticalSite: "critical-site"
-            // A majority of the servers reach each other only through one relay. Run the
-            // `cluster move` command that `doctor` prints, add another machine with a public
-            // address, or forward a UDP port to each server. (note)
-            case .criticalRelay: "critical-relay"
-            // A server move is in progress or was interrupted. Wait, or run the `cluster move`
-            // command that `doctor` prints. (note)
-            case .extraServer: "extra-server"
-            // Writes are slow, because etcd's leadership has not
-            // [moved](docs/reference/sites.md#the-leader) to the site with the most servers for five
-            // minutes. The servers log the cause and keep trying. Only servers report it. (note)
-            case .remoteLeader: "remote-leader"
+            case .criticalSite: .criticalSite
+            case .criticalRelay: .criticalRelay
+            case .extraServer: .extraServer
+            case .remoteLeader: .remoteLeader
             }
         }
     }
@@ -59,7 +48,7 @@ extension ClusterHealthState {
         if let misplacedLeader { report.issues.append(.remoteLeader(misplacedLeader)) }
         report.findings = report.issues.map { issue in
             Diagnostic(
-                code: issue.code, level: .note, text: text(issue, servers, map),
+                issue.code, text(issue, servers, map),
                 remedy: remedy(issue, report.moves))
         }
         return report
@@ -160,23 +149,28 @@ extension ClusterHealthState {
     }
 
     private func remedy(_ issue: PlacementReport.Issue, _ moves: [ServerMove]) -> Remedy {
-        let withoutMoves =
+        let withoutMoves: Remedy.Action =
             switch issue {
             case .criticalSite:
-                "to survive the loss of any site, the cluster needs machines at three sites, "
-                    + "with this release and \"role: auto\"; if the sites are wrong, set --site"
+                .manual(
+                    "to survive the loss of any site, the cluster needs machines at three sites, "
+                        + "with this release and \"role: auto\"; if the sites are wrong, set --site"
+                )
             case .criticalRelay:
-                "add another machine with a public address, or forward a UDP port to each server"
-            case .extraServer: "run `edgevpn-swift cluster leave` on one server"
+                .manual(
+                    "add another machine with a public address, or forward a UDP port to each server"
+                )
+            case .extraServer: .local(.leave, on: .described("one server"))
             case .remoteLeader:
-                "search the servers' logs for \"cannot move etcd's leadership\"; if the sites "
-                    + "are wrong, set --site"
+                .manual(
+                    "search the servers' logs for \"cannot move etcd's leadership\"; if the sites "
+                        + "are wrong, set --site")
             }
-        if case .remoteLeader = issue { return Remedy(.manual(withoutMoves)) }
+        if case .remoteLeader = issue { return Remedy(withoutMoves) }
         let move = Remedy.Command.clusterMove(
             from: moves.map { named($0.from) }, to: moves.map { named($0.to) })
         return Remedy(
-            moves.isEmpty ? .manual(withoutMoves) : .run(move, on: .server),
+            moves.isEmpty ? withoutMoves : .run(move, on: .server),
             issue == .extraServer ? "unless a move is in progress" : nil)
     }
 }

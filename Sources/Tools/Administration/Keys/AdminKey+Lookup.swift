@@ -38,10 +38,8 @@ extension AdminKeyStore {
         else { return [] }
         return [
             Diagnostic(
-                .ownerKeyOnMember, .note,
-                "the owner key is in \(owner.path), so a thief of this machine would own the mesh",
-                action: .manual("move it to removable storage with `edgevpn-swift admin move FILE`")
-            )
+                .ownerKeyOnMember,
+                "the owner key is in \(owner.path), so a thief of this machine would own the mesh")
         ]
     }
 }

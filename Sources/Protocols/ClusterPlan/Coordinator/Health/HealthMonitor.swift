@@ -30,6 +30,17 @@ struct HealthMonitor: Sendable {
     }
 
     private(set) var outage: Outage?
+    /// Since when this machine has been outside the cluster. Retries do not restart it.
+    private var pending: (since: BootInstant, isWaiting: Bool)?
+
+    /// The time spent waiting for other machines does not count against the start that follows.
+    mutating func note(_ phase: ClusterView.Phase, isServing: Bool, at now: BootInstant) {
+        if isServing || phase == .none {
+            pending = nil
+        } else if pending?.isWaiting != (phase == .waiting) {
+            pending = (now, phase == .waiting)
+        }
+    }
 
     /// Starts or ends the outage.
     mutating func update(_ members: MemberView, at now: BootInstant) {
@@ -154,6 +165,7 @@ struct HealthMonitor: Sendable {
         evidence.misplacedLeader =
             view.isReadyServer ? lifecycle.leaderPlacement.overdue(at: now) : nil
         evidence.siteFacts = mesh.siteFacts
+        evidence.timePending = pending.map { now - $0.since } ?? .zero
         evidence.isCrashLooping = outage?.isCrashLoop ?? false
         evidence.isOutageLong = outage?.isLong(at: now) ?? false
         evidence.othersHaveQuorum =

@@ -8,7 +8,7 @@ package enum ClusterLeaveError: Error, Hashable, Sendable {
     /// Removing this server would destroy the datastore.
     case lastServer
     /// The datastore would reject the removal until this finding is resolved.
-    case blocked(by: ClusterFinding)
+    case blocked(by: Diagnostic)
 
     package var text: String {
         switch self {

@@ -25,7 +25,7 @@ extension Lifecycle {
         }
     }
 
-    private func viewPhase(_ mesh: MeshView) -> ClusterView.Phase {
+    func viewPhase(_ mesh: MeshView) -> ClusterView.Phase {
         guard mesh.isParticipating else { return .none }
         switch stage {
         case .inspecting, .empty, .halted: return foundingPhase(mesh)
