@@ -164,4 +164,50 @@ import Testing
         let finding = try outcome("-P FORWARD ACCEPT\n-A FORWARD -j REJECT").status.findings.first
         #expect(finding?.section == "pods" && finding?.isProblem == true)
     }
+
+    @Test(
+        "An input chain that drops the DNS queries of another plugin's pods is opened or reported",
+        arguments: [false, true])
+    func otherPlugin(opensFirewall: Bool) throws {
+        var host = try HostState.home()
+        var bridge = try #require(host.link(named: "eth0"))
+        (bridge.index, bridge.name, bridge.kind) = (90, "kube-bridge", "bridge")
+        bridge.addresses = [try #require(bridge.addresses.first { $0.ip.isIPv4 })]
+        bridge.addresses[0].ip = try #require(IPAddress("10.42.1.1"))
+        host.links.append(bridge)
+        host.firewall?.read(iptables: "-P INPUT DROP", program: "iptables")
+        let pods = try prefix("10.42.1.0/24")
+        let (changes, status) = try host.converge(
+            to: .node { ($0.pods, $0.opensForOtherPods) = ([pods], opensFirewall) })
+        let opening = "-i kube-bridge -p udp -m udp --dport 53 "
+        #expect(changes.commandLines.contains { $0.contains(opening) } == opensFirewall)
+        guard !opensFirewall else { return }
+        let finding = try #require(status.findings.first { $0.text.contains("pods to port 53") })
+        #expect(finding.isProblem && finding.fix?.contains("--open-firewall") == true)
+    }
+
+    @Test(
+        "A rule that cannot be interpreted is reported if it may drop all of a flow",
+        arguments: [
+            ("iifname . oifname vmap @zones", 1), ("iifname vmap @unreadable", 1),
+            ("queue to 3", 1), ("ip saddr != @allowed drop", 1),
+            ("ip saddr @banned jump deny", 1), ("tcp dport @ports drop", 0),
+            ("ip saddr @allowed accept", 0), ("iifname \"wg0\" queue to 3", 0),
+        ])
+    func uninterpretedRule(rule: String, count: Int) throws {
+        let rules = """
+            table inet filter { # handle 1
+                chain forward { # handle 2
+                    type filter hook forward priority filter; policy accept;
+                    ct state established,related accept # handle 4
+                    \(rule) # handle 5
+                }
+                chain deny { # handle 3
+                    drop # handle 6
+                }
+            }
+            """
+        let found = try outcome("", nftables: rules, route: "192.168.1.0/24").findings
+        #expect(found.count == count && found.allSatisfy { $0.text.contains("cannot interpret") })
+    }
 }

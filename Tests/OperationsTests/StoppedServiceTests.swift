@@ -75,4 +75,24 @@ struct StoppedServiceTests {
         let fix = service.findings(explaining: unreachable).first?.remedy.text
         #expect(fix?.hasSuffix("`sudo edgevpn-swift doctor`") == true)
     }
+
+    @Test("A running service reports what would make its next start fail or unsafe")
+    func nextStart() {
+        var service = StoppedService(.systemd)
+        #expect(service.nextStartFindings.isEmpty)
+        service.errors = [ConfigError(path: "config.yaml", message: "unknown key", fix: "f")]
+        service.hasTokenFile = false
+        service.writablePaths = ["/etc/edgevpn"]
+        let findings = service.nextStartFindings
+        #expect(findings.map(\.code) == ["config-invalid", "token-missing", "config-writable"])
+        #expect(findings.allSatisfy { $0.level == .problem && $0.fix != nil })
+    }
+
+    @Test("A running service without a socket is restarted first")
+    func deletedSocket() {
+        var service = StoppedService(.systemd)
+        service.unitState = "ActiveState=active"
+        let step = service.findings(explaining: unreachable).last?.remedy.steps.first
+        #expect(step?.action == .shell("systemctl restart edgevpn-swift"))
+    }
 }

@@ -1,3 +1,4 @@
+import Configuration
 import DataPlane
 import HTTPAPI
 import HostNetwork
@@ -17,7 +18,10 @@ package enum Doctor {
         do throws(APIClientError) {
             let status = try await client.ask(ShowStatus())
             do throws(APIClientError) {
-                return try await slowClient.ask(RunDoctor())
+                let report = try await slowClient.ask(RunDoctor())
+                return DoctorReport(
+                    hostname: report.hostname,
+                    findings: report.findings + nextStartFindings(client, besides: report.findings))
             } catch {
                 guard case .answered(let problem) = error, problem.kind == .notFound else {
                     throw error
@@ -31,6 +35,18 @@ package enum Doctor {
                 findings: findings(for: error)
                     + Diagnosis.findingsWithoutNode(ciphers: ciphers, resolver: ResolverReport()))
         }
+    }
+
+    /// The node cannot check this itself, because it has dropped the privilege to read the token.
+    private static func nextStartFindings(_ client: APIClient, besides known: [Diagnostic])
+        -> [Diagnostic]
+    {
+        guard client.address == DaemonOptions.defaultAPI, let service = StoppedService.observe(),
+            service.isRunning
+        else { return [] }
+        // The node reports these two itself.
+        let isKnown = known.contains { $0.has(.reloadFailed) || $0.has(.apiGroupMissing) }
+        return service.nextStartFindings.filter { !isKnown || !$0.has(.configInvalid) }
     }
 
     private static func findings(for error: APIClientError) -> [Diagnostic] {

@@ -14,6 +14,10 @@ extension StoppedService {
             service.errors = SettingsLoader.checkInstalled()
             service.failures = isReconfigured ? [] : StartRecord.failures()
             service.hasTokenFile = access(InstalledService.tokenFile, F_OK) == 0
+            service.writablePaths = ([InstalledService.configFile.parentPath] + files).filter {
+                var file = stat()
+                return stat($0, &file) == 0 && file.st_mode & S_IWOTH != 0
+            }
         }
         if ServiceManager.present == .systemd {
             let query = [
@@ -24,16 +28,23 @@ extension StoppedService {
         return service
     }
 
+    /// Whether the service manager runs the node.
+    var isRunning: Bool {
+        isActive || access("/run/openrc/started/\(InstalledService.name)", F_OK) == 0
+    }
+
+    private static var files: [String] {
+        let dropIns = ConfigFile.dropInDirectory(of: InstalledService.configFile)
+        return [InstalledService.tokenFile, InstalledService.configFile, dropIns]
+            + SystemFile.names(in: dropIns).map { "\(dropIns)/\($0)" }
+    }
+
     /// Whether the operator has changed the token or the configuration since the last failure.
     private static var isReconfigured: Bool {
         func modified(_ path: String) -> (seconds: Int, nanoseconds: Int) {
             var file = stat()
             return stat(path, &file) == 0 ? (file.st_mtim.tv_sec, file.st_mtim.tv_nsec) : (0, 0)
         }
-        let dropIns = ConfigFile.dropInDirectory(of: InstalledService.configFile)
-        let files =
-            [InstalledService.tokenFile, InstalledService.configFile, dropIns]
-            + SystemFile.names(in: dropIns).map { "\(dropIns)/\($0)" }
         return files.contains { modified($0) > modified(InstalledService.failureFile) }
     }
 }

@@ -31,6 +31,7 @@ extension NodeService {
                 left, name: name, isPinned: config.clusterKind.isKubernetes, shards, logger)
         } catch {
             if error.isMissing {
+                if isInUserNamespace { throw .tunDeviceWithheld }
                 // The kernel lists the driver here once it is loaded (sysfs, class misc).
                 throw .noTunDevice(hasDriver: access("/sys/class/misc/tun", F_OK) == 0)
             }
@@ -76,4 +77,10 @@ extension DaemonOptions {
         self.clusterKind.isKubernetes
             ? ClusterRecordFile.path(inStateDirectory: stateDirectory) : nil
     }
+}
+
+/// Only the initial namespace maps all users, and only there do `mknod` and `modprobe` work.
+private var isInUserNamespace: Bool {
+    guard let map = try? readFile("/proc/self/uid_map", limit: 4_096) else { return false }
+    return !String(decoding: map, as: UTF8.self).hasSuffix(" 4294967295\n")
 }

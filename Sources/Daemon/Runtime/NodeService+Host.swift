@@ -81,6 +81,7 @@ extension HostIntent {
         forwarding.offersExit = options.offersExit
         forwarding.servesDNS = options.dns == .overlay
         forwarding.managesPods = options.clusterKind.needsPodNetwork && node.podPlugin == nil
+        forwarding.opensForOtherPods = options.opensFirewall
         self.forwarding = forwarding
         ingress = IngressIntent(options, node)
         ingress?.outsideServers = dependencies.outsideServers(options, node)

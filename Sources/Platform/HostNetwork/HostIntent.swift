@@ -104,8 +104,10 @@ package struct ForwardingIntent: Codable, Hashable, Sendable {
     package var servesDNS: Bool = true
     /// This machine's pod networks.
     package var pods: [IPPrefix] = []
-    /// Whether the pod network is the node's own. Other CNI plugins open the firewall themselves.
+    /// Whether the pod network is the node's own.
     package var managesPods: Bool = false
+    /// Whether the node may open the firewall for the pods of another CNI plugin.
+    package var opensForOtherPods: Bool = false
 
     package init() {}
 }

@@ -8,6 +8,8 @@ package enum NodeServiceError: Error, CustomStringConvertible {
     case missingCapability
     /// `hasDriver` is true if the driver is loaded and only the device file is missing.
     case noTunDevice(hasDriver: Bool)
+    /// The device file is missing, and this container may not create one.
+    case tunDeviceWithheld
     case interfaceTaken(String)
     case portTaken(UInt16)
     /// The proxy cannot start, with the reason and a fix.
@@ -34,7 +36,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         case .notRoot: "creating a network interface requires root"
         case .missingCapability:
             "cannot create an interface: the process lacks CAP_NET_ADMIN or access to /dev/net/tun"
-        case .noTunDevice: "/dev/net/tun is missing"
+        case .noTunDevice, .tunDeviceWithheld: "/dev/net/tun is missing"
         case .interfaceTaken(let name): "the interface \(name) already exists"
         case .portTaken(let port): "UDP port \(port) is already in use"
         case .noProxy(let reason, _), .needsRestart(let reason, _): reason
@@ -74,6 +76,9 @@ package enum NodeServiceError: Error, CustomStringConvertible {
                 + "or use --interface none"
         case .noTunDevice(hasDriver: false):
             "load its driver with `\(Self.loadDriverCommand)`, or use --interface none"
+        case .tunDeviceWithheld:
+            "on the host, pass /dev/net/tun to this container (--device /dev/net/tun, or a mount "
+                + "entry for LXC) and restart it, or use --interface none"
         case .interfaceTaken: "choose another name with --interface"
         case .portTaken(let port):
             "stop the process that uses it (see `ss -lunp sport = :\(port)`), or use another port, "

@@ -8,7 +8,8 @@ extension ProxyOutcome {
         case .refused: .badGateway("the member refused the connection")
         case .silent:
             HTTPRejection(status: "504 Gateway Timeout", text: "the member does not respond")
-        case .unknownName: .badGateway("no member has this name")
+        case .unknownName:
+            .badGateway("this name is unknown: it is wrong, or its machine is offline")
         case .outside:
             HTTPRejection(
                 status: "403 Forbidden", text: "this proxy connects only to members of the mesh")

@@ -3,7 +3,7 @@ import MeshBase
 import MeshNode
 import ProcessSupport
 
-/// What is known about an installed service whose node cannot be reached.
+/// What is known about an installed service without asking its node.
 package struct StoppedService: Sendable {
     package var commands: ServiceCommands
     /// Whether this user can read the service's files. If not, they have not been checked.
@@ -14,6 +14,8 @@ package struct StoppedService: Sendable {
     package var failures: [StartFailure] = []
     /// The service manager does not start the node without this file.
     package var hasTokenFile: Bool = true
+    /// The service's files and directories that any user can change.
+    package var writablePaths: [String] = []
     /// The output of `systemctl show` for ``unitProperties``; empty without systemd.
     package var unitState: String = ""
 
@@ -26,15 +28,7 @@ package struct StoppedService: Sendable {
 
     /// Returns the causes, followed by `unreachable` with a remedy that takes them into account.
     package func findings(explaining unreachable: Diagnostic) -> [Diagnostic] {
-        var causes = errors.filter { hasTokenFile || $0.path != InstalledService.tokenFile }
-            .map(finding)
-        if !hasTokenFile {
-            causes.append(
-                Diagnostic(
-                    .tokenMissing,
-                    "the service cannot start without a token: \(InstalledService.tokenFile) is "
-                        + "missing"))
-        }
+        var causes = fileErrors("the service cannot start")
         // The files are newer than the last start, and the service manager only knows the consequence.
         let hasCurrentCause = !causes.isEmpty
         if causes.isEmpty { causes = failures.map(finding) }
@@ -45,7 +39,7 @@ package struct StoppedService: Sendable {
         } else if !causes.isEmpty {
             // The operator may have corrected the error since the last start.
             last.remedy = Remedy(restart)
-        } else if property("ActiveState") == "active" {
+        } else if isActive {
             last.summary += ", although the service is running"
             last.remedy = Remedy(restart, "if its socket was deleted")
                 .or(
@@ -58,6 +52,26 @@ package struct StoppedService: Sendable {
                 "if the service does not start")
         }
         return causes + [last]
+    }
+
+    /// For a service that is running: what would make its next start fail, or make it unsafe.
+    package var nextStartFindings: [Diagnostic] {
+        fileErrors("the service will not start again")
+            + writablePaths.map { path in
+                Diagnostic(
+                    .configWritable, "any user can change \(path.printable), and so gain root",
+                    remedy: Remedy(.shell("chmod o-w \(path.printable.shellWord)"))
+                        .then(.manual("check its content")))
+            }
+    }
+
+    package var isActive: Bool { property("ActiveState") == "active" }
+
+    private func fileErrors(_ effect: String) -> [Diagnostic] {
+        let found = errors.filter { hasTokenFile || $0.path != InstalledService.tokenFile }
+            .map { finding($0, effect) }
+        let text = "\(effect) without a token: \(InstalledService.tokenFile) is missing"
+        return hasTokenFile ? found : found + [Diagnostic(.tokenMissing, text)]
     }
 
     /// Also undoes what would keep the service from starting now, or at the next boot.
@@ -78,11 +92,11 @@ package struct StoppedService: Sendable {
 
     private var restart: Remedy.Action { commands.restart.map { .shell($0) } ?? .restartNode() }
 
-    private func finding(_ error: ConfigError) -> Diagnostic {
+    private func finding(_ error: ConfigError, _ effect: String) -> Diagnostic {
         let tokenSources = [InstalledService.tokenFile, "token", "token-file"]
         let code: FindingCode = tokenSources.contains(error.path) ? .tokenInvalid : .configInvalid
         return Diagnostic(
-            code, .problem, "the service cannot start: \(error.descriptionWithoutFix)",
+            code, .problem, "\(effect): \(error.descriptionWithoutFix)",
             remedy: repair(.manual(error.fix), orDiscard: error.discardCommand))
     }
 

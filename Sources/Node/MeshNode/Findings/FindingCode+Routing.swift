@@ -8,7 +8,7 @@ extension FindingCode {
     package static let hostUnreadable = Self("host-unreadable", .interface, .problem)
     /// IPv6 is disabled on this machine.
     package static let ipv6Disabled = Self("ipv6-disabled", .interface, .problem, .note)
-    /// The firewall drops traffic that this machine forwards.
+    /// The firewall drops forwarded traffic or that of pods, or has a rule that may do so.
     package static let forwardingBlocked = Self("forwarding-blocked", .interface, .problem, .note)
     /// A finding about the host from a node of an earlier release, which has no codes.
     package static let hostFinding = Self("host-finding", .interface, .problem, .note)

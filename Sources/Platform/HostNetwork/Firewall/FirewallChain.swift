@@ -39,6 +39,8 @@ struct FirewallRule: Sendable {
         case jump(String)
         case goto(String)
         case `return`
+        /// Decided by something that cannot be read, such as a map with several keys or a queue.
+        case unknown
     }
 
     var conditions: [Condition] = []
@@ -64,6 +66,8 @@ indirect enum Condition: Hashable, Sendable {
     case transport([String])
     case port([UInt16])
     case sourcePort([UInt16])
+    /// The destination is one of this machine's addresses.
+    case toHost
     case not(Condition)
     /// A test that ordinary packets fail, such as for a mark.
     case never
@@ -71,6 +75,8 @@ indirect enum Condition: Hashable, Sendable {
     case unknown
 
     static let reply: Condition = .states(["established", "related"])
+
+    var isUnknown: Bool { self == .unknown || self == .not(.unknown) }
 
     /// How many packets of a flow pass a test.
     enum Share: Comparable {
@@ -90,6 +96,7 @@ indirect enum Condition: Hashable, Sendable {
         case .port(let ports): Self.share(flow.port, ports.contains)
         case .sourcePort(let ports): Self.share(flow.sourcePort, ports.contains)
         case .not(let condition): [.none: .all, .all: .none][condition.share(of: flow)] ?? .some
+        case .toHost: flow.output == nil && flow.destination == nil ? .all : .some
         case .never: .none
         case .unknown: .some
         }

@@ -38,7 +38,7 @@ extension HostFirewall {
             case "type":
                 // A map with several keys, such as kube-proxy's, is large and cannot be traced.
                 if let map, words.dropFirst(2) == [":", "verdict"] {
-                    maps["@" + map] = listMap([family, table, map]).flatMap(Self.elements)
+                    maps["@" + map] = listMap([family, table, map]).map(Self.elements)
                 }
                 if words.count >= 4, words[1] == "filter" { chain?.hook = words[3] }
                 chain?.dropsByDefault = words.contains("drop;")
@@ -77,8 +77,8 @@ extension HostFirewall {
     }
 
     /// Returns `{ a : accept, b : drop }` from the listing of a map.
-    private static func elements(in listing: String) -> String? {
-        guard let mark = listing.firstRange(of: "elements = ") else { return nil }
+    private static func elements(in listing: String) -> String {
+        guard let mark = listing.firstRange(of: "elements = ") else { return "{}" }
         let list = listing[mark.upperBound...].prefix { $0 != "}" }
         return list.split(whereSeparator: \.isWhitespace).joined(separator: " ") + " }"
     }
@@ -141,6 +141,7 @@ extension Condition {
             case "l4proto", "protocol", "nexthdr": .transport(values)
             case "dst-type" where value == "MULTICAST":
                 .destination(prefixes("224.0.0.0/4 ff00::/8"))
+            case "dst-type" where value == "LOCAL": .toHost
             case "dport" where ports.count == values.count: .port(ports)
             case "sport" where ports.count == values.count: .sourcePort(ports)
             case "status", "mark": .never
@@ -162,6 +163,9 @@ extension FirewallRule {
             case "comment": comment = unquoted(rest.popFirst() ?? "")
             case "accept": verdict = .accept
             case "return": verdict = .return
+            case "vmap", "queue":
+                verdict = .unknown
+                rest = rest.drop { $0 != "comment" }
             case "jump": verdict = rest.popFirst().map { .jump($0) }
             case "goto": verdict = rest.popFirst().map { .goto($0) }
             case "drop", "reject":
@@ -171,7 +175,9 @@ extension FirewallRule {
                 "nfproto", "l4proto", "protocol", "nexthdr", "dport", "sport":
                 let isNegated = rest.first == "!="
                 if isNegated { _ = rest.popFirst() }
-                conditions.append(Condition(word, rest.popFirst() ?? "", isNegated: isNegated))
+                // The field may be the key of a map.
+                let value = rest.first == "vmap" ? "@" : rest.popFirst() ?? ""
+                conditions.append(Condition(word, value, isNegated: isNegated))
             default: conditions.append(.unknown)
             }
         }
@@ -197,6 +203,7 @@ extension FirewallRule {
                 let target = rest.first ?? ""
                 let known: [String: Verdict] = [
                     "ACCEPT": .accept, "DROP": .drop, "REJECT": .drop, "RETURN": .return,
+                    "NFQUEUE": .unknown,
                 ]
                 // A target such as LOG is a jump to a chain that does not exist.
                 verdict = known[target] ?? (word == "-g" ? .goto(target) : .jump(target))

@@ -10,6 +10,8 @@ struct FirewallTrace {
     private(set) var isPartlyDropped: Bool = false
     /// The first rule that drops all traffic to some of the flow's destinations.
     private(set) var destinationDrop: FirewallRule?
+    /// The first rule that would drop the whole flow, or not, depending on what cannot be parsed.
+    private(set) var doubtfulRule: FirewallRule?
 
     private let flow: Flow
     private let chains: [String: FirewallChain]
@@ -47,7 +49,13 @@ struct FirewallTrace {
             let share = rule.conditions.map { $0.share(of: flow) }.min() ?? .all
             guard share != .none, let verdict = rule.verdict else { continue }
             let isWhole = isCertain && share == .all
+            if isCertain, !isWhole || verdict == .unknown, doubtfulRule == nil,
+                mayDropEverything(rule), !isKubernetes(name)
+            {
+                doubtfulRule = rule
+            }
             switch verdict {
+            case .unknown: isPartlyDropped = true
             case .accept:
                 if isWhole { return true }
                 isPartlyAccepted = true
@@ -71,6 +79,26 @@ struct FirewallTrace {
             }
         }
         return false
+    }
+
+    private func mayDropEverything(_ rule: FirewallRule) -> Bool {
+        guard rule.conditions.allSatisfy({ $0.isUnknown || $0.share(of: flow) == .all }) else {
+            return false
+        }
+        switch rule.verdict {
+        case .drop, .unknown: return true
+        case .jump(let target), .goto(let target):
+            // Only one level, because chains may jump to each other.
+            let rules = chains[target]?.rules.prefix { $0.verdict != .accept } ?? []
+            return rules.contains { $0.verdict == .drop && $0.conditions.isEmpty }
+        case .accept, .return, nil: return false
+        }
+    }
+
+    /// kube-proxy and the CNI plugins drop only what the cluster's Services and policies ask for.
+    private func isKubernetes(_ chain: String) -> Bool {
+        if case .nftables(_, "kube-proxy")? = chains[chain]?.table { return true }
+        return ["KUBE-", "cali-", "CILIUM_"].contains(where: chain.hasPrefix)
     }
 
     private func selectsDestination(_ rule: FirewallRule) -> Bool {

@@ -145,20 +145,21 @@ package struct Flow: Hashable, Sendable {
 
     /// The traffic of this machine's pods: with each other, the mesh, other networks, and the API and
     /// DNS servers on this machine.
-    static func pods(_ network: IPPrefix, mesh: String, links: [String]) -> [Flow] {
-        let bridge = PodNetworkFile.bridge
+    static func pods(
+        _ network: IPPrefix, bridge: String, mesh: String, links: [String], policy: OpeningPolicy
+    ) -> [Flow] {
         func flow(_ input: String, _ output: String?, _ conditions: Condition...) -> Flow {
             Flow(
                 family: network.family, input: input, output: output,
                 source: input == bridge ? network : nil,
                 destination: output == bridge ? network : nil,
                 isReply: conditions.contains(.reply), opening: Opening("pods-\(mesh)", conditions),
-                subject: .pods)
+                policy: policy, subject: .pods)
         }
         var flows = ([mesh, bridge] + links).map { flow(bridge, $0, .input([bridge])) }
         flows.append(flow(mesh, bridge, .input([mesh]), .output([bridge])))
         flows += links.map { flow($0, bridge, .output([bridge]), .reply) }
-        for (transport, port) in [("tcp", UInt16(K3sPlan.apiPort)), ("udp", 53)] {
+        for (transport, port) in [("tcp", UInt16(K3sPlan.apiPort)), ("udp", 53), ("tcp", 53)] {
             var local = flow(bridge, nil, .input([bridge]), .transport([transport]), .port([port]))
             (local.transport, local.port) = (transport, port)
             flows.append(local)

@@ -186,13 +186,25 @@ package struct HostFirewall: Sendable {
     func findings(for flow: Flow) -> [Diagnostic] {
         guard let subject = flow.subject, isWanted(flow) else { return [] }
         return traces(of: flow).compactMap { chain, trace in
-            guard trace.isDropped || trace.destinationDrop != nil else { return nil }
+            guard trace.isDropped || trace.destinationDrop != nil else {
+                return trace.doubtfulRule.map { rule in
+                    Diagnostic(
+                        .forwardingBlocked, .note,
+                        "the firewall may drop \(flow.summary): the node cannot interpret the rule "
+                            + "'\(rule.summary)', which \(chain.description) applies",
+                        remedy: Remedy(
+                            .shell(self.remedy(for: flow, in: chain).line), "if that traffic fails"
+                        ).then(.manual("add that to the firewall's configuration"))
+                    ).listed(under: subject)
+                }
+            }
             let rule = trace.isDropped ? trace.dropRule : trace.destinationDrop
             let cause = rule.map { "the rule '\($0.summary)'" } ?? "the default policy"
             let isWhole = trace.isDropped && !trace.isPartlyAccepted
             // Docker 28 protects each container with such a rule in the raw table.
             let isDocker = !trace.isDropped && chain.hook == "prerouting"
-            var remedy = Remedy(running: [remedy(for: flow, in: chain)], nodeCanOpen: false)
+            let canOpen = flow.policy == .never && chain.dropsByDefault && !isFirewalld(chain.table)
+            var remedy = Remedy(running: [self.remedy(for: flow, in: chain)], nodeCanOpen: canOpen)
             if isFirewalld(chain.table), flow.isFromLAN, let link = flow.input {
                 // The trusted zone would open all of the machine's ports to the LAN.
                 remedy = Remedy(

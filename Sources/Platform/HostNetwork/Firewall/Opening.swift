@@ -94,7 +94,7 @@ extension Condition {
         case .transport(let names): names
         case .port(let ports): ["dport"] + ports.map { "\($0)" }
         case .sourcePort(let ports): ["sport"] + ports.map { "\($0)" }
-        case .source, .not, .never, .unknown: []
+        case .source, .toHost, .not, .never, .unknown: []
         }
     }
 
@@ -108,7 +108,7 @@ extension Condition {
         case .transport(let names): ["-p"] + names + ["-m"] + names
         case .port(let ports): ["--dport"] + ports.map { "\($0)" }
         case .sourcePort(let ports): ["--sport"] + ports.map { "\($0)" }
-        case .family, .source, .not, .never, .unknown: []
+        case .family, .source, .toHost, .not, .never, .unknown: []
         }
     }
 }

@@ -1,3 +1,4 @@
+import ClusterPlan
 import LinuxIO
 import MeshBase
 import MeshNode
@@ -212,6 +213,15 @@ struct ForwardingPlan {
 
     // MARK: - Other firewalls
 
+    /// `nil` for a plugin without a bridge, such as Calico, which has its own rules for the host.
+    private func podBridge(of network: IPPrefix) -> String? {
+        guard !wanted.managesPods else { return PodNetworkFile.bridge }
+        return host.links.first { link in
+            link.kind == "bridge" && !topology.uplinks(family).contains(link.name)
+                && link.addresses.contains { network.contains($0.ip) }
+        }?.name
+    }
+
     private var flows: [Flow] {
         let name = intent.interface
         var flows: [Flow] = []
@@ -225,8 +235,11 @@ struct ForwardingPlan {
         }
         flows += exits.sorted().flatMap { Flow.fromMesh(name, to: $0, nil, family) }
         if !exits.isEmpty, wanted.servesDNS { flows += Flow.dnsQueries(from: name, family) }
-        for network in wanted.pods.only(family) where wanted.managesPods {
-            flows += Flow.pods(network, mesh: name, links: topology.uplinks(family).sorted())
+        for network in wanted.pods.only(family) {
+            guard let bridge = podBridge(of: network) else { continue }
+            flows += Flow.pods(
+                network, bridge: bridge, mesh: name, links: topology.uplinks(family).sorted(),
+                policy: wanted.managesPods || wanted.opensForOtherPods ? .defaultDeny : .never)
         }
         for link in downlinks.sorted() {
             flows += topology.uplinks(family).sorted().flatMap {
