@@ -126,7 +126,7 @@ package struct DatastoreLaunch: Sendable {
 extension Diagnostic {
     init(_ obstacle: DatastorePreflightError) {
         self.init(
-            .datastoreUnavailable, .problem, obstacle.message,
+            .datastoreUnavailable, obstacle.message,
             remedy: Remedy(obstacle.command.map { .shell($0) } ?? .manual(obstacle.fix)))
     }
 }

@@ -1,6 +1,7 @@
 import ClusterPlan
 import DNS
 import LinuxIO
+import MeshBase
 import NetAddress
 
 /// Which chains of another program's firewall get a rule that accepts a flow.
