@@ -60,6 +60,29 @@ struct HelpTests {
     }
 
     @Test(
+        "The first line of help states a command's stage, also for its subcommands",
+        arguments: [
+            "beta": [
+                "pair", "mesh", "ui", "exit-node", "guest", "tunnel", "cluster backup",
+                "cluster restore", "cluster adopt", "cluster kubeconfig",
+            ],
+            "experimental": ["cluster upgrade", "cluster undo-adoption"],
+        ] as [String: [String]])
+    func stages(_ stage: String, _ names: [String]) throws {
+        let root = try CommandHelp.root()
+        for name in names {
+            var command = root
+            for word in name.components(separatedBy: " ") {
+                command = try #require(command.subcommand(named: word))
+            }
+            for each in [command] + command.listedSubcommands {
+                #expect(
+                    each.abstract?.contains("(\(stage))") == true, "\(name) \(each.commandName)")
+            }
+        }
+    }
+
+    @Test(
         "A mistyped subcommand gets a suggestion and exit code 2",
         arguments: [
             ("stauts", "status"), ("STATUS", "status"), ("hlep", "help"), ("token nwe", "new"),

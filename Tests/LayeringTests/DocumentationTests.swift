@@ -29,6 +29,11 @@ struct DocumentationTests {
 
     private let pages: [MarkdownPage]
 
+    /// The pages for operators, without the README.
+    private var manual: [MarkdownPage] {
+        pages.filter { $0.path.hasPrefix("docs/") && !$0.path.hasPrefix("docs/development/") }
+    }
+
     init() throws {
         pages = try MarkdownPage.all()
     }
@@ -88,6 +93,39 @@ struct DocumentationTests {
         let words = pages.filter { sections.contains(where: $0.path.hasPrefix) }
             .map(\.wordCount).reduce(0, +)
         #expect(words <= 25_000, "move look-up detail to docs/reference")
+    }
+
+    @Test("The manual has at most 70,000 words, including its generated pages")
+    func manualLength() {
+        let words = manual.map(\.wordCount).reduce(0, +)
+        #expect(words <= 70_000, "remove repetition, or move internals to docs/development")
+    }
+
+    @Test("The guide of a beta or experimental feature states that stage in its first line")
+    func stages() throws {
+        let limits = try #require(pages.first { $0.path == "docs/reference/limits.md" })
+        let rows = limits.text.matches(of: /(?m)^\| (.+) \| (Beta|Experimental) \|/)
+        try #require(!rows.isEmpty)
+        for row in rows {
+            let guides = MarkdownPage(path: limits.path, text: String(row.1)).links
+            #expect(!guides.isEmpty, "link \(row.1) to its guide")
+            for (path, fragment) in guides {
+                let line = pages.first { $0.path == path }?.firstLine(under: fragment) ?? ""
+                #expect(line.contains("[\(row.2.lowercased())]("), "\(path) omits its stage")
+            }
+        }
+    }
+
+    @Test("Only the changelog and the compatibility page mention this project's versions")
+    func versions() {
+        let exempt: Set<String> = ["docs/changelog.md", "docs/reference/compatibility.md"]
+        for page in manual where !exempt.contains(page.path) {
+            // Indented lines are commands, which can quote the current version.
+            for line in page.prose where !line.hasPrefix("    ") && line.contains(" 0.") {
+                let isClean: Bool = !line.contains(/\s0\.[1-9]\d*\.\d/)
+                #expect(isClean, "move this from \(page.path) to compatibility.md: \(line)")
+            }
+        }
     }
 
     @Test("At least 19 of 20 search terms occur most often on the page that covers them")

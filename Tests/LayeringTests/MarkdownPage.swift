@@ -32,12 +32,7 @@ struct MarkdownPage {
     /// The fragments that select a heading. A repeated heading gets the suffix -1, -2 and so on.
     var anchors: Set<String> {
         var anchors: Set<String> = []
-        for line in prose where line.hasPrefix("#") && line.drop(while: { $0 == "#" }).first == " "
-        {
-            let slug = line.drop { $0 == "#" }.dropFirst().lowercased()
-                .replacingOccurrences(of: #"\]\([^)]*\)"#, with: "", options: .regularExpression)
-                .filter { $0.isLetter || $0.isNumber || " -_".contains($0) }
-                .replacing(" ", with: "-")
+        for slug in prose.compactMap(Self.slug(ofHeading:)) {
             var (anchor, repeats) = (slug, 0)
             while !anchors.insert(anchor).inserted {
                 repeats += 1
@@ -47,6 +42,11 @@ struct MarkdownPage {
         return anchors
     }
 
+    /// The line after the heading that `fragment` selects, or after the title.
+    func firstLine(under fragment: String?) -> Substring? {
+        prose.drop { fragment != nil && Self.slug(ofHeading: $0) != fragment }.dropFirst().first
+    }
+
     /// How often `term` occurs, in any letter case and also across a line break.
     func occurrences(of term: String) -> Int {
         text.lowercased().split(whereSeparator: \.isWhitespace).joined(separator: " ")
@@ -54,13 +54,23 @@ struct MarkdownPage {
     }
 
     /// The lines outside fenced code blocks.
-    private var prose: [Substring] {
+    var prose: [Substring] {
         var isCode = false
         return text.split(separator: "\n").filter { line in
             guard line.drop(while: { $0 == " " }).hasPrefix("```") else { return !isCode }
             isCode.toggle()
             return false
         }
+    }
+
+    /// Returns `nil` if `line` is not a heading.
+    private static func slug(ofHeading line: Substring) -> String? {
+        let title = line.drop { $0 == "#" }
+        guard line.hasPrefix("#"), title.first == " " else { return nil }
+        return title.dropFirst().lowercased()
+            .replacingOccurrences(of: #"\]\([^)]*\)"#, with: "", options: .regularExpression)
+            .filter { $0.isLetter || $0.isNumber || " -_".contains($0) }
+            .replacing(" ", with: "-")
     }
 
     private func resolve(_ target: Substring) -> String {

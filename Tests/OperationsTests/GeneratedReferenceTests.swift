@@ -74,7 +74,8 @@ struct GeneratedReferenceTests {
             - Enumerated values, such as `k3s` or `block`, are case-insensitive.
             - `on`, `yes` and `true` are synonyms, and so are `off`, `no` and `false`.
             - An option whose values are "true or false" takes no value as a flag: use `--mdns` or `--no-mdns`.
-            - If an option has several environment variables, the first one that is set applies.
+            - An option's environment variable is `EDGEVPN_` and its name in capitals, with `_` for `-`. If an option lists several, the first
+              one that is set applies.
 
             If a key, variable or value is invalid, `up` lists every error with its location and a suggested fix, then
             exits with status 2.
@@ -83,11 +84,13 @@ struct GeneratedReferenceTests {
 
             """
         let sections = NodeOption.allCases.filter { !$0.help.isEmpty }.map { option -> String in
-            let variables = option.environmentNames.map { "`\($0)`" }.joined(separator: ", ")
+            let variables = option.environmentNames.map { "`\($0)`" }
             var facts = [
-                "Values\(option.isList ? " (list)" : ""): \(option.acceptedValues ?? Datastore.choices)",
-                "Environment: \(variables)",
+                "Values\(option.isList ? " (list)" : ""): \(option.acceptedValues ?? Datastore.choices)"
             ]
+            if variables.count > 1 {
+                facts.append("Environment: \(variables.joined(separator: ", "))")
+            }
             if let name = option.formerName { facts.append("Alias: `\(name)`") }
             if !option.isSettable { facts.append("Cannot be changed with `set`") }
             if option.isShared { facts.append("Copied to a new machine by pairing") }

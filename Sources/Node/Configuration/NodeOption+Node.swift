@@ -35,7 +35,7 @@ extension NodeOption {
     package static let interface = NodeOption(
         "interface", "name",
         "Set the name of the TUN interface, or pass none to run without an interface and "
-            + "without root. (default: edgevpn0)",
+            + "without root (beta). (default: edgevpn0)",
         takes: "none, or a name of 1 to 15 letters, digits, '.', '_' and '-'", interfaceName
     ) { $0.interfaceName = $1 == "none" ? nil : $1 }.withBooleanValues(off: "none").withEdgevpnName(
         "IFACE")
@@ -66,7 +66,7 @@ extension NodeOption {
     package static let keepBackups = NodeOption(
         "keep-backups", "count",
         "Fetch an encrypted backup of the cluster every 12 hours, and keep this many in the state "
-            + "directory. The machine needs the grant backup. (default: 0, which fetches none)",
+            + "directory (beta). The machine needs the grant backup. (default: 0, which fetches none)",
         takes: "a number from 0 to 1000",
         { Int($0).flatMap { (0...1_000).contains($0) ? $0 : nil } }
     ) { $0.keptBackups = $1 }
@@ -118,7 +118,7 @@ extension NodeOption {
 
     package static let dht = NodeOption(
         "dht", nil,
-        "Discover peers through a DHT: off, private or public. (default: set by the token)",
+        "Discover peers through a DHT: off, private or public (beta). (default: set by the token)",
         takes: "off, private or public", { named($0, among: DHTMode.self) }
     ) { $0.dhtMode = $1 }.withBooleanValues(off: "off").withEdgevpnName("EDGEVPNDHT").shared
         .settable(by: .localCommand)
@@ -239,22 +239,21 @@ extension NodeOption {
     package static let clusterPorts = NodeOption(
         "cluster-ports", "auto|open|closed",
         "Choose whether hosts outside the mesh can reach the cluster's API, kubelet, etcd and "
-            + "registry. auto closes them in a cluster that 0.3.0 or later bootstrapped, unless "
-            + "this machine has a tls-san. Revoking a cluster machine closes them too. "
-            + "(default: auto)",
+            + "registry. auto closes them in a new cluster, unless this machine has a tls-san. "
+            + "Revoking a cluster machine closes them too. (default: auto)",
         takes: "auto, open or closed", { ClusterPortMode(rawValue: $0) }
     ) { $0.clusterPorts = $1 }
     .settable(by: .remoteCommand)
 
     package static let clusterNetwork = NodeOption.flag(
         "cluster-network",
-        "Route to the cluster's pods and ClusterIPs, and resolve cluster.local. (default: off)"
+        "Route to the cluster's pods and ClusterIPs, and resolve cluster.local (beta). (default: off)"
     ) { $0.routesClusterNetwork = $1 }
     .settable(by: .policy)
 
     package static let loadBalancer = NodeOption(
         "load-balancer", "all|class",
-        "Choose which LoadBalancer Services get a mesh address: all, or only those with "
+        "Choose which LoadBalancer Services get a mesh address (beta): all, or only those with "
             + "loadBalancerClass edgevpn-swift/mesh. If one server has class, it applies to the "
             + "whole cluster. (default: all)",
         takes: "all or class", { LoadBalancerScope(rawValue: $0) }
@@ -272,14 +271,14 @@ extension NodeOption {
 
     package static let offerExit = NodeOption.flag(
         "offer-exit",
-        "Advertise this machine as an exit node. Peers select it with --exit-node. "
+        "Advertise this machine as an exit node (beta). Peers select it with --exit-node. "
             + "(default: off)"
     ) { $0.offersExit = $1 }
     .settable(by: .policy)
 
     package static let exitNode = NodeOption(
         "exit-node", "name",
-        "Send all traffic that has no more specific route through this exit node, "
+        "Send all traffic that has no more specific route through this exit node (beta), "
             + "specified by hostname or node ID. The local network stays reachable. "
             + "(default: off)",
         takes: "a member's hostname or node ID, or off", nonEmpty

@@ -8,7 +8,8 @@ import NetAddress
 extension NodeOption {
     /// The help lists no datastores; the caller that knows them adds them.
     package static let cluster = NodeOption(
-        "cluster", nil, "Bootstrap or join a cluster of this type. (default: none)"
+        "cluster", nil,
+        "Bootstrap or join a cluster of this type (k3s and kubeadm are in beta). (default: none)"
     ) { setting, config, datastores in
         let datastores = [.none] + datastores
         guard let text = setting.values.last else { return [] }
@@ -99,7 +100,8 @@ extension NodeOption {
     package static let cloudConfig = NodeOption.list(
         "cloud-config", "dir",
         "Apply the p2p, k3s and k0s sections of the Kairos cloud-config files in these "
-            + "directories. Can be repeated. (default: none)", takes: "a directory", { $0 }
+            + "directories (experimental). Can be repeated. (default: none)",
+        takes: "a directory", { $0 }
     ) { _, _ in }
 
     package static let sandbox = NodeOption.toggle(

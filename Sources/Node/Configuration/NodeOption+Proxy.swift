@@ -4,7 +4,7 @@ import NetAddress
 extension NodeOption {
     package static let proxy = NodeOption(
         "proxy", "address:port",
-        "Run a SOCKS5 and HTTP proxy into the mesh on this address, for example "
+        "Run a SOCKS5 and HTTP proxy into the mesh (beta) on this address, for example "
             + "127.0.0.1:1080. private selects a free port that only your user can use. "
             + "Requires --interface none. (default: off)",
         takes: "ADDRESS:PORT, a port on 127.0.0.1, private or off", proxyAddress
@@ -20,7 +20,7 @@ extension NodeOption {
 
     package static let forward = NodeOption.list(
         "forward", "port:host:port",
-        "Forward a local port to a peer's port, like ssh -L, for example 8080:anna:80. "
+        "Forward a local port to a peer's port (beta), like ssh -L, for example 8080:anna:80. "
             + "Requires --interface none. Can be repeated. (default: none)",
         takes: "[ADDRESS:]PORT:HOST:PORT, such as 8080:anna:80",
         PortForward.init
@@ -29,7 +29,7 @@ extension NodeOption {
 
     package static let serve = NodeOption.list(
         "serve", "port",
-        "Allow peers to connect to this TCP port on the loopback interface. Requires "
+        "Allow peers to connect to this TCP port on the loopback interface (beta). Requires "
             + "--interface none. Can be repeated. (default: none)", takes: "a port from 1 to 65535",
         port
     ) { $0.proxy.servedPorts = $1 }

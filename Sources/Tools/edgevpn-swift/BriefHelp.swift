@@ -25,14 +25,14 @@ extension BriefHelp {
 
             COMMON OPTIONS:
               --token-file <file>     Read the mesh's token from this file.
-              --cluster <type>        Bootstrap or join a cluster: k3s, etcd or kubeadm.
+              --cluster <type>        Run a cluster: k3s (beta), etcd or kubeadm (beta).
               --role <role>           Join the cluster as a server or an agent.
               --hostname <name>       Use this name in the mesh.
               --peer <host:port>      Contact this machine directly. Can be repeated.
               --route <prefix>        Advertise a subnet to the mesh.
               --accept-routes all     Use the subnets that other machines advertise.
-              --offer-exit            Forward other machines' Internet traffic.
-              --exit-node <name>      Send Internet traffic through that machine.
+              --offer-exit            Forward other machines' Internet traffic (beta).
+              --exit-node <name>      Send Internet traffic through that machine (beta).
               --config <file>         Read options from this YAML file.
 
             Run `edgevpn-swift help \(name)` to list all options.
@@ -57,7 +57,7 @@ extension EdgeVPNCommand: BriefHelp {
           ip        Print a machine's mesh addresses.
           ping      Test the path to a machine.
           doctor    Find problems, and print how to fix them.
-          ui        Open the web page.
+          ui        Open the web page (beta).
           set       Change an option.
           cluster   Get a kubeconfig, back up, restore or upgrade the cluster.
           invite    Let a machine join without the token.

@@ -4,13 +4,13 @@ import ProcessSupport
 
 struct ExitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "exit-node", abstract: "Manage this machine's use of an exit node.",
+        commandName: "exit-node", abstract: "Manage this machine's use of an exit node (beta).",
         subcommands: [Bypass.self])
 
     struct Bypass: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "bypass",
-            abstract: "Lift the kill switch while the exit node is unreachable.",
+            abstract: "Lift the kill switch while the exit node is unreachable (beta).",
             discussion: """
                 Use this command to sign in to a captive portal. All traffic of this machine leaves \
                 directly until the exit node is reachable again or the time is up.

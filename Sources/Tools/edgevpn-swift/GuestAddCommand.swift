@@ -3,7 +3,7 @@ import Enrollment
 
 struct GuestAddCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Add a guest and print its WireGuard configuration.",
+        commandName: "add", abstract: "Add a guest and print its WireGuard configuration (beta).",
         discussion: """
             Scan the QR code with the WireGuard app, or import the configuration file. Use each \
             configuration on one device only. The private key is not stored: if you lose it, \

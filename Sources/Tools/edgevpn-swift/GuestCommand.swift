@@ -6,7 +6,7 @@ import Operations
 struct GuestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "guest",
-        abstract: "Connect phones and laptops that use the standard WireGuard app.",
+        abstract: "Connect phones and laptops that use the standard WireGuard app (beta).",
         discussion: """
             `guest add` prints a WireGuard configuration and, in a terminal, a QR code for the \
             app. The private key is generated locally, shown once and never stored.
@@ -23,7 +23,7 @@ struct GuestCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
-            abstract: "List the guests and the node that each guest connects to.",
+            abstract: "List the guests and the node that each guest connects to (beta).",
             discussion: "Handshake times and byte counts appear only on the node that the guest "
                 + "connects to.")
 
@@ -40,7 +40,7 @@ struct GuestCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
             abstract:
-                "Print the [Peer] section that connects a guest through a node.",
+                "Print the [Peer] section that connects a guest through a node (beta).",
             discussion: "Replace the [Peer] section in the app with this output, and leave the "
                 + "rest unchanged.")
 
@@ -61,7 +61,8 @@ struct GuestCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Remove a guest, regardless of which node added it.",
+            commandName: "remove",
+            abstract: "Remove a guest, regardless of which node added it (beta).",
             discussion:
                 "Reachable nodes disconnect the guest immediately. Other nodes do so when "
                 + "they reconnect.",

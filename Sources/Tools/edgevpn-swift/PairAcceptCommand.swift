@@ -7,7 +7,7 @@ import ProcessSupport
 struct PairAcceptCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "accept",
-        abstract: "Send the token to the new machine that shows a pairing code.",
+        abstract: "Send the token to the new machine that shows a pairing code (beta).",
         discussion: """
             With a short code, both machines show four words, and you confirm that they match. \
             Without a terminal, enter the four words that the new machine shows. The long code \

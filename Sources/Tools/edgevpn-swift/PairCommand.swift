@@ -5,7 +5,7 @@ import ProcessSupport
 struct PairCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pair",
-        abstract: "Send the token to a new machine with a pairing code.",
+        abstract: "Send the token to a new machine with a pairing code (beta).",
         discussion: """
             Run `pair` on the new machine to show a code. Then run `pair accept CODE` on a member \
             on the same local network to send the token and the mesh-wide options.
@@ -18,7 +18,7 @@ struct PairCommand: ParsableCommand {
 struct PairWaitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wait",
-        abstract: "Show a pairing code on a new machine and wait for the token.")
+        abstract: "Show a pairing code on a new machine and wait for the token (beta).")
 
     @Option(
         help: ArgumentHelp(

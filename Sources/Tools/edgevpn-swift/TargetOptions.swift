@@ -7,7 +7,7 @@ import ProcessSupport
 struct TargetOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Run the command on a machine, a list separated by commas, a policy group, or all.",
+            "Run the command on a machine, a list separated by commas, a policy group, or all (beta).",
             valueName: "target"))
     var on: [String] = []
     @OptionGroup var meshes: MeshOptions
@@ -20,7 +20,7 @@ struct TargetOptions: ParsableArguments {
 
 /// `--api` and `--on`, on the commands that must not run on several machines at once.
 struct MachineOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Run the command on this machine.", valueName: "machine"))
+    @Option(help: ArgumentHelp("Run the command on this machine (beta).", valueName: "machine"))
     var on: String?
     @OptionGroup var meshes: MeshOptions
     @OptionGroup var local: APIOptions

@@ -75,7 +75,7 @@ struct TokenNewCommand: ParsableCommand {
     @Option(
         help: """
             Select the DHT for discovering nodes on other networks: off, private or public (the \
-            BitTorrent DHT).
+            BitTorrent DHT; beta).
             """)
     var dht = NewToken().dht
 

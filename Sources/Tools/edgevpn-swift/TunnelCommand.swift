@@ -11,7 +11,7 @@ import Tunnel
 struct TunnelCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "tunnel",
-        abstract: "Run a plain WireGuard tunnel from a standard configuration file.",
+        abstract: "Run a plain WireGuard tunnel from a standard configuration file (beta).",
         discussion: """
             Accepts wg-quick(8) files, including default routes, DNS, Table, and the PreUp, \
             PostUp, PreDown and PostDown hooks. The hooks run as root, so use only files that you \

@@ -9,7 +9,7 @@ import ProcessSupport
 
 struct UICommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ui", abstract: "Print a one-time login URL for the node's web page.",
+        commandName: "ui", abstract: "Print a one-time login URL for the node's web page (beta).",
         discussion: """
             The node serves the page until every login and session has expired. A user with \
             read-only access to the API gets a read-only login.

@@ -81,7 +81,7 @@ struct AdminKeyCommand: AsyncParsableCommand {
 
     struct New: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "new", abstract: "Create an owner key for a mesh that has none.",
+            commandName: "new", abstract: "Create a new owner key without the previous one.",
             discussion: """
                 The command saves a key in ~/.config/edgevpn and prints its public key. Set the \
                 owner option to that key on every machine, restart the nodes, and run the command \

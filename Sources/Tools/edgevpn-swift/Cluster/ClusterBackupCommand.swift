@@ -8,7 +8,7 @@ extension ClusterCommand {
     struct Backup: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "backup",
-            abstract: "Save, list and verify encrypted backups of the cluster.",
+            abstract: "Save, list and verify encrypted backups of the cluster (beta).",
             discussion: """
                 A backup holds all that `cluster restore` needs to rebuild the cluster on new \
                 machines, except the contents of volumes. Only the owner key can read it. To let \
@@ -18,7 +18,7 @@ extension ClusterCommand {
 
         struct Save: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
-                commandName: "save", abstract: "Write a backup to a file.",
+                commandName: "save", abstract: "Write a backup to a file (beta).",
                 discussion: """
                     A server writes a new backup. A machine with `keep-backups` supplies its \
                     newest intact copy, and warns if it also has a copy of another cluster. With \
@@ -42,7 +42,8 @@ extension ClusterCommand {
 
         struct List: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
-                commandName: "list", abstract: "List the backups on this machine, oldest first.",
+                commandName: "list",
+                abstract: "List the backups on this machine, oldest first (beta).",
                 discussion: """
                     CLUSTER is `other` for a backup from before a reset or a new bootstrap. With \
                     --on, this machine needs the grant `backup`.
@@ -61,7 +62,7 @@ extension ClusterCommand {
             static let configuration = CommandConfiguration(
                 commandName: "verify",
                 abstract:
-                    "Verify that a backup, the owner key and the token suffice for a rebuild.",
+                    "Verify that a backup, the owner key and the token suffice for a rebuild (beta).",
                 discussion: """
                     Pass the copies that you keep for an emergency with --admin-key and \
                     --token-file. The token is checked only if you pass it.

@@ -77,7 +77,8 @@ extension ClusterCommand {
     struct Kubeconfig: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "kubeconfig",
-            abstract: "Print a kubeconfig for this machine or, on a server, for the administrator.",
+            abstract:
+                "Print a kubeconfig for this machine or, on a server, for the administrator (beta).",
             discussion: """
                 Run this as root on a server. The kubeconfig uses the API's shared address, which \
                 forwards to a healthy server, so it keeps working when this server fails. It grants \

@@ -59,7 +59,7 @@ extension ClusterCommand {
     struct Reset: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "reset",
-            abstract: "Discard the cluster and bootstrap a new one. Requires the admin key.",
+            abstract: "Discard the cluster and bootstrap a new one. Requires the owner key.",
             discussion: """
                 The voters elect a new founder within 20 minutes. If they are lost, pass --founder. \
                 Every node stops its datastore and renames the data. Nothing is deleted. The \

@@ -62,7 +62,7 @@ extension ClusterCommand {
     struct Adopt: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "adopt",
-            abstract: "Make an existing K3s the mesh's cluster. Requires the owner key.",
+            abstract: "Make an existing K3s the mesh's cluster (beta). Requires the owner key.",
             discussion: """
                 Run this on one K3s server whose node runs with `--cluster k3s`. Run it with \
                 --dry-run first, then stop K3s on the other servers. Every Node keeps its name \

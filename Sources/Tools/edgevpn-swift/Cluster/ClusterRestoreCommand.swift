@@ -11,7 +11,7 @@ extension ClusterCommand {
         static let configuration = CommandConfiguration(
             commandName: "restore",
             abstract:
-                "Restore the cluster from a backup or a snapshot, or recover from a lost quorum.",
+                "Restore the cluster from a backup or a snapshot, or recover from a lost quorum (beta).",
             discussion: """
                 With a backup, this machine rebuilds the cluster, also after all servers are lost. \
                 That requires the owner key. All other machines of the cluster rename their data \

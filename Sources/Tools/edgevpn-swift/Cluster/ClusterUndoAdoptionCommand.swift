@@ -8,7 +8,8 @@ extension ClusterCommand {
     struct UndoAdoption: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "undo-adoption",
-            abstract: "Return this machine to the K3s data that it had before `cluster adopt`.",
+            abstract:
+                "Return this machine to the K3s data that it had before `cluster adopt` (experimental).",
             discussion: """
                 Run this as root on every machine of the cluster. It stops K3s and its pods, puts \
                 the previous data back, and starts the previous K3s service. It deletes no data. \

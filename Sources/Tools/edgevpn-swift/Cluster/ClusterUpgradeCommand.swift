@@ -6,7 +6,7 @@ extension ClusterCommand {
     struct Upgrade: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "upgrade",
-            abstract: "Upgrade K3s on all machines, one at a time.",
+            abstract: "Upgrade K3s on all machines, one at a time (experimental).",
             discussion: """
                 Copy the new K3s binary to the same path on every machine, then run this command \
                 on a server. Each machine makes a private copy and verifies its hash before it runs \

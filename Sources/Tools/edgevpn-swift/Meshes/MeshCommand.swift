@@ -7,7 +7,7 @@ import SavedMeshes
 
 struct MeshCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "mesh", abstract: "Manage many meshes from one laptop, without root.",
+        commandName: "mesh", abstract: "Manage many meshes from one laptop, without root (beta).",
         discussion: """
             Save each mesh once. A command with --mesh then connects for as long as it runs.
 
@@ -21,7 +21,7 @@ struct MeshCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Save a mesh, and join it as a visitor.",
+            commandName: "add", abstract: "Save a mesh, and join it as a visitor (beta).",
             discussion:
                 "With the admin key, the command also grants this machine write and kubectl access. "
                 + "If it cannot finish, run it again.")
@@ -65,7 +65,8 @@ struct MeshCommand: AsyncParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the saved meshes and their outstanding changes.")
+            commandName: "list",
+            abstract: "List the saved meshes and their outstanding changes (beta).")
 
         @OptionGroup var output: OutputOptions
 
@@ -78,7 +79,7 @@ struct MeshCommand: AsyncParsableCommand {
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove",
-            abstract: "Delete saved meshes, with this machine's identity in them.",
+            abstract: "Delete saved meshes, with this machine's identity in them (beta).",
             discussion: "The admin keys stay. The meshes list this machine until you `forget` it.",
             aliases: ["rm", "delete"])
 
@@ -124,7 +125,7 @@ struct MeshCommand: AsyncParsableCommand {
     struct Exec: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "exec",
-            abstract: "Run kubectl, Helm, curl, ssh or a shell in a saved mesh.",
+            abstract: "Run kubectl, Helm, curl, ssh or a shell in a saved mesh (beta).",
             discussion:
                 "The program gets a kubeconfig, and a proxy that only your user can use. The command "
                 + "exits with the program's status.")

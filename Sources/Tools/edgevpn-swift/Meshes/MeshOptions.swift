@@ -4,7 +4,7 @@ import ArgumentParser
 struct MeshOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Run the command in saved meshes: a name, a list separated by commas, a pattern, or all.",
+            "Run the command in saved meshes (beta): a name, a list separated by commas, a pattern, or all.",
             valueName: "meshes"))
     var mesh: [String] = []
     @OptionGroup var visit: VisitOptions
