@@ -170,10 +170,10 @@ import Testing
         arguments: [false, true])
     func otherPlugin(opensFirewall: Bool) throws {
         var host = try HostState.home()
-        var bridge = try #require(host.link(named: "eth0"))
+        var bridge = try #require(host.links.first { $0.name == "eth0" })
         (bridge.index, bridge.name, bridge.kind) = (90, "kube-bridge", "bridge")
         bridge.addresses = [try #require(bridge.addresses.first { $0.ip.isIPv4 })]
-        bridge.addresses[0].ip = try #require(IPAddress("10.42.1.1"))
+        bridge.addresses[0].ip = try prefix("10.42.1.1/32").address
         host.links.append(bridge)
         host.firewall?.read(iptables: "-P INPUT DROP", program: "iptables")
         let pods = try prefix("10.42.1.0/24")
@@ -183,7 +183,7 @@ import Testing
         #expect(changes.commandLines.contains { $0.contains(opening) } == opensFirewall)
         guard !opensFirewall else { return }
         let finding = try #require(status.findings.first { $0.text.contains("pods to port 53") })
-        #expect(finding.isProblem && finding.fix?.contains("--open-firewall") == true)
+        #expect(finding.isProblem && finding.fix.contains("--open-firewall"))
     }
 
     @Test(

@@ -147,7 +147,7 @@ struct DiagnosisTests {
             #", "routes": [{"network": "192.0.2.0/24", "state": "refused", "offeredBy": []}]"#
         let fix = try finding(.routeRejected, in: diagnosis(route, details: details)).fix
         #expect(fix?.contains("access apply") == isDenied)
-        for advice in ["contains an endpoint", "add PREFIX to accept-routes", "narrower subnets"] {
+        for advice in ["contains an endpoint", "--add --accept-routes PREFIX", "narrower subnets"] {
             #expect(fix?.contains(advice) == !isDenied)
         }
     }
