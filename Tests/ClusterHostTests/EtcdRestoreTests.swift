@@ -62,6 +62,24 @@ import Testing
         #expect(directoryEntries(directory) == files)
     }
 
+    @Test("The end of a stopped member's log is the index that etcd has reported")
+    func logPosition() throws {
+        let mesh = try bootstrap(firstHost: 117)
+        let executor = mesh.members[0].executor
+        for size in [1, 2, 3, 70_000] {
+            #expect(
+                mesh.etcdctl(as: 0, at: 0, ["put", "k", String(repeating: "v", count: size)]).0 == 0
+            )
+        }
+        let status = mesh.etcdctl(as: 0, at: 0, ["endpoint", "status", "--write-out=fields"]).1
+        let index = try #require(
+            status.firstMatch(of: /"RaftIndex" : (\d+)/).flatMap { UInt64($0.1) })
+        try executor.pause(DatastorePause(.held, reason: "restoring"))
+        let log = WriteAheadLog(dataDirectory: executor.directory + "/etcd")
+        #expect(log.end == LogPosition(committed: index, last: index))
+        #expect(WriteAheadLog(dataDirectory: executor.directory).end == nil)
+    }
+
     /// The node crashes after the data was replaced, and the snapshot's drive is gone at the next boot.
     @Test("A repeated reset that fails returns to the data from before the first attempt")
     func repeatedReset() async throws {

@@ -12,14 +12,15 @@ struct EtcdConsistencyCheckTests {
         EtcdConsistencyCheck.verdict(own: hash(1), others: others, voters: voters)
     }
 
-    @Test("A server's data is damaged only if a majority has other data for the same revisions")
+    @Test("Every mismatch is reported, and only a majority decides which server is damaged")
     func verdicts() {
         #expect(verdict([hash(1)]) == .consistent)
-        #expect(verdict([hash(2), hash(1)]) == .consistent)
+        #expect(verdict([hash(2), hash(1)]) == .othersDiverge)
         #expect(verdict([hash(2), hash(2)]) == .divergent)
-        #expect(verdict([hash(2)]) == .unknown)
-        #expect(verdict([hash(2), hash(3)]) == .unknown)
-        #expect(verdict([hash(2), hash(2)], voters: 5) == .unknown)
+        #expect(verdict([hash(2)], voters: 2) == .undecided)
+        #expect(verdict([]) == .unknown)
+        #expect(verdict([hash(2), hash(3)]) == .undecided)
+        #expect(verdict([hash(2), hash(2)], voters: 5) == .undecided)
         #expect(verdict([hash(2, revision: 10), hash(2, revision: 10)]) == .unknown)
         #expect(verdict([hash(2, compacted: 5), hash(2, compacted: 5)]) == .unknown)
     }

@@ -82,7 +82,7 @@ private let cluster = ClusterIdentity(
             (order(1, .stop), note(1, .held), .hold, "heard again, after a restart"),
             (order(1, .restored), note(1, .held), .join, "held, then restored"),
             (order(1, .cancelled), note(1, .held), .resume, "held, then cancelled"),
-            (order(1, .restored), nil, .join, "away meanwhile"),
+            (order(1, .restored), nil, .compare, "away meanwhile"),
             (order(1, .restored), note(1, .joined), .ignore, "joined already"),
             (order(1, .cancelled), nil, .ignore, "cancelled without this machine"),
             (order(1, .stop), note(1, .resumed), .ignore, "a late copy of what was cancelled"),
@@ -93,7 +93,7 @@ private let cluster = ClusterIdentity(
             (order(1, .stop), note(1, .stopping, of: 2), .ignore, "both began at once"),
             (order(2, .stop), note(1, .stopping, of: 2), .hold, "its own came to nothing"),
             (order(2, .stop), note(1, .resetting, of: 2), .ignore, "in the middle of its reset"),
-            (order(2, .restored), note(1, .resetting, of: 2), .join, "somebody else finished"),
+            (order(2, .restored), note(1, .resetting, of: 2), .compare, "somebody else finished"),
         ]
         for (order, note, step, label) in cases {
             let found = RestoreStep.next(

@@ -137,7 +137,7 @@ extension DocumentedRoute {
                 RestoreCluster.self, "startRestore", "Start restoring the datastore",
                 "`snapshot` is an absolute path on the node's machine; omit it to use the local "
                     + "data. `without` lists servers that are stopped or lost. `allowForeign` "
-                    + "accepts a snapshot of another etcd cluster."),
+                    + "accepts a snapshot of another etcd cluster. `dryRun` only runs the checks."),
             Self(ShowRestore.self, "getRestore", "Get the progress of a restore"),
             Self(
                 SaveBackup.self, "saveBackup", "Write an encrypted backup",

@@ -20,7 +20,7 @@ private let (old, new, keeper) = (key(1).publicKey, key(2).publicKey, key(3).pub
 @Suite("Recovery plans")
 struct RecoveryPlanTests {
     private let production = KnownCluster(
-        id: BootstrapID(generation: 1, founder: old), founder: old, caHash: .zero, server: old)
+        id: BootstrapID(generation: 1, founder: old), founder: old, caHash: .zero)
     private var duties: DutyReport
     private var log = AdminLogInstance(AdminLogConfiguration(meshID: meshID, root: root.publicKey))
     private var revoked: Set<NodeID> = []
@@ -31,16 +31,33 @@ struct RecoveryPlanTests {
         duties.policyHash = .zero
     }
 
-    private func plan(_ intent: RecoveryIntent) throws(RecoveryRefusal) -> RecoveryPlan {
+    private var state: RecoveryState {
         var survivor = RecoveryState.Member(
             id: keeper, hostname: "keeper", isOnline: true, release: keeperRelease)
         survivor.role = .agent
+        survivor.credential = .token
         let members = [
             survivor, .init(id: new, hostname: "new", isOnline: true, release: .current),
         ]
-        return try RecoveryPlan(
-            intent,
-            RecoveryState(node: new, duties: duties, members: members, log: log, revoked: revoked))
+        return RecoveryState(
+            node: new, duties: duties, members: members, log: log, revoked: revoked)
+    }
+
+    private func plan(_ intent: RecoveryIntent) throws(RecoveryRefusal) -> RecoveryPlan {
+        try RecoveryPlan(intent, state)
+    }
+
+    /// A history with a quorum on one server.
+    private func running(_ history: KnownCluster, on server: NodeID) -> KnownCluster {
+        var result = history
+        (result.servers, result.onlineServers) = ([server], [server])
+        result.hasQuorum = true
+        return result
+    }
+
+    private func drill(on founder: NodeID) -> KnownCluster {
+        let id = BootstrapID(generation: 5_000, founder: founder)
+        return running(KnownCluster(id: id, founder: founder, caHash: .zero), on: founder)
     }
 
     private func backup(
@@ -70,23 +87,26 @@ struct RecoveryPlanTests {
         let unaware = try plan(backup())
         #expect(unaware.risks.isEmpty && replaced(by: unaware).isEmpty)
 
-        duties.onlineServers = [old]
+        duties.cluster = running(production, on: keeper)
+        keeperRelease = .protectsRunningCluster
+        #expect(replaced(by: try plan(backup())) == [production.id])
+        keeperRelease = .current
         let aware = try plan(backup())
-        #expect(replaced(by: aware) == [production.id])
+        #expect(replaced(by: aware) == [production.historyID])
         #expect(aware.risks.map(\.requires) == [.confirmation])
         for order in aware.orders(signedWith: root, meshID: meshID) {
             #expect(try FoundingOrder(decoding: order.encoded) == order)
         }
     }
 
-    @Test("A server that is cut off from the majority does not list its cluster")
+    @Test("A server that is cut off from the majority lists only its own data")
     mutating func minority() throws {
-        duties.onlineServers = [new]
+        duties.cluster = running(production, on: new)
         duties.hasQuorum = false
         for intent in [backup(), .reset(founder: new, evenIfReady: true)] {
             let plan = try plan(intent)
-            #expect(
-                replaced(by: plan).isEmpty && plan.risks.contains { $0.text.contains("cut off") })
+            #expect(replaced(by: plan) == [production.copyID(on: new)])
+            #expect(plan.risks.contains { $0.text.contains("cut off") })
         }
     }
 
@@ -140,19 +160,93 @@ struct RecoveryPlanTests {
 
     @Test("Keeping the earlier of two clusters voids the other, and raises the fencing numbers")
     mutating func keepsProduction() throws {
-        let drill = BootstrapID(generation: 5_000, founder: new)
-        duties.rivals = [KnownCluster(id: drill, founder: new, caHash: .zero, server: new)]
+        duties.rivals = [drill(on: new)]
         duties.needsSupersession = true
-        duties.generation = drill.generation
-        #expect(
-            try plan(.keep(founder: old)).orders == [
-                .supersession(.choice, number: 1, successor: production.id, replaced: [drill]),
-                .appointment(.leaseVoter, subject: old.bytes, generation: 5_001),
-            ])
-        #expect(throws: RecoveryRefusal.self) { try plan(.keep(founder: keeper)) }
+        duties.generation = 5_000
+        for selection in [HistorySelection.founder(old), .id(production.name)] {
+            #expect(
+                try plan(.keep(selection)).orders == [
+                    .supersession(
+                        .choice, number: 1, successor: production.id, replaced: [drill(on: new).id]),
+                    .appointment(.leaseVoter, subject: old.bytes, generation: 5_001),
+                ])
+        }
+        #expect(throws: RecoveryRefusal.self) { try plan(.keep(.founder(keeper))) }
         // `old` is not online.
-        #expect(try plan(.keep(founder: old)).risks.map(\.requires) == [.confirmation])
-        #expect(try plan(.keep(founder: new)).risks.isEmpty)
+        #expect(try plan(.keep(.founder(old))).risks.map(\.requires) == [.confirmation])
+        #expect(try plan(.keep(.founder(new))).risks.isEmpty)
+    }
+
+    @Test(
+        "A founder with two histories is ambiguous, and discarding a stale one leaves the leases alone"
+    )
+    mutating func keepsRestoredHistory() throws {
+        duties.cluster = running(production, on: new)
+        duties.cluster.mark = RestoreMark(number: 1, restorer: new)
+        var stale = production
+        (stale.revision, stale.secondsSinceLastWrite) = (77, 7_200)
+        duties.rivals = [stale]
+        duties.needsSupersession = true
+        #expect(throws: RecoveryRefusal.self) { try plan(.keep(.founder(old))) }
+        let choice = try plan(.keep(.id(duties.cluster.name)))
+        #expect(
+            choice.orders == [
+                .supersession(
+                    .choice, number: 1, successor: production.id, replaced: [stale.historyID])
+            ])
+        #expect(
+            choice.steps.contains {
+                $0.hasPrefix("discard \(stale.name)")
+                    && $0.hasSuffix("revision 77; last write 2 h ago")
+            })
+    }
+
+    @Test(
+        "Voiding a drill revokes a spare that only its rebuild has admitted",
+        arguments: [false, true])
+    mutating func revokesSpare(isTokenClosed: Bool) throws {
+        var actions: [AdminLogAction] = []
+        if isTokenClosed {
+            _ = log.submit(
+                try signer().close(.token, keeping: [new: .token], secret: nil), at: .zero,
+                into: &actions)
+        }
+        _ = log.submit(try signer().admit([keeper]), at: .zero, into: &actions)
+        duties.rivals = [drill(on: keeper)]
+        duties.needsSupersession = true
+        #expect(try plan(.keep(.id(production.name))).revoked == (isTokenClosed ? [keeper] : []))
+    }
+
+    @Test(
+        "An in-place restore needs consent only if it replaces servers that have a quorum without it"
+    )
+    mutating func inPlaceRisks() throws {
+        duties.cluster = running(production, on: keeper)
+        let restore = RecoveryIntent.restoreInPlace(snapshot: nil, without: [])
+        #expect(try plan(restore).risks.isEmpty)
+        duties.isServing = false
+        #expect(try plan(restore).risks.map(\.requires) == [.confirmation])
+        let excluding = try plan(.restoreInPlace(snapshot: nil, without: ["keeper"]))
+        #expect(excluding.risks.map(\.requires) == [.none] && excluding.orders.isEmpty)
+    }
+
+    @Test("A rebuild asks again for a risk that the survivors reveal, before it loads any data")
+    mutating func procedure() throws {
+        var procedure = try RecoveryProcedure(backup(), state)
+        var steps: [String] = []
+        while let step = try procedure.next(state) {
+            if case .contactSurvivors = step { duties.cluster = running(production, on: keeper) }
+            if case .approveRisks(let risks) = step {
+                #expect(risks.map(\.requires) == [.confirmation])
+            }
+            steps.append(String("\(step)".prefix { $0 != "(" }))
+        }
+        #expect(
+            steps == [
+                "verify", "approve", "contactSurvivors", "approveRisks", "replaceSponsors",
+                "loadData",
+                "submitOrders", "awaitCluster",
+            ])
     }
 
     @Test("Every plan that discards data has a question")
@@ -162,9 +256,8 @@ struct RecoveryPlanTests {
         let intents: [RecoveryIntent] = [
             backup(), .rebuildFromSnapshot(path: "snapshot"), .adopt(steps: []),
             .reset(founder: nil, evenIfReady: true), .reset(founder: new, evenIfReady: true),
-            .keep(founder: old),
+            .keep(.founder(old)), .restoreInPlace(snapshot: nil, without: []),
         ]
         for intent in intents { #expect(try plan(intent).question != nil, "\(intent)") }
-        #expect(RecoveryPlan(restoringInPlace: nil, without: []).question != nil)
     }
 }

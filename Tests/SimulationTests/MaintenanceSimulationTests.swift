@@ -84,6 +84,9 @@ struct MaintenanceSimulationTests {
         world.restore(on: 0, without: [1, 2])
         #expect(outcome(world, on: 0) == .done)
         #expect(world.status(of: 0)?.cluster.members.count == 1)
+        // Together, they could have a quorum and acknowledge a write before they learn of the restore.
+        world.crash(1, downTime: .zero)
+        world.run(until: world.now + .seconds(60))
         world.heal()
         try settle(world)
     }

@@ -109,12 +109,19 @@ extension Node {
             if key.bucket == MachineRecord.bucket, key.key == MachineRecord.key {
                 membership.recordChanged(of: key.owner, nil, &context)
             } else if key.bucket == LedgerBucket.cluster, key.owner != id {
+                if key.key == HistoryFact.key {
+                    cluster.historyChanged(of: key.owner, to: nil, &context)
+                }
                 cluster.stepCoordinator(.fact(owner: key.owner, key: key.key, value: nil), &context)
             }
         case .clusterFact(let key, let value):
             records.publish(bucket: LedgerBucket.cluster, key: key, value: value, &context)
             if key == ClusterFactKey.members { cluster.recordServers(records, &context) }
         case .foundingChosen:
+            for key in cluster.voidKeys(in: records.entries(bucket: LedgerBucket.cluster)) {
+                // The supersession voids an entry that cannot be deleted.
+                try? records.delete(bucket: LedgerBucket.cluster, key: key, &context)
+            }
             let entries = records.ledger.entries(bucket: LedgerBucket.cluster)
             if cluster.founding.readyCAHash == nil { cluster.rereadOrders(in: entries, &context) }
             cluster.readDecisions(in: entries, &context)

@@ -164,7 +164,7 @@ extension RecoveryPlan {
         steps = [
             "datastore: stopped on every machine, with its data renamed, and bootstrapped again"
         ]
-        replaceRunningClusters(by: BootstrapID(generation: generation, founder: nil), .none, state)
+        replacePresentData(by: BootstrapID(generation: generation, founder: nil), .none, state)
         orders.append(.reset(generation: generation, policyHash: policyHash))
     }
 
@@ -197,7 +197,7 @@ extension RecoveryPlan {
                 "this machine cannot be the founder: \(problem)",
                 fix: "correct that, or run the command on a machine that can be a server")
         }
-        // A node of 0.4.0 lists no cluster, so later releases follow only its next generation.
+        // A node of 0.4.0 lists no cluster, so those of 0.5.0 follow only its next generation.
         let skips = duty != .bootstrap && state.isCurrent
         let generation = try state.duties.nextGeneration(
             after: known, skipping: skips ? Self.skippedGenerations(by: state.node) : 0)
@@ -220,7 +220,7 @@ extension RecoveryPlan {
         _ state: RecoveryState
     ) {
         // A reset has its own flag for a cluster that is ready.
-        replaceRunningClusters(
+        replacePresentData(
             by: BootstrapID(generation: generation, founder: founder),
             duty == .bootstrap ? .none : .confirmation, state)
         warnOfMembersWithoutAppointments(state)
@@ -229,16 +229,14 @@ extension RecoveryPlan {
         )
     }
 
-    /// Lists exactly the clusters that the plan shows as running. Any other that is running objects.
-    private mutating func replaceRunningClusters(
+    /// Lists exactly the data that the plan shows as present. Any other server keeps its data.
+    private mutating func replacePresentData(
         by successor: BootstrapID, _ consent: AdminRisk.Consent, _ state: RecoveryState
     ) {
         let duties = state.duties
-        var clusters = duties.rivals.map { (id: $0.id, servers: $0.server.map { [$0] } ?? []) }
-        if !duties.onlineServers.isEmpty {
-            clusters.insert((duties.cluster.id, duties.onlineServers), at: 0)
-        }
-        for (_, servers) in clusters where !servers.isEmpty {
+        var listed: [BootstrapID] = []
+        for history in [duties.cluster] + duties.rivals where !history.onlineServers.isEmpty {
+            let servers = history.onlineServers
             risks.append(
                 AdminRisk(
                     consent,
@@ -246,16 +244,22 @@ extension RecoveryPlan {
                     fix:
                         "if you may need that data, run `edgevpn-swift cluster backup save FILE` first"
                 ))
+            guard history.hasQuorum, history != duties.cluster || duties.hasQuorum else {
+                // A minority knows nothing about the others.
+                listed += servers.map(history.copyID)
+                risks.append(
+                    AdminRisk(
+                        .none,
+                        "that cluster has no quorum here, and its other servers may only be cut off",
+                        fix: "if they return, they keep their data until you choose a history"))
+                continue
+            }
+            // Earlier releases know only the bootstrap's ID, which lists each of its histories.
+            let hasEarlier = servers.contains {
+                state.member($0).map { $0.release < .keepsHistories } == true
+            }
+            listed.append(hasEarlier ? history.id : history.historyID)
         }
-        if !duties.onlineServers.isEmpty, !duties.hasQuorum {
-            // A minority knows nothing about the others, and follows the order without being listed.
-            clusters.removeFirst()
-            risks.append(
-                AdminRisk(
-                    .none, "most of that cluster's servers are offline, and may only be cut off",
-                    fix: "if they are still running, they keep their data and report a split brain")
-            )
-        }
-        supersede(clusters.map(\.id), by: successor, .order, state)
+        supersede(listed, by: successor, .order, state)
     }
 }

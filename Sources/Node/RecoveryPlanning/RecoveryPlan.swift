@@ -5,14 +5,8 @@ import Cryptography
 import MeshBase
 import MeshNode
 
-/// What a command that replaces a cluster or its voters does. The dry run, the real run and the
-/// simulator all take these steps:
-///
-/// 1. Compute the plan, and get consent for it.
-/// 2. If it has ``contactsSurvivors``, restore the backup's mesh, present this machine's
-///    ``admission(signedWith:meshID:at:)`` and wait for the members. That only adds knowledge. Then
-///    compute the plan again, and get consent for any new risk.
-/// 3. Submit the ``orders(signedWith:meshID:)``. The nodes finish the work without the command.
+/// What a command that replaces a cluster or its voters does. ``RecoveryProcedure`` has the steps
+/// that carry it out.
 package struct RecoveryPlan: Sendable {
     /// An order before it is signed.
     package enum Order: Hashable, Sendable {
@@ -38,6 +32,8 @@ package struct RecoveryPlan: Sendable {
     package internal(set) var owner: NodeID
     /// Empty if there is nothing to do.
     package internal(set) var orders: [Order] = []
+    /// The machines whose membership ends with a voided order.
+    package internal(set) var revoked: [NodeID] = []
     /// Whether members may reject this machine, and know more than it does.
     package internal(set) var contactsSurvivors: Bool = false
     /// The generation that this machine begins as the founder.
@@ -45,7 +41,7 @@ package struct RecoveryPlan: Sendable {
     /// The result, for the operator.
     package internal(set) var summary: String = ""
 
-    /// How long step 2 waits for members that do not respond.
+    /// How long ``RecoveryProcedure/Step/contactSurvivors`` waits for members that do not respond.
     package static let survivorTimeout: Duration = .seconds(8)
 
     package init(_ intent: RecoveryIntent, _ state: RecoveryState) throws(RecoveryRefusal) {
@@ -55,25 +51,11 @@ package struct RecoveryPlan: Sendable {
         case .rebuildFromSnapshot(let path): try planRebuild(fromSnapshot: path, state)
         case .adopt(let steps): try planAdoption(steps, state)
         case .reset(let founder, let evenIfReady): try planReset(founder, evenIfReady, state)
-        case .keep(let founder): try planChoice(of: founder, state)
+        case .keep(let selection): try planChoice(selection, state)
+        case .restoreInPlace(let snapshot, let excluded):
+            planRestore(from: snapshot, without: excluded, state)
         case .appoint: try planVoters(state)
         }
-    }
-
-    /// The plan of `cluster restore` on a server of the present cluster, which needs no order.
-    ///
-    /// - Parameter snapshot: `nil` for this server's present data.
-    package init(restoringInPlace snapshot: String?, without excluded: [String]) {
-        owner = NodeID(.zero)
-        steps = [
-            "every server: stops its datastore",
-            "this machine: starts it again with "
-                + (snapshot.map { "the data of \($0); later changes are lost" }
-                    ?? "its present data; writes that only other servers have are lost"),
-            "every other server: renames its data and joins again",
-        ]
-        if !excluded.isEmpty { steps.append("not waited for: \(excluded.joined(separator: ", "))") }
-        question = .onTerminal("Restore the cluster?")
     }
 
     package func orders(signedWith key: SigningKey, meshID: [UInt8]) -> [FoundingOrder] {
@@ -113,11 +95,11 @@ package struct RecoveryPlan: Sendable {
     /// Lists `clusters` as replaced, after those of the statement that this one outranks.
     mutating func supersede(
         _ clusters: [BootstrapID], by successor: BootstrapID, _ kind: Supersession.Kind,
-        _ state: RecoveryState
+        sparing spared: [BootstrapID] = [], _ state: RecoveryState
     ) {
         guard !clusters.isEmpty, state.isCurrent else { return }
         let previous = state.duties.supersession
-        var seen: Set<BootstrapID> = [successor]
+        var seen = Set([successor] + spared)
         let replaced = (clusters + (previous?.replaced ?? [])).filter { seen.insert($0).inserted }
         orders.append(
             .supersession(

@@ -14,6 +14,7 @@ package struct RecoveryState: Sendable {
         /// The role in the datastore now, and the highest that the machine has ever had.
         package var role: DatastoreRole?
         package var highestRole: DatastoreRole?
+        package var credential: Credential?
 
         package init(id: NodeID, hostname: String?, isOnline: Bool, release: ProtocolRelease) {
             self.id = id
@@ -55,6 +56,7 @@ package struct RecoveryState: Sendable {
             if view.agents.contains(where: { $0.node == found.id }) { member.role = .agent }
             if view.members.contains(where: { $0.node == found.id }) { member.role = .server }
             member.highestRole = roles[found.id]
+            member.credential = found.credential
             return member
         }
         self.init(
@@ -68,6 +70,11 @@ package struct RecoveryState: Sendable {
     var isCurrent: Bool { member(node).map { $0.release >= .protectsRunningCluster } ?? false }
 
     func label(_ id: NodeID) -> String { Self.label(id, hostname: member(id)?.hostname) }
+
+    /// The names by which an operator can specify a member.
+    func names(of id: NodeID) -> [String] {
+        [member(id)?.hostname, id.description].compactMap(\.self)
+    }
 
     func labels(_ ids: [NodeID]) -> String { ids.map(label).joined(separator: ", ") }
 
@@ -104,9 +111,18 @@ package enum RecoveryIntent: Sendable {
     /// `cluster reset`. Without a founder, the voters elect one.
     case reset(founder: NodeID?, evenIfReady: Bool)
     /// `cluster keep`.
-    case keep(founder: NodeID)
+    case keep(HistorySelection)
+    /// `cluster restore` on a server, with a snapshot or with its present data.
+    case restoreInPlace(snapshot: String?, without: [String])
     /// `cluster appoint`.
     case appoint
+}
+
+/// How the operator has named a history.
+package enum HistorySelection: Sendable {
+    /// See ``KnownCluster/name``.
+    case id(String)
+    case founder(NodeID)
 }
 
 /// Why a recovery cannot work. Nothing has changed.

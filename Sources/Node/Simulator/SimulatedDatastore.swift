@@ -15,8 +15,10 @@ package struct SimulatedDatastores {
         var isReleased = false
         /// The leader's member ID.
         var leader: UInt64?
-        /// The servers whose data predates a restore. They are cut off from the others.
-        var outdated: [DatastoreMember] = []
+        /// The history that the operator wants, to which ``members`` and ``agents`` belong.
+        var mark: RestoreMark = .original
+        /// The members of each other history. Those admit and remove no machine.
+        var branches: [RestoreMark: [DatastoreMember]] = [:]
     }
 
     /// What one machine stores besides its data.
@@ -56,6 +58,13 @@ package struct SimulatedDatastores {
     /// The invariants that host commands have violated.
     private(set) var violations: [String] = []
 
+    var histories: SimulatedHistories = SimulatedHistories()
+    /// Whether the operator wants the present history to outlast the recovery that is under way.
+    var isDrill: Bool = false
+    /// See ``Simulation/cutOff(_:)``.
+    var cutOff: NodeID?
+    /// A removed server that is cut off can still restore its data.
+    private var removedMembers: [DatastoreMember] = []
     private var restores: Int = 0
     /// Counts the operations that may lose writes.
     var losses: Int { restores + appointedGenerations.count }
@@ -88,7 +97,7 @@ package struct SimulatedDatastores {
         (forgotten, appointedGenerations) = (lost, [])
     }
 
-    mutating func noteAppointment(_ generation: UInt32, isDrill: Bool) {
+    mutating func noteAppointment(_ generation: UInt32) {
         if isDrill { drills.insert(generation) } else { appointedGenerations.append(generation) }
         let hasServers =
             released.isEmpty && clusters.contains { $1.isReleased && !lost.contains($0) }
@@ -109,8 +118,8 @@ package struct SimulatedDatastores {
     }
 
     /// The operator resolves a split brain.
-    mutating func keepCluster(of founder: NodeID) {
-        forgotten = Set(clusters.filter { $1.founder != founder }.keys)
+    mutating func keep(_ kept: ClusterIdentity) {
+        forgotten = Set(clusters.keys).subtracting([kept])
         lost.formUnion(forgotten)
     }
 
@@ -140,8 +149,6 @@ package struct SimulatedDatastores {
         isRunning: inout Bool, random: inout SeededGenerator
     ) -> HostReport? {
         switch command {
-        case .probe where isOutdated(node):
-            return .unobservable(reason: "no quorum")
         case .admit where isOutdated(node), .expel where isOutdated(node),
             .evict where isOutdated(node):
             return .failed(reason: "no quorum")
@@ -168,20 +175,19 @@ package struct SimulatedDatastores {
             guard case .founding(cluster) = data else { return nil }
             clusters[cluster]?.isReleased = true
             (data, forgotten) = (.server(cluster), lost)
+            histories.add(node, to: SimulatedHistories.History(cluster: cluster))
             return nil
         case .stop:
             isRunning = false
             return nil
         case .setAside:
             if case .server(let cluster) = data, clusters[cluster]?.isReleased == true,
-                !isSuperseded(cluster),
+                !isSuperseded(cluster), !histories.isNamed(node),
                 !isOutdated(node), !isRemoved(node, from: data)
             {
                 violations.append("\(node.short) moves the certified cluster's data to a backup")
             }
-            for cluster in clusters.keys {
-                clusters[cluster]?.outdated.removeAll { $0.id == node.bytes.prefix64 }
-            }
+            giveUpData(of: node)
             if case .agent(let cluster) = data, !isSuperseded(cluster), rejectsServers(cluster) {
                 violations.append("\(node.short) stops being an agent, although no server can join")
             }
@@ -221,7 +227,10 @@ package struct SimulatedDatastores {
             }
             return .evicted(memberID: memberID)
         case .expel(let leaver, let nonce, _):
-            for cluster in clusters.keys {
+            for (cluster, found) in clusters where data == .server(cluster) {
+                removedMembers += found.members.filter {
+                    leaver.isMember(named: $0.name, at: $0.ipv4)
+                }
                 clusters[cluster]?.members.removeAll {
                     leaver.isMember(named: $0.name, at: $0.ipv4)
                 }
@@ -231,6 +240,7 @@ package struct SimulatedDatastores {
             }
             return .expelled(leaver.node, nonce: nonce)
         case .retire:
+            giveUpData(of: node)
             data = .retired
             isRunning = false
             return .retired
@@ -255,14 +265,42 @@ package struct SimulatedDatastores {
         return .observed(found)
     }
 
-    /// Makes `node` the only server, if it has reset its data.
+    /// Begins a history whose only server is `node`, if that has reset its data.
     mutating func commitReset(of identity: ClusterIdentity, on node: NodeID) {
-        guard self[node].isReset, let cluster = clusters[identity] else { return }
+        guard self[node].isReset, var cluster = clusters[identity],
+            let checkpoint = self[node].checkpoint
+        else { return }
         self[node].isReset = false
         restores += 1
-        let all = cluster.members.filter(\.isStarted) + cluster.outdated
-        clusters[identity]?.members = all.filter { $0.id == node.bytes.prefix64 }
-        clusters[identity]?.outdated = all.filter { $0.id != node.bytes.prefix64 }
+        let mark = RestoreMark(number: checkpoint.number, restorer: node)
+        let known = cluster.members + cluster.branches.values.joined() + removedMembers
+        let members = Array(known.filter { $0.id == node.bytes.prefix64 }.prefix(1))
+        if isDrill {
+            cluster.branches[mark] = members
+        } else {
+            cluster.branches[cluster.mark] = cluster.members
+            (cluster.mark, cluster.members) = (mark, members)
+        }
+        clusters[identity] = cluster
+        histories.restore(on: node, as: mark)
+        if !checkpoint.excluded.isEmpty { hasUninformedOrder = true }
+    }
+
+    private mutating func giveUpData(of node: NodeID) {
+        let lost = histories.giveUp(copyOn: node)
+        guard lost > 0 else { return }
+        violations.append(
+            "\(node.short) gives up \(lost) acknowledged writes that no command has named")
+    }
+
+    func hasWantedHistory(_ node: NodeID) -> Bool {
+        histories.copies[node].map { !isSuperseded($0.history.cluster) && !isOutdated(node) }
+            ?? true
+    }
+
+    /// `nil` unless a restore separates the data on `node` from the history that the operator wants.
+    func membersOfOtherHistory(of node: NodeID) -> [DatastoreMember]? {
+        histories.copies[node].flatMap { clusters[$0.history.cluster]?.branches[$0.history.mark] }
     }
 
     func rejectsServers(_ cluster: ClusterIdentity) -> Bool {
@@ -272,12 +310,12 @@ package struct SimulatedDatastores {
         }
     }
 
-    private func isOutdated(_ node: NodeID) -> Bool {
-        clusters.values.contains { $0.outdated.contains { $0.id == node.bytes.prefix64 } }
-    }
+    func isOutdated(_ node: NodeID) -> Bool { membersOfOtherHistory(of: node) != nil }
 
     private func isRemoved(_ node: NodeID, from data: LocalDatastore) -> Bool {
-        guard case .server(let cluster) = data, !isOutdated(node) else { return false }
+        guard case .server(let cluster) = data, !isOutdated(node), cutOff != node else {
+            return false
+        }
         return clusters[cluster]?.members.contains { $0.id == node.bytes.prefix64 } == false
     }
 
@@ -375,6 +413,10 @@ package struct SimulatedDatastores {
             clusters[delivery.cluster]?.members[index] = started
             clusters[delivery.cluster]?.agents.removeAll { $0.node == identity.node }
             data = .server(delivery.cluster)
+            let mark = clusters[delivery.cluster]?.mark ?? .original
+            histories.add(
+                identity.node, to: SimulatedHistories.History(cluster: delivery.cluster, mark: mark)
+            )
         case .agent:
             let agent = ClusterAgent(name: identity.name, node: identity.node)
             if clusters[delivery.cluster]?.agents.contains(where: { $0.node == agent.node })
@@ -421,7 +463,8 @@ extension Simulation {
     var lacksQuorum: Bool {
         guard datastores.needsQuorum, let cluster = datastores.released.last else { return false }
         let voters = datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
-        let running = included.filter(\.host.isRunning).compactMap { $0.id?.bytes.prefix64 }
+        let running = included.filter(\.host.isRunning).compactMap(\.id)
+            .filter { !datastores.isOutdated($0) && $0 != datastores.cutOff }.map(\.bytes.prefix64)
         return voters.count { running.contains($0.id) } * 2 <= voters.count
     }
 }

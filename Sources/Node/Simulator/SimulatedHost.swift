@@ -141,6 +141,10 @@ extension Simulation {
                 return .foundingFailed(generation: generation, reason: "the deadline passed")
             }
         }
+        if command.isProbe, let report = probeApart(node) {
+            write(after: report, on: node)
+            return report
+        }
         switch command {
         case .probe where lacksQuorum:
             return datastores.probeWithoutQuorum(on: node, data: machine.disk.datastore)
@@ -155,6 +159,7 @@ extension Simulation {
         let report = datastores.execute(
             command, of: node, data: &machine.disk.datastore, isRunning: &machine.host.isRunning,
             random: &random)
+        write(after: report, on: node)
         if machine.host.isRunning != wasRunning {
             tell("\(machine.name) datastore \(wasRunning ? "stops" : "runs")")
         }

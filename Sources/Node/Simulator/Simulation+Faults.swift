@@ -11,6 +11,7 @@ extension Simulation {
         faultsAreOver = true
         partition = []
         separated = []
+        datastores.cutOff = nil
         tell("all faults end")
         for machine in machines {
             machine.actionsUntilCrash = nil
@@ -94,6 +95,7 @@ extension Simulation {
         precondition(!machine.isUp, "a running machine keeps its disk")
         diskLosses += 1
         lostIdentities.insert(machine.disk.identity.node)
+        datastores.histories.loseDisk(of: machine.disk.identity.node)
         if machine.ownedClaim { lostClaim = true }
         machine.disk = SimulatedDisk(identitySeed: random.next())
         machine.written = [:]

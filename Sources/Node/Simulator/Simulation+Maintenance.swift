@@ -113,6 +113,11 @@ extension Simulation {
             found.cluster = cluster
             found.servers = datastores[node].servers
             found.checkpoint = datastores[node].checkpoint
+            found.history = datastores.histories.copies[node].map { copy in
+                var history = LocalHistory(mark: copy.history.mark)
+                history.revision = copy.length
+                return history
+            }
             for (owner, request) in requests {
                 let proof = ClusterRestoreRequest.proof(
                     cluster: request.cluster, number: request.number, restorer: owner,
@@ -124,7 +129,9 @@ extension Simulation {
             if cluster == nil { return .failed("this machine is not a server of the cluster") }
         case .checkStopped(let address):
             // The check connects through the mesh, so it cannot reach a revoked machine.
-            if included.contains(where: { $0.host.isRunning && $0.node?.ipv4 == address }) {
+            if datastores.cutOff != node,
+                included.contains(where: { $0.host.isRunning && $0.node?.ipv4 == address })
+            {
                 return .failed("the datastore runs")
             }
         case .proveRestore(let cluster, let number, let restorer):
@@ -139,6 +146,11 @@ extension Simulation {
             datastores[node].pause = .removed
             stopDatastore(of: machine, reason: reason)
         case .resume: datastores[node].pause = nil
+        case .readLog:
+            return .log(
+                datastores.histories.copies[node].map {
+                    LogPosition(committed: $0.length, last: $0.length)
+                })
         case .reset:
             checkServersStopped(for: machine, node)
             datastores[node].isReset = !chance(faults.hostFailure)
@@ -184,13 +196,18 @@ extension Simulation {
         step(machine, .host(.exited(reason: reason)))
     }
 
-    /// No server that the restore waited for may accept writes during the reset.
+    /// No server that the restore waited for may accept writes during the reset. The command has
+    /// thereby named their data.
     private func checkServersStopped(for restorer: SimulatedMachine, _ node: NodeID) {
         let entry = restorer.node?.ledgerEntries(bucket: "cluster")
             .first { $0.owner == node && $0.key == RestoreKey.order }
         let members =
             entry.flatMap { try? ClusterRestoreRequest(decoding: $0.value) }?.members ?? []
         let excluded = datastores[node].checkpoint?.excluded ?? []
+        for server in members
+        where !excluded.contains("\(server)") && datastores.histories.copies[server] != nil {
+            datastores.histories.name(copyOn: server)
+        }
         for machine in machines where machine.host.isRunning {
             guard let id = machine.id,
                 id == node || members.contains(id) && !excluded.contains("\(id)")

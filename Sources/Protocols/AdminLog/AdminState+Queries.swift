@@ -53,6 +53,15 @@ extension AdminState {
         return covers(credential, node) ? .member : .pending
     }
 
+    /// Whether `node` is a member only because of one entry, which admits no other node.
+    package func dependsOnOneAdmission(_ node: NodeID, credential: Credential) -> Bool {
+        let admissions = entries.values.compactMap { entry -> Int? in
+            guard case .admit(let nodes) = entry.body, nodes.contains(node) else { return nil }
+            return nodes.count
+        }
+        return admissions == [1] && !revoked.contains(node) && !covers(credential, node)
+    }
+
     /// Whether the credential alone makes `node` a member.
     private func covers(_ credential: Credential, _ node: NodeID) -> Bool {
         if let kept = closings[credential] { return kept.contains(node) }

@@ -1,14 +1,16 @@
 import MeshBase
 
-/// What a node observes of its own cluster while it holds an order.
-package enum ClusterActivity: String, Hashable, Sendable {
-    /// This machine is a server, and its datastore has been running with a quorum.
-    case running
-    /// Another server is ready, and will either object or follow the order.
-    case runningElsewhere
-    /// A server may be about to object.
-    case uncertain
-    case stopped
+/// What a node would lose by following an order.
+package enum ClusterStake: Hashable, Sendable {
+    /// This machine is a server with the data of a certified cluster.
+    ///
+    /// - Parameter names: the IDs besides the bootstrap's by which the owner can list that data.
+    case data(generation: UInt32, names: [BootstrapID], hasQuorum: Bool)
+    /// An online server of this node's cluster has yet to follow an order or to object.
+    case awaitingServers
+    /// This machine is an agent, which stays with any of its servers that objects.
+    case agent
+    case none
 }
 
 /// An authentic reset or founder appointment that this node has not followed yet.
@@ -29,23 +31,20 @@ struct HeldOrder: Hashable, Sendable {
     }
 }
 
-/// Keeps an order from replacing a running cluster that its signer did not know of.
+/// Keeps an order from replacing data that its signer did not list.
 ///
-/// 1. A node holds each order for a later generation, and requests the ``ClusterActivity``.
-/// 2. It follows the order if a ``Supersession`` lists its cluster, or if that cluster has stopped.
-/// 3. Otherwise a running server publishes an ``Objection``, which outlasts a restart.
-/// 4. While an objection applies, no node follows that order, and both sides raise the alarm.
+/// 1. A node holds each order for a later generation, and requests its ``ClusterStake``.
+/// 2. A server follows the order only if a ``Supersession`` lists its data, or if an operator gives
+///    the order on that server. Otherwise it publishes an ``Objection``.
+/// 3. Any other node follows its servers, or the order if they are all offline.
 extension Founding {
     /// More unresolved orders than an operator would leave behind. The lowest is dropped.
     static let heldOrderLimit: Int = 8
-    private static let reviewInterval: Duration = .seconds(1)
-    /// An order reaches a running server, and its objection returns, within this time.
-    private static let objectionTimeout: Duration = .seconds(10)
     /// An order can overtake its supersession, which then ends the objection.
     private static let alarmDelay: Duration = .seconds(5)
 
     static let contestText: String =
-        "split brain: a cluster was still running when the owner key began another"
+        "split brain: the cluster has two histories, and no command has chosen one"
 
     /// This node's cluster, or the bootstrap that it follows.
     package var bootstrapID: BootstrapID {
@@ -61,8 +60,11 @@ extension Founding {
     /// own generation.
     package var unfollowedOrders: [BootstrapID] { heldOrders.map(\.id) + rivalOrders }
 
-    /// Whether the caller must pass in ``FoundingInput/activity(_:)``.
-    package var needsActivity: Bool { reviewDue.map { $0 <= latest } ?? false }
+    /// Whether the caller must pass in every change of ``stake``.
+    package var hasHeldOrders: Bool { !heldOrders.isEmpty }
+
+    /// Whether two certificates or two orders for one generation conflict.
+    package var hasContradiction: Bool { record.hasContradiction }
 
     /// Handles an authentic order that begins this generation or a later one.
     mutating func receive(_ order: HeldOrder, into actions: inout [FoundingAction]) {
@@ -78,7 +80,7 @@ extension Founding {
         heldOrders.append(order)
         heldOrders.sort { $0.id.generation > $1.id.generation }
         heldOrders = Array(heldOrders.prefix(Self.heldOrderLimit))
-        scheduleReview(at: now)
+        stake = nil
     }
 
     /// The owner can sign two orders for one generation, in two parts of the mesh.
@@ -89,41 +91,61 @@ extension Founding {
         noteContradiction("two orders begin generation \(id.generation)", into: &actions)
     }
 
-    /// - Parameter objection: `nil` if the server has none.
-    mutating func receive(_ objection: Objection?, from server: NodeID, at now: BootInstant) {
-        objections[server] = objection
-        scheduleReview(at: now)
+    /// Follows the highest order that nothing opposes, and objects to the others if necessary.
+    mutating func reviewOrders(at now: BootInstant, into actions: inout [FoundingAction]) {
+        guard let stake, !heldOrders.isEmpty else { return }
+        if let order = heldOrders.first(where: { mayFollow($0.id, stake) }) {
+            return follow(order, at: now, into: &actions)
+        }
+        guard case .data(_, _, let hasQuorum) = stake else { return publish(nil, into: &actions) }
+        // The ledger returns the orders one by one after a restart.
+        let earlier = objections[node].flatMap { $0.cluster == bootstrapID ? $0 : nil }
+        let known = earlier?.orders ?? []
+        let orders = known + heldOrders.map(\.id).filter { !known.contains($0) }
+        publish(
+            Objection(
+                cluster: bootstrapID, orders: orders,
+                hadQuorum: hasQuorum || earlier?.hadQuorum == true), into: &actions)
     }
 
-    mutating func scheduleReview(at now: BootInstant) { reviewDue = heldOrders.isEmpty ? nil : now }
-
-    /// Follows the highest order that nothing opposes, and objects to the others if necessary.
-    mutating func reviewOrders(
-        _ activity: ClusterActivity, at now: BootInstant, into actions: inout [FoundingAction]
-    ) {
-        reviewDue = nil
-        for order in heldOrders {
-            if supersession?.allows(order.id, toReplace: bootstrapID) == true {
-                return follow(order, at: now, into: &actions)
-            }
-            if activity == .running { object(to: order.id, into: &actions) }
-            guard objectors(to: order.id).isEmpty else { continue }
-            let isOverdue = now - order.since >= Self.objectionTimeout
-            if activity == .stopped || activity == .uncertain && isOverdue {
-                return follow(order, at: now, into: &actions)
-            }
-            reviewDue = now + Self.reviewInterval
+    private func mayFollow(_ order: BootstrapID, _ stake: ClusterStake) -> Bool {
+        func isListed(_ id: BootstrapID) -> Bool {
+            supersession?.allows(order, toReplace: id) == true
+        }
+        if isListed(bootstrapID) { return true }
+        let opposing = objectors(to: order).filter { $0.key != node }.values
+        return switch stake {
+        // A node that has lost its record returns to the generation of its data.
+        case .data(let generation, let names, _):
+            order.generation <= generation || names.contains(where: isListed)
+        case .awaitingServers: false
+        case .agent: opposing.isEmpty
+        case .none: !opposing.contains(where: \.hadQuorum)
         }
     }
 
-    private mutating func object(to order: BootstrapID, into actions: inout [FoundingAction]) {
-        let earlier = objections[node].flatMap { $0.cluster == bootstrapID ? $0.orders : nil } ?? []
-        guard !earlier.contains(order) else { return }
-        objections[node] = Objection(cluster: bootstrapID, orders: earlier + [order])
-        actions.append(.objection(objections[node]))
+    /// Follows the highest held order, at the request of an operator on this machine.
+    mutating func followHeldOrder(at now: BootInstant, into actions: inout [FoundingAction]) {
+        if let order = heldOrders.first { follow(order, at: now, into: &actions) }
     }
 
-    private mutating func follow(
+    /// Removes the orders that the owner has voided, also from this server's objection.
+    mutating func dropVoidOrders(of statement: Supersession, into actions: inout [FoundingAction]) {
+        heldOrders.removeAll { statement.discards($0.id) }
+        rivalOrders.removeAll(where: statement.discards)
+        guard let own = objections[node] else { return }
+        let orders = own.orders.filter { !statement.discards($0) }
+        let rest = Objection(cluster: own.cluster, orders: orders, hadQuorum: own.hadQuorum)
+        publish(orders.isEmpty ? nil : rest, into: &actions)
+    }
+
+    private mutating func publish(_ objection: Objection?, into actions: inout [FoundingAction]) {
+        guard objections[node] != objection else { return }
+        objections[node] = objection
+        actions.append(.objection(objection))
+    }
+
+    mutating func follow(
         _ order: HeldOrder, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
         let awaitsSuccessor = record.awaitsSuccessor && order.id.generation == record.generation
@@ -154,39 +176,38 @@ extension Founding {
         // An order is the operator intervention that a contradiction requires.
         record.hasContradiction = false
         rivalOrders = []
-        scheduleReview(at: now)
+        stake = nil
         tally.removeAll(before: record.generation)
         save(into: &actions)
-        if objections.removeValue(forKey: node) != nil { actions.append(.objection(nil)) }
+        publish(nil, into: &actions)
     }
 
     // MARK: - The alarm
 
-    /// The servers whose objection to `order` the owner has not resolved, with their clusters.
-    private func objectors(to order: BootstrapID) -> [NodeID: BootstrapID] {
-        objections.compactMapValues { objection in
+    /// The objections to `order` that the owner has not resolved.
+    private func objectors(to order: BootstrapID) -> [NodeID: Objection] {
+        objections.filter { _, objection in
             let cluster = objection.cluster
-            guard objection.orders.contains(order), cluster.generation < order.generation,
-                supersession?.discards(cluster) != true,
-                supersession?.allows(order, toReplace: cluster) != true
-            else { return nil }
-            return cluster
+            return objection.orders.contains(order) && cluster.generation < order.generation
+                && supersession?.discards(cluster) != true
+                && supersession?.allows(order, toReplace: cluster) != true
         }
     }
 
-    /// The servers that object to the order that this node follows, or to one that it holds.
+    /// The servers that object to the order that this node follows or to one that it holds, with
+    /// their clusters.
     package var objectingServers: [NodeID: BootstrapID] {
         guard !objections.isEmpty else { return [:] }
         return ([bootstrapID] + heldOrders.map(\.id)).reduce(into: [:]) { servers, order in
-            servers.merge(objectors(to: order)) { first, _ in first }
+            servers.merge(objectors(to: order).mapValues(\.cluster)) { first, _ in first }
         }
     }
 
-    /// Whether an objection has applied for long enough to need an operator.
+    /// Whether ``isSplit`` has applied for long enough to need an operator.
     var isContested: Bool { contest?.isAlarmRaised == true }
 
     mutating func updateContest(at now: BootInstant, into actions: inout [FoundingAction]) {
-        guard !objectingServers.isEmpty else { return contest = nil }
+        guard isSplit else { return contest = nil }
         let alarmAt = contest?.alarmAt ?? now + Self.alarmDelay
         if now >= alarmAt, !isContested {
             actions.append(.alarm(.conflictingCertificates, Self.contestText))
@@ -194,5 +215,5 @@ extension Founding {
         contest = (alarmAt, now >= alarmAt)
     }
 
-    var reviewDeadline: BootInstant? { earlier(ahead(reviewDue), ahead(contest?.alarmAt)) }
+    var reviewDeadline: BootInstant? { ahead(contest?.alarmAt) }
 }

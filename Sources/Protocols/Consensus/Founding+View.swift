@@ -188,7 +188,6 @@ extension Founding {
         }
         if let supersession { fingerprint.mix(supersession.encoded) }
         for order in heldOrders { fingerprint.mix(Int(clamping: order.id.generation)) }
-        if let reviewDue { fingerprint.mix(reviewDue) }
         if let contest { fingerprint.mix(contest.alarmAt) }
         if lacksAddress { fingerprint.mix(lacksAddress) }
         if lacksDatastore { fingerprint.mix(-1) }

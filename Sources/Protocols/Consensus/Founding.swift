@@ -61,7 +61,10 @@ package struct Founding: Sendable {
     var rivalOrders: [BootstrapID] = []
     /// One for each member at most.
     var objections: [NodeID: Objection] = [:]
-    var reviewDue: BootInstant?
+    /// `nil` until the caller has passed it in for the orders that are held now.
+    package internal(set) var stake: ClusterStake?
+    /// See ``FoundingInput/split(_:)``.
+    package internal(set) var isSplit: Bool = false
     var contest: (alarmAt: BootInstant, isAlarmRaised: Bool)?
 
     // Voting
@@ -323,6 +326,7 @@ package struct Founding: Sendable {
             }
         }
         adoptForeignOutcomeIfProven(at: now, into: &actions)
+        reviewOrders(at: now, into: &actions)
         updateContest(at: now, into: &actions)
         fenceIfDue(at: now, into: &actions)
         guard !isReady else { return }

@@ -9,8 +9,10 @@ package enum FoundingInput: Hashable, Sendable {
     case order(FoundingOrder)
     /// What a server has published; `nil` if it has no objection.
     case objection(Objection?, from: NodeID)
-    /// The response to ``Founding/needsActivity``.
-    case activity(ClusterActivity)
+    /// Needed while ``Founding/hasHeldOrders`` is set.
+    case stake(ClusterStake)
+    /// Whether another history exists, and this node's is not the only one with a quorum.
+    case split(Bool)
     case voterSeen(NodeID)
     /// The voter's promises include its list of known voters.
     case namesVoters(NodeID)
@@ -32,6 +34,8 @@ package enum FoundingInput: Hashable, Sendable {
     case operatorInit
     case operatorTakeover
     case operatorOrder(FoundingOrder)
+    /// Gives up this server's data, and follows the highest held order.
+    case operatorFollow
     case timeout
 }
 
@@ -48,10 +52,13 @@ extension Founding {
             certificateFound(bytes, at: now, random: &random, into: &actions)
         case .order(let order): orderFound(order, at: now, random: &random, into: &actions)
         case .objection(let objection, let server):
-            receive(objection, from: server, at: now)
+            objections[server] = objection
             timeout(at: now, random: &random, into: &actions)
-        case .activity(let activity):
-            reviewOrders(activity, at: now, into: &actions)
+        case .stake(let current):
+            stake = current
+            timeout(at: now, random: &random, into: &actions)
+        case .split(let current):
+            isSplit = current
             timeout(at: now, random: &random, into: &actions)
         case .voterSeen(let voter): voterSeen(voter, at: now, random: &random, into: &actions)
         case .namesVoters(let voter): noteVoterListSupport(voter)
@@ -78,6 +85,9 @@ extension Founding {
         case .operatorTakeover: try operatorTakeover(at: now, random: &random, into: &actions)
         case .operatorOrder(let order):
             try operatorOrder(order, at: now, random: &random, into: &actions)
+        case .operatorFollow:
+            followHeldOrder(at: now, into: &actions)
+            timeout(at: now, random: &random, into: &actions)
         case .timeout: timeout(at: now, random: &random, into: &actions)
         }
     }

@@ -42,6 +42,16 @@ package enum FoundingOrder: Hashable, Sendable {
 
     package var encoded: [UInt8] { statement.encoded }
 
+    /// The bootstrap that the order begins, if it begins one.
+    package var begunBootstrap: BootstrapID? {
+        switch self {
+        case .reset(let order): BootstrapID(generation: order.generation, founder: nil)
+        case .appointment(let order) where order.duty.isFounder:
+            BootstrapID(generation: order.generation, founder: order.node)
+        case .appointment, .choice, .supersession: nil
+        }
+    }
+
     fileprivate var statement: any AdminOrder {
         switch self {
         case .reset(let order): order
@@ -75,6 +85,15 @@ extension Founding {
     ) throws(FoundingCommandError) {
         if let problem = problem(with: order) { throw FoundingCommandError(problem) }
         orderFound(order, at: now, random: &random, into: &actions)
+        // Other nodes learn of an order only from a node that follows it.
+        guard let held = heldOrders.first(where: { $0.id == order.begunBootstrap }) else { return }
+        follow(held, at: now, into: &actions)
+        advance(at: now, random: &random, into: &actions)
+    }
+
+    /// Whether the owner has chosen another cluster over the one that `order` begins.
+    package func isVoid(_ order: FoundingOrder) -> Bool {
+        order.begunBootstrap.map { supersession?.discards($0) == true } ?? false
     }
 
     private func problem(with order: FoundingOrder) -> String? {

@@ -23,7 +23,7 @@ package struct FoundingConfiguration: Sendable {
     package var mayWitness: Bool = false
     /// The machine has `role: server`, so it precedes the other possible founders.
     package var mustServe: Bool = false
-    /// The caller reports the ``ClusterActivity``. Otherwise every order is followed at once.
+    /// The caller reports the ``ClusterStake``. Otherwise every order is followed at once.
     package var holdsOrders: Bool = false
     /// The state directory survives a power cut.
     package var isDurable: Bool

@@ -1,17 +1,21 @@
 import MeshBase
 
-/// A server's report that its cluster was running when orders arrived that did not list it.
+/// A server's report that it keeps its data, because the orders do not list it.
 ///
 ///     size      field
 ///     1         layout version, 1
-///     36        the running cluster's ``BootstrapID``
+///     36        its cluster's ``BootstrapID``
 ///     1 + 36 n  the orders, at most 8
+///     1         0 unless ``hadQuorum``. 0.5.0 omits it, and objects only with a quorum.
 ///     n         fields of later releases
 package struct Objection: Hashable, Sendable {
     package let cluster: BootstrapID
     package let orders: [BootstrapID]
+    /// Whether the server has had a quorum since it objected.
+    package let hadQuorum: Bool
 
-    package init(cluster: BootstrapID, orders: [BootstrapID]) {
+    package init(cluster: BootstrapID, orders: [BootstrapID], hadQuorum: Bool) {
+        self.hadQuorum = hadQuorum
         self.cluster = cluster
         self.orders = Array(orders.suffix(Founding.heldOrderLimit))
     }
@@ -21,6 +25,7 @@ package struct Objection: Hashable, Sendable {
         writer.write(UInt8(1))
         cluster.encode(into: &writer)
         writer.write(orders)
+        writer.write(UInt8(hadQuorum ? 1 : 0))
         return writer.bytes
     }
 
@@ -29,5 +34,6 @@ package struct Objection: Hashable, Sendable {
         guard try reader.readByte() == 1 else { throw .field("layout version") }
         cluster = try BootstrapID(from: &reader)
         orders = try reader.readBootstrapIDs(limit: Founding.heldOrderLimit)
+        hadQuorum = (try? reader.readByte()) != 0
     }
 }

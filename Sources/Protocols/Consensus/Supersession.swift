@@ -1,15 +1,15 @@
 import Cryptography
 import MeshBase
 
-/// The owner's statement of which clusters another one replaces. A running cluster is replaced only
-/// if such a statement lists it. See docs/development/protocols/appointments.md.
+/// The owner's statement of which clusters another one replaces. An order replaces a server's data
+/// only if such a statement lists it. See docs/development/protocols/histories.md.
 ///
 ///     size      field
 ///     4         zeros, where every other order has a generation
 ///     1         ``Kind``
 ///     4         number; the highest is in force
 ///     36        the successor's ``BootstrapID``
-///     1 + 36 n  the replaced clusters and orders, at most 32
+///     1 + 36 n  the replaced orders, bootstraps, histories and servers, at most 32
 ///     64        owner key signature, as for an ``Appointment``
 package struct Supersession: AdminOrder, Hashable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable {
@@ -97,9 +97,7 @@ extension Founding {
         guard statement.outranks(supersession) else { return actions.append(.dropped(.stale)) }
         guard isSignedByAdminKey(statement) else { return actions.append(.dropped(.badVote)) }
         supersession = statement
-        heldOrders.removeAll { statement.discards($0.id) }
-        rivalOrders.removeAll(where: statement.discards)
-        scheduleReview(at: now)
+        dropVoidOrders(of: statement, into: &actions)
         if statement.kind == .choice {
             let awaitsOther =
                 record.awaitsSuccessor && record.generation != statement.successor.generation
@@ -128,7 +126,7 @@ extension Founding {
     }
 
     /// Whether a vote belongs to a cluster over which the owner has chosen another.
-    func isSuperseded(_ statement: VoteStatement) -> Bool {
+    package func isSuperseded(_ statement: VoteStatement) -> Bool {
         guard let supersession, supersession.kind == .choice else { return false }
         let founder: NodeID? =
             switch statement.value {

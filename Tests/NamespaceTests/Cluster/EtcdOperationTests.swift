@@ -63,6 +63,7 @@ import Testing
             try #require(alone.status == 0, "\(alone.output)")
             try await agent.expectKeys(["early", "new"])
             try await servers[2].succeed("etcdctl put /app/alone 1")
+            // Its log is behind, so it rejoins without a command.
             try servers[0].start()
             try await servers[0].expectKeys(["alone", "early", "new"], onlyLocally: true)
         }

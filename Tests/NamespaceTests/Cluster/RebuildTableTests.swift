@@ -221,7 +221,8 @@ private final class RebuiltMesh {
     func expectRecovery(isOpen: Bool) async throws {
         for node in offline { try start(node) }
         try await cluster.settle([new, agent], servers: 1, agents: 1, within: .seconds(120))
-        for node in [old, stolen] { try start(node) }
+        try start(stolen)
+        try await new.keepOwnHistory(over: [old], keyOptions: keyOptions, start: start)
         let statuses = try await cluster.settle(
             [new, agent, old], servers: 1, agents: 2, within: .seconds(120))
         #expect(old.datastore() == nil)

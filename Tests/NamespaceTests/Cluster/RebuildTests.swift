@@ -4,7 +4,9 @@ import Testing
 
 /// Backups and rebuilds with a real etcd.
 @Suite("Rebuilding a cluster from a backup", .needsLab) struct RebuildTests {
-    @Test("A copy that another site fetched rebuilds the cluster, and the old server is fenced")
+    @Test(
+        "A copy that another site fetched rebuilds the cluster, which the operator keeps over the old server"
+    )
     func rebuildsFromOffSiteCopy() async throws {
         try await withClusterLab(count: 4, policy: ["--nodes", "2", "--servers", "1"]) { cluster in
             let (old, agent, keeper, new) = (
@@ -81,7 +83,7 @@ import Testing
             #expect(agent.text(of: "\(agent.files)/ca.crt") == old.text(of: "\(old.files)/ca.crt"))
             #expect(!FileManager.default.fileExists(atPath: "\(new.files).seed"))
 
-            try old.start()
+            try await new.keepOwnHistory(over: [old], keyOptions: key) { try $0.start() }
             try await cluster.settle(
                 [new, agent, old], servers: 1, agents: 2, within: .seconds(120))
             #expect(old.datastore() == nil)
@@ -187,7 +189,7 @@ extension ClusterNode {
         }
     }
 
-    fileprivate func fencingNumber() async throws -> UInt64 {
+    func fencingNumber() async throws -> UInt64 {
         let output = try await host.run(
             [
                 try Lab.binary(), "lock", "job", "--api", "unix:\(directory)/api", "--", "sh", "-c",

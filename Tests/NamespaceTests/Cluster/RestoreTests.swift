@@ -60,8 +60,9 @@ import Testing
             let alone = try await nodes[0].restore(lost.flatMap { ["--without", $0] })
             #expect(alone.status == 0, "\(alone.output)")
             try await nodes[0].holds(["early"])
-            // They return with stale data.
-            for node in nodes[1...] { try node.start() }
+            try await nodes[0].keepOwnHistory(
+                over: Array(nodes[1...]), keyOptions: ["--admin-key", cluster.adminKey]
+            ) { try $0.start() }
             try await nodes[0].keep("new")
             for node in nodes { try await node.holds(["early", "new"]) }
             try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(120))
@@ -88,7 +89,9 @@ import Testing
             try await eventually("the restore succeeds", within: .seconds(120)) {
                 try await nodes[0].restore(["--without", "n2", "--without", "n3"]).status == 0
             }
-            try nodes[1].start()
+            try await nodes[0].keepOwnHistory(
+                over: [nodes[1]], keyOptions: ["--admin-key", cluster.adminKey]
+            ) { try $0.start() }
             for node in firstTwo { try await node.holds(["last"]) }
         }
     }

@@ -148,7 +148,7 @@ struct RemedyTests {
         let warning = try #require(world.node(of: 3)?.warnings.first)
         #expect(warning.contains("n0 has that address") && !warning.contains("rejoin"))
 
-        try world.perform(on: 3) { try $0.cluster.rejoin(&$0.context) }
+        try world.perform(on: 3) { try $0.rejoinCluster() }
         world.run(until: world.now + .seconds(60))
         #expect(world.node(of: 3)?.ipv4 == kept && world.status(of: 3)?.cluster.phase == .joined)
     }
@@ -175,7 +175,7 @@ struct RemedyTests {
             world.run(until: world.now + .seconds(30))
         }
         func rejoin(_ machine: Int) throws {
-            try world.perform(on: machine) { try $0.cluster.rejoin(&$0.context) }
+            try world.perform(on: machine) { try $0.rejoinCluster() }
             world.run(until: world.now + .seconds(60))
         }
         // One agent takes the address of another that is off.

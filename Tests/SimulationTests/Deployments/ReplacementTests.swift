@@ -82,11 +82,31 @@ struct ReplacementTests {
         #expect(advice.contains("cluster restore BACKUP"))
     }
 
-    @Test("Old servers that boot into a rebuilt mesh need no operator", arguments: tokens)
+    @Test("Old servers that boot into a rebuilt mesh cost one command", arguments: tokens)
     func serversReturn(token: Deployment.Token) {
         let advice = run(
             [.server, .server, .server, .auto, .agent], token, .init(.serversReturn, 3))
-        #expect(!advice.contains("cluster keep"))
+        #expect(advice.ranges(of: "cluster keep").count == 1, "\(advice)")
+    }
+
+    @Test(
+        "A drill on a server replaces nothing, also if machines reboot",
+        arguments: [[.onServer], [.onServer, .inPlace], [.onServer, .inPlace, .retired]]
+            as [DeploymentRun.Drill],
+        [[], .withReboots] as [DeploymentRun.Drill])
+    func drillOnServer(drill: DeploymentRun.Drill, reboots: DeploymentRun.Drill) {
+        let advice = run(
+            [.server, .server, .server, .agent], .founder,
+            .init(.abandonedDrill, 0, drill.union(reboots).rawValue))
+        #expect(advice.contains("cluster keep") && !advice.contains("cluster restore"), "\(advice)")
+    }
+
+    @Test(
+        "Servers that return after a restore without them end up in the restored history",
+        arguments: [[.inPlace], [.inPlace, .withReboots]] as [DeploymentRun.Drill])
+    func excludedServersReturn(drill: DeploymentRun.Drill) {
+        _ = run(
+            [.server, .server, .server, .agent], .founder, .init(.serversReturn, 0, drill.rawValue))
     }
 
     @Test("A server that is reinstalled without its cluster option returns to the cluster")

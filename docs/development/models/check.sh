@@ -112,15 +112,14 @@ row violated founder-appointment.pml -DLOSSES=1 -DMUTANT=7
 row violated founder-appointment.pml -DMUTANT=8
 row violated founder-appointment.pml -DRIVAL=2 -DMUTANT=9
 row violated founder-appointment.pml -DMUTANT=10
-row holds supersession.pml
-row holds supersession.pml -DKNOWN=1
-row holds supersession.pml -DKNOWN=2
-row violated supersession.pml -DMUTANT=1
-row violated supersession.pml -DMUTANT=2
-row violated supersession.pml -DKNOWN=2 -DMUTANT=3
-row violated supersession.pml -DMUTANT=4
-row violated supersession.pml -DMUTANT=5
-row violated supersession.pml -DMUTANT=6
+row holds histories.pml -DOPERATORS=1 -DWRITES=2 -DCHOICE=1
+row holds histories.pml
+long holds histories.pml -DCHOICE=1
+for mutant in 1 2 3 4 5 7 8 9; do
+    row violated histories.pml -DOPERATORS=1 -DWRITES=2 -DMUTANT="$mutant"
+done
+row violated histories.pml -DMUTANT=6
+row violated histories.pml -DCHOICE=1 -DMUTANT=10
 row holds lease-appointment.pml -DR=3
 row holds lease-appointment.pml -DAPPOINT=0 -DRIVAL=2
 row violated lease-appointment.pml -DCUTOFF=1

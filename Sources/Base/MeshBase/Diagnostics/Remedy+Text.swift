@@ -78,7 +78,7 @@ extension Remedy.Command {
         case .clusterRestore: "this discards the writes that only the other servers have"
         case .clusterRestoreSnapshot: "this discards the writes since the snapshot"
         case .clusterRebuild: "this discards the writes since the backup"
-        case .clusterKeep: "this discards the other cluster"
+        case .clusterKeep: "this discards every other history"
         case .clusterReset: "this discards any existing cluster"
         case .clusterRejoin: "this replaces its data with a copy from the other servers"
         case .doctor, .reload, .set, .admit, .forget, .clusterInit, .clusterTakeover,
@@ -118,7 +118,7 @@ extension Remedy.Command {
         case .clusterReset(let evenIfReady, let founder):
             "cluster reset" + (evenIfReady ? " --even-if-ready" : "")
                 + (founder.map { " --founder \($0.name.shellWord)" } ?? "")
-        case .clusterKeep(let founder): "cluster keep \(founder.name.shellWord)"
+        case .clusterKeep(let history): "cluster keep \(history)"
         case .clusterRemove(let name): "cluster remove \(name.shellWord)"
         case .clusterRestore(let lost):
             "cluster restore" + lost.map { " --without \($0.name.shellWord)" }.joined()

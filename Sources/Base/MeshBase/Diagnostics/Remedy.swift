@@ -35,7 +35,7 @@ package struct Remedy: Codable, Hashable, Sendable {
         case clusterRestoreSnapshot(String?)
         case clusterRebuild(backup: String?)
         case clusterReset(evenIfReady: Bool, founder: Machine? = nil)
-        case clusterKeep(founder: Machine)
+        case clusterKeep(history: String)
         /// The value is the machine's name in the datastore.
         case clusterRemove(String)
         case clusterRestore(without: [Machine])

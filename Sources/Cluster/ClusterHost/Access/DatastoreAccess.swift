@@ -152,6 +152,7 @@ package struct DatastoreAccess: Sendable {
         case .hold(let reason): try send(.pause(DatastorePause(.held, reason: reason)))
         case .discard(let reason): try send(.pause(DatastorePause(.outdated, reason: reason)))
         case .resume: try send(.resume(.held))
+        case .readLog: return .log(try? query(.logPosition))
         case .reset(let snapshot, let number): try send(.reset(snapshot: snapshot, number: number))
         case .commit: try send(.commit)
         case .checkReady: try send(.checkReadiness)
@@ -183,6 +184,7 @@ package struct DatastoreAccess: Sendable {
         found.cluster = try? query(.cluster)
         found.servers = (try? query(.servers)) ?? []
         found.checkpoint = try? query(.checkpoint)
+        found.history = try? query(.history)
         for (owner, request) in requests {
             let proof: Bytes32? = try? query(
                 .restoreProof(request.cluster, number: request.number, restorer: owner))

@@ -30,6 +30,8 @@ package enum DatastoreRequest: Codable, Sendable {
     case checkReadiness
     case serves(IPAddress)
     case checkpoint
+    case history
+    case logPosition
     case remember(RestoreCheckpoint)
     case restoreProof(ClusterIdentity, number: UInt32, restorer: NodeID)
     case checkRestore(snapshot: String?, allowsForeign: Bool)
@@ -71,6 +73,7 @@ package enum DatastoreRequest: Codable, Sendable {
         case .rebuildOrigin, .listNewerData, .listProblems, .saveUpgradeSnapshot: true
         case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
             .etcdClientAccess, .cluster, .servers, .checkReadiness, .serves, .checkpoint,
+            .history, .logPosition,
             .restoreProof,
             .commit, .installedVersion, .kubeletStatus, .revertUpgrade:
             true

@@ -81,6 +81,9 @@ package struct DatastoreServer: Sendable {
         case .checkReadiness: try restorable().checkReadiness()
         case .serves(let address): return try restorable().serves(address)
         case .checkpoint: return try restorable().note
+        case .history: return HistoryFile(in: directory)?.history
+        case .logPosition:
+            return WriteAheadLog(dataDirectory: try snapshotStore().etcd.dataDirectory).end
         case .remember(let note): try restorable().remember(note)
         case .restoreProof(let cluster, let number, let restorer):
             return try restorable().proof(cluster, number: number, restorer: restorer)
@@ -93,6 +96,7 @@ package struct DatastoreServer: Sendable {
                 try restorable().reset(to: path, number: number)
             }
         case .commit:
+            try restorable().beginHistory()
             try restorable().commit()
             // The other servers can rejoin only once this one runs.
             executor.resume(.requested)

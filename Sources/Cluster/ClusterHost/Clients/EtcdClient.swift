@@ -202,6 +202,20 @@ package final class EtcdClient {
         if case .failure(let message) = outcome { throw HostFailure(message) }
     }
 
+    // MARK: - Single keys
+
+    /// Reads the member's own copy, which needs no quorum.
+    func value(of key: String, at endpoint: IPAddress, limit: Duration) throws(HostFailure)
+        -> String?
+    {
+        try require("KV/Range", [1: .text(key), 7: .integer(1)], [endpoint], limit: limit)
+            .messages(2).first?.text(5)
+    }
+
+    func put(_ key: String, _ value: String, at endpoints: [IPAddress]) throws(HostFailure) {
+        try require("KV/Put", [1: .text(key), 2: .text(value)], endpoints)
+    }
+
     // MARK: - Agents of a plain etcd
 
     /// Lists the registered agents. The read goes through the leader, so success implies a quorum.
@@ -217,8 +231,7 @@ package final class EtcdClient {
 
     func registerAgent(_ node: NodeID, name: String, at endpoints: [IPAddress]) throws(HostFailure)
     {
-        let key = EtcdPlan.agentPrefix + node.description
-        try require("KV/Put", [1: .text(key), 2: .text(name)], endpoints)
+        try put(EtcdPlan.agentPrefix + node.description, name, at: endpoints)
     }
 
     func removeAgent(_ node: NodeID, at endpoints: [IPAddress]) throws(HostFailure) {

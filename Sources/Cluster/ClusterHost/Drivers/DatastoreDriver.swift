@@ -83,6 +83,8 @@ protocol DatastoreStorage: AnyObject {
     func hasMissedServerChange(to servers: [IPAddress]) -> Bool
     /// Returns a message if this member was removed from the cluster and must rejoin.
     func removal(_ record: HostRecord) -> String?
+    /// Stops the datastore from acting on a removal that it has recorded.
+    func forgetRemoval()
     /// Whether the other members no longer list this one. Called only after a failed start, so it
     /// may be slower than ``removal(_:)``.
     func wasRemoved(_ record: HostRecord) -> Bool
@@ -220,6 +222,7 @@ extension DatastoreDriver {
     func hasMissedServerChange(to servers: [IPAddress]) -> Bool { false }
     func refusal(of joiner: HostIdentity) -> JoinRejectionReason? { nil }
     func removal(_ record: HostRecord) -> String? { nil }
+    func forgetRemoval() {}
     func wasRemoved(_ record: HostRecord) -> Bool { false }
     func followCARotation(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 { sha256(authority) }

@@ -16,6 +16,18 @@ extension FindingCode {
     static let etcdData = Self(
         "etcd-data-differs", .cluster, .problem, text: "the etcd data on this machine is damaged",
         remedy: Remedy(.run(.clusterRejoin, on: .thisMachine)), after: repeatedFailure)
+    /// Another server's etcd has other keys or values than most servers.
+    static let etcdDataElsewhere = Self(
+        "etcd-data-differs-elsewhere", .cluster, .problem,
+        text: "the etcd data on another server is damaged, so no server can join",
+        remedy: Remedy(.run(.clusterRejoin, on: .described("that server"))), after: repeatedFailure)
+    /// The servers have different keys or values, and no majority agrees.
+    static let etcdDataUndecided = Self(
+        "etcd-data-undecided", .cluster, .problem,
+        text: "the servers have different etcd data, so no server can join",
+        remedy: Remedy(.manual("compare their keys with `etcdctl get --consistency=s`"))
+            .then(.run(.clusterRestore(without: []), on: .described("the server that is intact"))),
+        after: repeatedFailure)
     /// etcd is running, but its database or its write-ahead log has been deleted.
     static let etcdFiles = Self(
         "etcd-data-deleted", .cluster, .problem,

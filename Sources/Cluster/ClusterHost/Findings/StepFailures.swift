@@ -30,6 +30,11 @@ final class StepFailures: Sendable {
         }
     }
 
+    /// Whether the step has failed for long enough to be a finding.
+    func has(_ concern: FindingCode) -> Bool {
+        failures.withLock { $0[concern.name]?.finding.hasLasted == true }
+    }
+
     func clear(where isOver: (FindingCode) -> Bool) {
         failures.withLock { $0 = $0.filter { !isOver($0.value.finding.declaration) } }
     }

@@ -39,6 +39,9 @@ extension DatastoreHost {
         if let reason = driver.refusal(of: admission.joiner) {
             return admission.refused(reason)
         }
+        if let mark = HistoryFile(in: paths.directory)?.history.mark, mark != .original {
+            try shareHistory(mark, record)
+        }
         for _ in 0..<DatastoreHost.roundLimit {
             let nodes = try driver.nodes(record)
             switch try driver.nextAction(for: admission, among: nodes) {
@@ -67,6 +70,7 @@ extension DatastoreHost {
         _ admission: Admission, _ role: DatastoreRole, _ record: HostRecord,
         _ nodes: [DatastoreNode]
     ) throws(HostFailure) -> HostReport {
+        if role == .server { try requireConsistentData(record) }
         followSecretRotation()
         let others = nodes.filter {
             $0.isVoter && $0.isReady && !$0.isLeaving && $0.ipv4 != record.address

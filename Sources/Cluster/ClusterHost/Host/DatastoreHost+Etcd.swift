@@ -32,6 +32,10 @@ extension DatastoreHost {
         if etcd.servesMesh, status.leader != 0, etcdConsistency.isDue(at: bootTime) {
             checkConsistency(of: etcd, own: record.address)
         }
+        // New members and slow followers get their data from the leader.
+        if failures.has(.etcdData) || failures.has(.etcdDataElsewhere) {
+            for damaged in damagedServers { etcd.moveLeadership(from: damaged, settings) }
+        }
         guard status.isFull else {
             failures.clear { $0 == .etcdSpace }
             return .usable
@@ -63,22 +67,43 @@ extension DatastoreHost {
         }
     }
 
+    /// A new server would copy one side of a mismatch, and give that side the majority.
+    func requireConsistentData(_ record: HostRecord) throws(HostFailure) {
+        guard let etcd = driver.etcd, etcd.servesMesh else { return }
+        if !etcdConsistency.hasRecentMismatch(at: bootTime) {
+            checkConsistency(of: etcd, own: record.address)
+        }
+        guard etcdConsistency.hasRecentMismatch(at: bootTime) else { return }
+        throw HostFailure("the servers have different data")
+    }
+
     private func checkConsistency(of etcd: LocalEtcd, own: IPAddress) {
-        let verdict = (try? compareData(in: etcd, own: own)) ?? .unknown
+        let (verdict, differing) = (try? compareData(in: etcd, own: own)) ?? (.unknown, [])
         etcdConsistency.note(verdict, at: bootTime)
         guard verdict != .unknown else { return }
+        damagedServers = verdict == .divergent ? [own] : verdict == .othersDiverge ? differing : []
+        let addresses = differing.map(\.description).joined(separator: ", ")
         attend(to: .etcdData) { () throws(HostFailure) in
             guard verdict == .divergent else { return }
             throw HostFailure("its hash differs from that of most servers")
         }
+        attend(to: .etcdDataElsewhere) { () throws(HostFailure) in
+            guard verdict == .othersDiverge else { return }
+            throw HostFailure("the hash at \(addresses) differs from that of most servers")
+        }
+        attend(to: .etcdDataUndecided) { () throws(HostFailure) in
+            guard verdict == .undecided else { return }
+            throw HostFailure("the hash at \(addresses) differs, and no majority agrees")
+        }
     }
 
+    /// - Returns: also the servers whose data differs from this server's.
     private func compareData(in etcd: LocalEtcd, own: IPAddress) throws(HostFailure)
-        -> EtcdConsistencyCheck.Verdict
+        -> (EtcdConsistencyCheck.Verdict, [IPAddress])
     {
         let client = etcd.client
         let voters = try etcd.members(at: own).filter(\.isVoter).compactMap(\.ipv4)
-        guard voters != [own] else { return .consistent }
+        guard voters != [own] else { return (.consistent, []) }
         var revisions: [IPAddress: UInt64] = [:]
         for address in voters {
             revisions[address] = try? client.status(of: address, limit: Self.statusLimit).revision
@@ -87,10 +112,15 @@ extension DatastoreHost {
         let hash = try client.hash(of: own, at: revision)
         // The others hash the same revision, because writes may arrive in the meantime.
         let isCompacted = hash.compactedRevision == hash.revision
-        let others = revisions.keys.filter { $0 != own }.compactMap {
-            try? client.hash(of: $0, at: isCompacted ? nil : hash.revision)
+        var others: [IPAddress: EtcdHash] = [:]
+        for address in revisions.keys where address != own {
+            others[address] = try? client.hash(of: address, at: isCompacted ? nil : hash.revision)
         }
-        return EtcdConsistencyCheck.verdict(own: hash, others: others, voters: voters.count)
+        return (
+            EtcdConsistencyCheck.verdict(
+                own: hash, others: Array(others.values), voters: voters.count),
+            others.filter { $1.isComparable(with: hash) && $1 != hash }.keys.sorted()
+        )
     }
 
     /// A member that is down raises the alarm again when it returns.

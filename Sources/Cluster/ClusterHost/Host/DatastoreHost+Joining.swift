@@ -39,10 +39,13 @@ extension DatastoreHost {
         guard record.phase != .founding else {
             throw HostFailure("the bootstrap of this datastore is not certified")
         }
+        if record.phase == .server, let removal = confirmedRemoval(record, servers: servers) {
+            service.stop()
+            return report(.startFailed(.removed, reason: removal))
+        }
         if record.phase == .server, let loss = try driver.memberLossReason(record) {
             service.stop()
-            let isRemoved = driver.removal(record) != nil
-            return report(.startFailed(isRemoved ? .removed : .dataLost, reason: loss))
+            return report(.startFailed(.dataLost, reason: loss))
         }
         if record.phase == .agent, let loss = driver.agentLossReason(record) {
             service.stop()
@@ -117,7 +120,9 @@ extension DatastoreHost {
             if !isMember, !isInterrupted { service.stop() }
             var informed = record
             informed.endpoints = servers + record.endpoints.filter { !servers.contains($0) }
-            if isUnlisted(record, by: servers) || driver.wasRemoved(informed) {
+            if isUnlisted(record, by: servers)
+                || driver.wasRemoved(informed) && !hasMetOtherHistory(record, servers: servers)
+            {
                 service.stop()
                 return report(.startFailed(.removed, reason: Self.removalMessage))
             }

@@ -29,7 +29,7 @@ extension DatastoreHost {
         maintainHost(record)
         attend(to: .logRotation, service.rotateLog)
         // The next start detects the removal and rejoins.
-        if let loss = driver.removal(record) { return end(because: loss) }
+        if let loss = reportedRemoval(record, servers: servers) { return end(because: loss) }
         let status = etcdStatus(record)
         let etcd = maintainEtcd(record, status: status)
 
@@ -64,6 +64,8 @@ extension DatastoreHost {
             else { return }
             throw HostFailure("the Node \(own.objectName) is NotReady")
         }
+        // An admission repeats this, and is postponed if it fails.
+        if let status { try? recordHistory(record, revision: status.revision) }
         prepareNextStart(record, stored: stored, among: nodes, servers: servers)
 
         lastNodes = nodes.filter(\.isRegistered)

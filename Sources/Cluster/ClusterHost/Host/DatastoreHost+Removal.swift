@@ -30,15 +30,33 @@ extension DatastoreHost {
         }
     }
 
-    /// Whether the cluster no longer lists this server. Only another member can report a removal to
-    /// etcd, and every member that this server knows may have been replaced while it was off.
+    /// Whether a quorum of this server's history no longer lists it. Only another member can report
+    /// a removal to etcd, and every member that this server knows may have been replaced while it
+    /// was off.
     ///
     /// - Parameter servers: the ready servers that the mesh reports.
     func isUnlisted(_ record: HostRecord, by servers: [IPAddress]) -> Bool {
-        guard record.phase == .server,
-            let members = driver.etcd?.currentMembers(
-                among: servers.filter { $0 != record.address })
-        else { return false }
+        guard record.phase == .server else { return false }
+        let others = servers.filter { $0 != record.address && isOwnHistory(at: $0, record) == true }
+        guard let members = driver.etcd?.currentMembers(among: others) else { return false }
         return members.allSatisfy { $0.ipv4 != nil && $0.ipv4 != record.address }
+    }
+
+    /// The removal that the datastore reports, unless it may come from another history, whose
+    /// restore has dropped this member.
+    func confirmedRemoval(_ record: HostRecord, servers: [IPAddress]) -> String? {
+        guard let removal = driver.removal(record) else { return nil }
+        guard hasMetOtherHistory(record, servers: servers), !isUnlisted(record, by: servers) else {
+            return removal
+        }
+        driver.forgetRemoval()
+        return nil
+    }
+
+    /// A datastore that has recorded a removal needs a restart, whichever history has caused it.
+    func reportedRemoval(_ record: HostRecord, servers: [IPAddress]) -> String? {
+        guard let removal = driver.removal(record) else { return nil }
+        return hasMetOtherHistory(record, servers: servers)
+            ? "a server of another history does not accept this member" : removal
     }
 }

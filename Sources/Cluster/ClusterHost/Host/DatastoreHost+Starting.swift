@@ -81,6 +81,8 @@ extension DatastoreHost {
             record.cluster = cluster
             try store(record)
         }
+        // The servers of an earlier generation must not take this etcd for their own.
+        _ = try? shareHistory(.original, record)
         isExpectedToRun = true
         report(.founded(cluster, facts: GenesisFacts(settings: record.settings)))
     }

@@ -28,6 +28,8 @@ final class DatastoreHost {
         }
     }
     var etcdConsistency: EtcdConsistencyCheck = EtcdConsistencyCheck()
+    /// The servers whose data differed from a majority's at the last comparison.
+    var damagedServers: [IPAddress] = []
     var etcdRepairs: EtcdRepairSchedule = EtcdRepairSchedule()
     /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false

@@ -98,8 +98,9 @@ final class K3sDriver: TokenDriver {
             ? "this member was removed from the cluster" : nil
     }
 
+    func forgetRemoval() { removeFile(k3s.tombstone) }
+
     func memberLossReason(_ record: HostRecord) throws(HostFailure) -> String? {
-        if let removal = removal(record) { return removal }
         // Data that the operator has moved is not lost.
         if !fileExists(k3s.writeAheadLog) { try k3s.checkService(unit(record.role)) }
         return fileExists(k3s.writeAheadLog)

@@ -59,8 +59,7 @@ final class KubeadmDriver: TokenDriver {
     }
 
     func memberLossReason(_ record: HostRecord) -> String? {
-        fileExists(KubeadmFiles.writeAheadLog)
-            ? removal(record) : "the etcd data is missing on this machine"
+        fileExists(KubeadmFiles.writeAheadLog) ? nil : "the etcd data is missing on this machine"
     }
 
     /// A removed etcd member exits, and only the other members can tell why.

@@ -66,6 +66,13 @@ extension DatastoreRestore {
         try writeFile(noteFile, Array(note.text.utf8))
     }
 
+    /// Gives the data of an uncommitted reset the history of the saved restore.
+    func beginHistory() throws(HostFailure) {
+        guard fileExists(resetDirectory), let note, note.stage == .restored else { return }
+        let mark = RestoreMark(number: note.number, restorer: note.restorer)
+        try HistoryFile(history: LocalHistory(mark: mark)).store(in: directory)
+    }
+
     /// The certified cluster that this machine is a server of; `nil` when it is not a server.
     package var cluster: ClusterIdentity? { (try? HostRecord(serverIn: directory))?.cluster }
 

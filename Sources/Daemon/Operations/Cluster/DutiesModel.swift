@@ -33,7 +33,7 @@ package struct DutiesModel: Codable, Hashable, Sendable {
 
     // Nodes before 0.5.0 omit the following fields.
 
-    /// This node's cluster, and then the other sides of a split brain.
+    /// This node's history, and then the others that await the operator's choice.
     package var clusters: [KnownClusterModel]?
     /// Whether the online servers have a quorum.
     package var hasQuorum: Bool?
@@ -41,6 +41,8 @@ package struct DutiesModel: Codable, Hashable, Sendable {
     package var needsSupersession: Bool?
     /// The supersession that is in force, in standard base64.
     package var supersessionBase64: String?
+    /// Whether this machine is a server whose datastore works. Nodes before 0.6.0 omit it.
+    package var isServing: Bool?
 
     package init(_ report: DutyReport) {
         datastore = report.datastore
@@ -57,6 +59,7 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         possibleServers = report.possibleServers.map(\.description)
         clusters = ([report.cluster] + report.rivals).map(KnownClusterModel.init)
         hasQuorum = report.hasQuorum
+        isServing = report.isServing
         needsSupersession = report.needsSupersession
         supersessionBase64 = report.supersession?.encoded.base64
     }
@@ -71,6 +74,7 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         var report = DutyReport(datastore: datastore, cluster: known.first ?? own)
         report.rivals = Array(known.dropFirst())
         report.hasQuorum = hasQuorum ?? true
+        report.isServing = isServing ?? true
         report.needsSupersession = needsSupersession ?? false
         let order = try? FoundingOrder(decoding: supersessionBase64.flatMap(decodeBase64) ?? [])
         if case .supersession(let statement) = order { report.supersession = statement }
@@ -84,12 +88,17 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         report.hasPossibleFounder = hasPossibleFounder
         report.founderProblem = founderProblem
         report.onlineServers = onlineServers.compactMap(parseID)
+        if clusters?.first?.onlineServers == nil {
+            report.cluster.servers = report.onlineServers
+            report.cluster.onlineServers = report.onlineServers
+            report.cluster.hasQuorum = report.hasQuorum && !report.onlineServers.isEmpty
+        }
         report.possibleServers = possibleServers.compactMap(parseID)
         return report
     }
 }
 
-/// A cluster, or an order for one.
+/// A history of a cluster, or an order for one.
 package struct KnownClusterModel: Codable, Hashable, Sendable {
     package var generation: UInt32
     /// Absent until a founder is elected.
@@ -101,20 +110,56 @@ package struct KnownClusterModel: Codable, Hashable, Sendable {
     /// The node ID of one of its servers.
     package var server: String?
 
+    // Nodes before 0.6.0 omit the following fields.
+
+    /// The ID that `cluster keep` accepts.
+    package var history: String?
+    /// The number of the in-place restore that began this history; absent if the bootstrap did.
+    package var restoreNumber: UInt32?
+    /// The node ID of the server on which that restore ran.
+    package var restorer: String?
+    /// The node IDs of the machines that have its data.
+    package var servers: [String]?
+    package var onlineServers: [String]?
+    /// Whether an online server reports a quorum.
+    package var hasQuorum: Bool?
+    /// etcd's revision. Servers report it only while there are several histories.
+    package var revision: UInt64?
+    package var secondsSinceLastWrite: UInt64?
+
     fileprivate init(_ cluster: KnownCluster) {
         generation = cluster.id.generation
         founder = cluster.founder?.description
         isNamedByFounder = cluster.id.founder != nil
         caHash = cluster.caHash?.description
         server = cluster.server?.description
+        history = cluster.name
+        if cluster.mark != .original {
+            restoreNumber = cluster.mark.number
+            restorer = cluster.mark.restorer.description
+        }
+        servers = cluster.servers.map(\.description)
+        onlineServers = cluster.onlineServers.map(\.description)
+        hasQuorum = cluster.hasQuorum
+        revision = cluster.revision
+        secondsSinceLastWrite = cluster.secondsSinceLastWrite
     }
 
     fileprivate var value: KnownCluster {
         let founder = founder.flatMap(parseID)
-        return KnownCluster(
+        var cluster = KnownCluster(
             id: BootstrapID(generation: generation, founder: isNamedByFounder ? founder : nil),
-            founder: founder, caHash: caHash.flatMap { Bytes32(hex: $0) },
-            server: server.flatMap(parseID))
+            founder: founder, caHash: caHash.flatMap { Bytes32(hex: $0) })
+        if let restoreNumber, let restorer = restorer.flatMap(parseID) {
+            cluster.mark = RestoreMark(number: restoreNumber, restorer: restorer)
+        }
+        let known = [server].compactMap(\.self)
+        cluster.servers = (servers ?? known).compactMap(parseID)
+        cluster.onlineServers = (onlineServers ?? known).compactMap(parseID)
+        cluster.hasQuorum = hasQuorum ?? true
+        cluster.revision = revision
+        cluster.secondsSinceLastWrite = secondsSinceLastWrite
+        return cluster
     }
 }
 

@@ -13,7 +13,7 @@ package struct RejoinCluster: NodeOperation {
         try await node.requireStateSaved()
         do throws(ClusterRejoinError) {
             try await node.runtime.perform { state throws(ClusterRejoinError) in
-                try state.cluster.rejoin(&state.context)
+                try state.rejoinCluster()
             }
         } catch {
             let fix =

@@ -14,8 +14,11 @@ package struct RestoreCluster: NodeOperation, Codable {
     let without: [String]
     /// Whether a snapshot of another etcd cluster is accepted; absent means no.
     let allowForeign: Bool?
+    /// Whether to run only the checks. A node before 0.6.0 ignores it.
+    let dryRun: Bool?
 
-    package init(snapshot: String?, without: [String], allowForeign: Bool) {
+    package init(snapshot: String?, without: [String], allowForeign: Bool, dryRun: Bool = false) {
+        self.dryRun = dryRun ? true : nil
         self.snapshot = snapshot
         self.without = without
         self.allowForeign = allowForeign
@@ -26,8 +29,9 @@ package struct RestoreCluster: NodeOperation, Codable {
         let listed = await node.runtime.read { node in
             without.map { node.cluster.listedName(for: $0, node.machines) }
         }
-        let command = RestoreCommand(
+        var command = RestoreCommand(
             snapshot: snapshot, without: listed, allowsForeign: allowForeign ?? false)
+        command.isDryRun = dryRun ?? false
         try await maintenance.submit(.restore(command))
         return await ShowRestore().perform(on: node)
     }

@@ -20,7 +20,7 @@ extension Cluster {
         return refusal
     }
 
-    private func apply(_ result: FoundingAction, _ context: inout StepContext) {
+    private mutating func apply(_ result: FoundingAction, _ context: inout StepContext) {
         switch result {
         case .persist(let record):
             context.act(.persist(.founding(record)))
@@ -144,6 +144,8 @@ extension Cluster {
         } else if entry.key == Cluster.objectionKey {
             stepFounding(
                 .objection(try? Objection(decoding: entry.value), from: entry.owner), &context)
+        } else if entry.key == HistoryFact.key {
+            historyChanged(of: entry.owner, to: entry.isTombstone ? nil : entry.value, &context)
         } else if Cluster.isDecision(entry) {
             // The record has this node's own decisions.
             guard !entry.isTombstone, entry.owner != node else { return }

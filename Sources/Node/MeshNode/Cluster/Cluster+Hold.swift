@@ -27,7 +27,8 @@ extension Cluster {
     mutating func deferIfHeld(_ input: FoundingInput) -> Bool {
         guard holdsFounding else { return false }
         switch input {
-        case .owner, .operatorInit, .operatorTakeover, .operatorOrder, .activity:
+        case .owner, .operatorInit, .operatorTakeover, .operatorOrder, .operatorFollow, .stake,
+            .split:
             return false
         case .message, .timeout:
             // Senders retransmit their messages.

@@ -29,6 +29,8 @@ package struct Maintenance: Sendable {
     package internal(set) var upgrade: UpgradeCoordinator?
     var participant: UpgradeParticipant?
     var renewal: CertificateRenewal?
+    /// Whether the interpreter has reported which of them it supports.
+    var isEnabled: Bool = false
     /// The IDs of the commands that are being validated.
     var commands: [MaintenancePart: UInt64] = [:]
 
@@ -150,9 +152,14 @@ extension Cluster {
         _ machines: MachineDirectory, _ records: Records, _ context: inout StepContext,
         _ body: (inout Maintenance, MaintenanceView, inout [MaintenanceAction]) -> Void
     ) {
-        let view = maintenanceView(machines, records, at: context.now.boot)
+        let view = maintenanceView(machines, records, at: context.now)
         var results: [MaintenanceAction] = []
+        let watch = maintenance.restore?.watch
         body(&maintenance, view, &results)
+        let next = maintenance.restore?.watch
+        if watch?.history != next?.history || watch?.isKept != next?.isKept {
+            context.revisions.datastore &+= 1
+        }
         for result in results {
             switch result {
             case .run(let task): context.act(.maintenance(.run(task, for: part)))
@@ -172,9 +179,14 @@ extension Cluster {
     }
 
     private func maintenanceView(
-        _ machines: MachineDirectory, _ records: Records, at now: BootInstant
+        _ machines: MachineDirectory, _ records: Records, at now: Now
     ) -> MaintenanceView {
-        var view = MaintenanceView(node: node, cluster: coordinator.view, at: now)
+        var view = MaintenanceView(node: node, cluster: coordinator.view, at: now.boot)
+        view.histories = HistorySurvey(self, members: machines.members, records, at: now.wall)
+            .facts(of: bootstrap).filter { $0.key != node }.mapValues(\.history.mark)
+        if let choice = founding.supersession, choice.successor == founding.bootstrapID {
+            view.isDiscarded = { [bootstrap] in choice.discards(bootstrap.history($0).historyID) }
+        }
         view.isCrashLooping = coordinator.isCrashLooping
         view.hostnames = machines.hostnames
         view.addresses = machines.members.compactMapValues(\.ipv4)

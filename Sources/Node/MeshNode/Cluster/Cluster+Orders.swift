@@ -19,6 +19,7 @@ extension Cluster {
             "the bootstrap was reset with the admin key; starting generation \(reset.generation)")
         let key = "\(Cluster.resetPrefix)\(reset.generation)"
         context.emit(.clusterFact(key: key, value: reset.encoded))
+        context.emit(.foundingChosen)
     }
 
     func publish(_ choice: SplitBrainChoice, _ context: inout StepContext) {
@@ -49,9 +50,10 @@ extension Cluster {
         context.emit(.foundingChosen)
     }
 
-    func publish(_ statement: Supersession, _ context: inout StepContext) {
+    mutating func publish(_ statement: Supersession, _ context: inout StepContext) {
         context.emit(.clusterFact(key: Cluster.supersessionKey, value: statement.encoded))
         guard statement.kind == .choice else { return }
+        maintenance.restore?.historiesChanged()
         context.log(
             .notice,
             "the owner key chose the cluster of generation \(statement.successor.generation)")
@@ -60,6 +62,41 @@ extension Cluster {
 
     func publish(_ objection: Objection?, _ context: inout StepContext) {
         context.emit(.clusterFact(key: Cluster.objectionKey, value: objection?.encoded ?? []))
+    }
+
+    mutating func historyChanged(
+        of server: NodeID, to value: [UInt8]?, _ context: inout StepContext
+    ) {
+        let previous = histories.facts[server]?.history.mark
+        histories.store(value, of: server)
+        if previous != histories.facts[server]?.history.mark {
+            maintenance.restore?.historiesChanged()
+        }
+        context.revisions.datastore &+= 1
+    }
+
+    /// The keys of this node's entries that belong to a cluster that the owner has discarded.
+    func voidKeys(in entries: [LedgerEntry]) -> [String] {
+        entries.filter { entry in
+            guard entry.owner == node else { return false }
+            if Cluster.isOrder(entry) {
+                return (try? FoundingOrder(decoding: entry.value)).map(founding.isVoid) == true
+            }
+            return Cluster.isDecision(entry)
+                && (try? DecisionCertificate(decoding: entry.value).statement)
+                    .map(founding.isSuperseded) == true
+        }.map(\.key)
+    }
+
+    /// The nodes that have republished an order for a later generation, and so follow it.
+    func followersOfLaterOrders(in entries: [LedgerEntry]) -> Set<NodeID> {
+        let later = entries.filter { entry in
+            guard Cluster.isOrder(entry), let order = try? FoundingOrder(decoding: entry.value)
+            else { return false }
+            return order.begunBootstrap?.generation ?? 0 > founding.generation
+                && !founding.isVoid(order)
+        }
+        return Set(later.map(\.owner))
     }
 
     static func isOrder(_ entry: LedgerEntry) -> Bool {

@@ -32,7 +32,7 @@ extension Cluster {
     }
 
     /// Starts to replace this machine's data with a copy from the other servers.
-    package mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinError) {
+    mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinError) {
         if case .failure(.rejoining(let error)) = stepCoordinator(.rejoin, &context) { throw error }
     }
 
@@ -65,6 +65,7 @@ extension Cluster {
 
     /// Call once, with the operations whose tasks the interpreter can run.
     package mutating func enableMaintenance(restores: Bool, upgrades: Bool, renews: Bool = false) {
+        maintenance.isEnabled = true
         if restores { maintenance.restore = RestoreCoordinator() }
         if renews { maintenance.renewal = CertificateRenewal() }
         guard upgrades else { return }

@@ -29,8 +29,7 @@ package struct Cluster: Sendable {
     let log: NodeLog?
     /// The bootstrap summary last passed to the coordinator.
     var summary: FoundingSummary?
-    /// When this machine first was a ready server since the node started.
-    var firstQuorumAt: BootInstant?
+    var histories: PublishedHistories = PublishedHistories()
     /// How this node routes the Kubernetes API's virtual IP.
     var api = APIRouting()
     /// The part of this machine's site that its settings and interfaces determine.

@@ -7,9 +7,9 @@ import MeshBase
 package struct DutyReport: Hashable, Sendable {
     /// This machine's value of `--cluster`.
     package var datastore: String
-    /// This node's cluster, or the bootstrap that it follows.
+    /// This node's history, or the bootstrap that it follows.
     package var cluster: KnownCluster
-    /// The other sides of a split brain.
+    /// The other histories that await the operator's choice.
     package var rivals: [KnownCluster] = []
     /// Whether only a ``Supersession`` can choose between them.
     package var needsSupersession: Bool = false
@@ -35,6 +35,8 @@ package struct DutyReport: Hashable, Sendable {
     package var onlineServers: [NodeID] = []
     /// Whether those machines have a quorum, so that the cluster cannot be running elsewhere.
     package var hasQuorum: Bool = true
+    /// Whether the datastore on this machine works.
+    package var isServing: Bool = true
     /// The online machines that could be servers.
     package var possibleServers: [NodeID] = []
 
@@ -63,16 +65,14 @@ extension Node {
 
         // A member that this node has not heard from yet also counts as online at first.
         let servers = online.filter { $1.role == .server && members[$0]?.isPresent != false }.keys
-        var report = DutyReport(
-            datastore: settings.clusterKind.choice,
-            cluster: KnownCluster(
-                id: founding.bootstrapID, founder: founding.owner ?? founding.appointment?.node,
-                caHash: founding.readyCAHash, server: servers.min()))
-        report.rivals = rivalClusters
+        let (own, rivals) = knownClusters
+        var report = DutyReport(datastore: settings.clusterKind.choice, cluster: own)
+        report.rivals = rivals
         report.needsSupersession =
             founding.appointment != nil || !founding.unfollowedOrders.isEmpty
             || report.rivals.contains { $0.id.generation != founding.generation }
             || configuration.token.hasLocalPolicy && !founding.beganByOrder
+            || !rivals.isEmpty && rivals.allSatisfy(own.sharesBootstrap)
         report.supersession = founding.supersession
         report.policyHash = founding.policy?.hash
         report.generation = (report.rivals.map(\.id) + founding.unfollowedOrders).map(\.generation)
@@ -86,6 +86,7 @@ extension Node {
         report.hasPossibleFounder = BootstrapAdvice(self).hasPossibleFounder
         report.founderProblem = founderProblem
         report.onlineServers = servers.sorted()
+        report.isServing = cluster.coordinator.isReadyServer
         report.hasQuorum = health.hasQuorum && servers.count * 2 > health.voters.count
         // A machine that waits for a founder has published no join status yet.
         let waiting: [NodeID] = machines.presentMembers.filter { member in

@@ -24,6 +24,9 @@ extension FindingCode {
     package static let datastoreUnmanaged = Self(
         "datastore-unmanaged", .cluster, .problem,
         text: "this machine has a cluster's data, but its node runs without a datastore")
+    /// The cluster works, and a server without a quorum keeps the data of
+    /// [another history](docs/guides/repair-a-cluster.md#choose-between-two-histories).
+    package static let otherHistory = Self("other-history", .cluster, .problem)
     /// Another process listens on port 2379 or 2380 at all addresses, so etcd cannot start.
     package static let datastorePortInUse = Self("datastore-port-in-use", .cluster, .problem)
     /// The LAN reaches the cluster's ports.

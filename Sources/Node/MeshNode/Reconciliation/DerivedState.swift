@@ -7,7 +7,7 @@ package enum DerivedState: Int, CaseIterable, Sendable {
     case memberScan
     case addresses, services, serviceRoutes, names, ownFacts, routes
     case links, homeRelay, neighbors, probePlan, discovery
-    case clusterPeers, reachableVoters, bootstrapResult, datastoreResult, site
+    case clusterPeers, reachableVoters, bootstrapResult, datastoreResult, histories, site
     /// Comes after the cluster, whose machines are never forgotten.
     case forgotten
     case forwarding
@@ -55,10 +55,10 @@ extension StaleState {
             if let key, guests.hosts[key] != nil { insert(.guests) }
             return insert(
                 .guestRemovals, .addressRange, .memberScan, .routes, .discovery, .forgotten,
-                .forwarding)
+                .forwarding, .histories)
         }
         if old.state != new.state {
-            insert(.addressRange, .memberScan, .serviceRoutes, .routes, .forgotten)
+            insert(.addressRange, .memberScan, .serviceRoutes, .routes, .forgotten, .histories)
             if old.isPresent != new.isPresent { insert(.discovery) }
             if isFullMesh || new.isConnected && old.isPresent != new.isPresent {
                 insert(.probePlan)
@@ -68,7 +68,7 @@ extension StaleState {
         if old.facts != new.facts {
             insert(.guestRemovals, .addressRange, .routes, .discovery, .forgotten)
             if isFullMesh || new.isConnected { insert(.probePlan) }
-            if old.facts.release != new.facts.release { insert(.datastoreResult) }
+            if old.facts.release != new.facts.release { insert(.datastoreResult, .histories) }
             if old.facts.hostnameClaim != new.facts.hostnameClaim { insert(.memberScan) }
             if old.facts.lacksIPv6 != new.facts.lacksIPv6 { insert(.memberScan) }
             if old.facts.podNetworks != new.facts.podNetworks { insert(.memberScan, .forwarding) }
@@ -101,10 +101,10 @@ extension StaleState {
             if new.hasRetiredMachines || new.sparesListedMachines { insert(.forgotten) }
         }
         if old.revisions.bootstrap != new.revisions.bootstrap {
-            insert(.addressRange, .bootstrapResult)
+            insert(.addressRange, .bootstrapResult, .histories)
         }
         if old.revisions.datastore != new.revisions.datastore {
-            insert(.datastoreResult, .services)
+            insert(.datastoreResult, .histories, .services)
             if new.sparesListedMachines { insert(.forgotten) }
         }
         if old.revisions.summary != new.revisions.summary { insert(.site) }
@@ -121,7 +121,7 @@ extension StaleState {
         if old.nextSearch != new.nextSearch {
             insert(
                 .ownFacts, .links, .homeRelay, .neighbors, .probePlan, .discovery, .site,
-                .forgotten, .serviceRoutes)
+                .forgotten, .serviceRoutes, .histories)
         }
         if old.links != new.links || old.homeRelay != new.homeRelay { insert(.probePlan) }
         if old.ipv4 != new.ipv4 || old.range != new.range { insert(.addressRange, .forwarding) }

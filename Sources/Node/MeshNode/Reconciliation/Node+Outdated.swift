@@ -73,6 +73,7 @@ extension Node {
             let (priority, servers) = (records.address.priority, cluster.api.servers)
             return keeps(state) { $0.cluster.leases.voterCandidates }
                 && (priority, servers) == (records.address.priority, cluster.api.servers)
+        case .histories: return keeps(state) { $0.cluster.founding.isSplit }
         case .site:
             guard settings.runsDatastore || settings.site != nil else { return true }
             return keeps(state) { $0.cluster.localSite }

@@ -150,17 +150,12 @@ extension Node {
             membership.election = cluster.election(as: configuration.certificate)
             cluster.beginLeases(&context)
             access.setAppointedFounder(cluster.founding.appointment?.node, &context)
-            if cluster.founding.needsActivity {
-                cluster.stepFounding(.activity(clusterActivity(at: now)), &context)
-            }
         case .datastoreResult:
-            if cluster.firstQuorumAt == nil, cluster.coordinator.isReadyServer {
-                cluster.firstQuorumAt = now
-            }
             records.raiseClaimPriority(cluster, &context)
             cluster.updateAPIServers(in: records.plans.current)
             cluster.updateElectorate(among: members, &context)
             records.updateControlPlane(mesh, &context)
+        case .histories: updateHistories()
         case .site: cluster.publishSite(settings, reachability, membership, &context)
         case .forgotten:
             reportForgottenToCluster()

@@ -100,39 +100,18 @@ struct BootstrapAdvice {
 
     private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
         let condition = "once you have a backup of the data that you need"
-        let (rivals, generation) = (node.rivalClusters, founding.generation)
-        // `cluster keep` selects a cluster by its founder, and copies of one disk have the same ID.
-        if let owner = founding.owner, rivals.allSatisfy({ $0.founder == owner }),
-            node.cluster.founding.appointment == nil, policy.mode == .designated(owner)
+        let (own, rivals) = node.knownClusters
+        // Copies of one disk have the same ID, so no command could tell their clusters apart.
+        if let owner = founding.owner, rivals.isEmpty, node.cluster.founding.appointment == nil,
+            policy.mode == .designated(owner)
         {
             return Remedy(.run(.clusterReset(evenIfReady: true), on: .admin), condition)
         }
-        // No machine could tell which of these two clusters its data belongs to.
-        let caHash = node.cluster.founding.readyCAHash
-        if rivals.contains(where: { $0.id.generation == generation && $0.caHash == caHash }) {
-            return replacement(condition)
-        }
-        let keepOthers: [Remedy] = rivals.compactMap { rival in
-            guard rival.caHash != nil, let founder = rival.founder else { return nil }
-            let wish = "if you want the cluster that \(named(founder).name) bootstrapped"
-            let isRunning = rival.server.map(isOnline) == true
-            return Remedy(keep(founder), isRunning ? wish : wish + ", and its servers still exist")
-        }
-        let other = keepOthers.reduce(Remedy()) { $0.or($1) }
-        guard let owner = founding.owner, caHash != nil else {
-            return other.or(
-                replacement(other.steps.isEmpty ? condition : "if that cluster's servers are lost"))
-        }
-        guard isOnline(owner) || node.cluster.coordinator.readyServers.contains(where: isOnline)
-        else {
-            return other.or(
-                keep(owner), "if this cluster's servers still exist and you want this cluster")
-        }
-        return Remedy(keep(owner), "if you want this machine's cluster").or(other)
-    }
-
-    private func keep(_ founder: NodeID) -> Remedy.Action {
-        .run(.clusterKeep(founder: argument(founder)), on: .admin)
+        if rivals.contains(where: own.isIndistinguishable) { return replacement(condition) }
+        let choices = HistoryAdvice(node, own: own, rivals: rivals).remedy
+        guard own.caHash == nil else { return choices }
+        return choices.or(
+            replacement(choices.steps.isEmpty ? condition : "if that cluster's servers are lost"))
     }
 
     private func remedy(forFounder founder: NodeID, _ policy: GenesisPolicy) -> Remedy {

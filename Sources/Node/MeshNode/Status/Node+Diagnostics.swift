@@ -82,6 +82,7 @@ extension Node {
         var all = status.problems + status.contact.findings + evidence(in: status, health)
         all += pendingFindings + sponsorFindings + historyFindings + capacityFindings
         all += accessProblems(hasTraffic: hasTraffic) + relayLimitFindings + trustAlarms
+        all += rivalFindings
         status.diagnostics = all.reported(status.discardGuard).map { finding in
             var named = finding
             named.remedy = withUniqueNames(finding.remedy).replacingActions { action in
@@ -145,6 +146,15 @@ extension Node {
     }
 
     var hasAdminKey: Bool { !configuration.token.isDerived && !configuration.token.hasLocalPolicy }
+
+    /// A split brain has the alarm instead.
+    private var rivalFindings: [Diagnostic] {
+        guard let (own, rivals) = contestedClusters, !cluster.founding.view.hasSplitBrain else {
+            return []
+        }
+        let advice = HistoryAdvice(self, own: own, rivals: rivals)
+        return [Diagnostic(.otherHistory, advice.text, remedy: advice.remedy)]
+    }
 
     private var pendingFindings: [Diagnostic] {
         let count = trust.pendingNodes.count

@@ -42,6 +42,10 @@ extension Deployment {
             events[index].argument = 1
         }
         if usedSites.count > 1, random.oneIn(3) { removeHubs(&random) }
+        for index in events.indices
+        where [.abandonedDrill, .serversReturn].contains(events[index].kind) {
+            events[index].argument = random.pick(0...DeploymentRun.Drill.all.rawValue)
+        }
     }
 
     /// Puts every site behind a router, and leaves discovery to the public DHT.

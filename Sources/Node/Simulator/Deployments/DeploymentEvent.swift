@@ -30,9 +30,9 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case readOnlyDisk, damagedFiles
         /// Short-lived machines join, and a checkpoint retires them while the machine is off.
         case history
-        /// A backup is restored on the machine while it has no network, and it then joins the mesh.
+        /// The cluster is recovered on the machine while it has no network, and it then joins the mesh.
         case abandonedDrill
-        /// The cluster is rebuilt on the machine while its servers are off, and they then return.
+        /// The cluster is recovered on the machine while the other servers are off, and they then return.
         case serversReturn
 
         var removesFromMesh: Bool {
@@ -75,7 +75,7 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
     package var kind: Kind
     package var machine: Int
     /// The second machine of a cut, the bits of an ``AccessMatrix``, or one bit for each damaged file.
-    /// For a revocation, any value switches the machine off.
+    /// For a revocation, any value switches the machine off. For a recovery, a ``DeploymentRun/Drill``.
     package var argument: Int?
     package var seconds: Int
     /// Whether the next event begins before this one has ended or has been repaired.

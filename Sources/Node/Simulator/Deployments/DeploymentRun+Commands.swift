@@ -171,7 +171,7 @@ extension DeploymentRun {
             model.mayNeedOperator = true
             watchedLogs = [:]
         }
-        if let failure = execute(on: index, { try $0.cluster.rejoin(&$0.context) }) {
+        if let failure = execute(on: index, { try $0.rejoinCluster() }) {
             throw failure
         }
     }
@@ -182,6 +182,11 @@ extension DeploymentRun {
         simulation.crash(index)
         exclude(index)
         guard isListed, !simulation.lacksQuorum, let server = servers.first else { return }
+        try remove(index, on: server)
+    }
+
+    /// `cluster remove`.
+    func remove(_ index: Int, on server: Int) throws(DeploymentFailure) {
         try wait(seconds: Self.retrySeconds) {
             execute(on: server) { _ = try $0.cluster.remove(hostname(index), &$0.context) }
         }

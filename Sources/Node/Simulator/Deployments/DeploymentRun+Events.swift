@@ -169,7 +169,7 @@ extension DeploymentRun {
         case .clusterRejoin: try leaveAndRejoinCluster(index)
         case .clusterRemove: try decommission(index)
         case .clusterRestore:
-            try maintain(on: server(selectedBy: index)) { simulation.restore(on: $0) }
+            try restoreInPlace(on: server(selectedBy: index))
         case .clusterUpgrade:
             try maintain(on: server(selectedBy: index), needsLease: true) {
                 simulation.upgrade(on: $0)
@@ -178,8 +178,9 @@ extension DeploymentRun {
         case .readOnlyDisk: try restart(index) { $0.disk.isFailing = true }
         case .damagedFiles: damageFiles(event.argument ?? 0, on: index)
         case .history: try addHistory(whileOff: index)
-        case .abandonedDrill: try abandonDrill(on: index)
-        case .serversReturn: try rebuildWithoutServers(on: index)
+        case .abandonedDrill: try abandonDrill(on: index, Drill(rawValue: event.argument ?? 0))
+        case .serversReturn:
+            try recoverWithoutServers(on: index, Drill(rawValue: event.argument ?? 0))
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
     }

@@ -9,7 +9,9 @@ extension DeploymentRun {
     private static let detectionSeconds = 40
 
     var convergenceProblem: DeploymentFailure? {
-        clusterProblem ?? simulation.outstandingProblems.first.map { DeploymentFailure(.mesh, $0) }
+        clusterProblem ?? historyProblem ?? simulation.outstandingProblems.first.map {
+            DeploymentFailure(.mesh, $0)
+        }
             ?? livenessProblem ?? revocationProblem ?? policyProblem ?? gatewayProblem
             ?? leaseProblem ?? doctorProblem
     }

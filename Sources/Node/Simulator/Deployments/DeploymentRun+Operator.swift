@@ -117,16 +117,13 @@ extension DeploymentRun {
                 // The remaining steps are for machines that are gone.
                 if machines.contains(where: { index(of: $0.id) != nil }) { return nil }
                 guard canStartMore else { continue }
-            case .run(.clusterKeep(let founder), _):
-                let wanted = simulation.datastores.released.filter {
-                    !simulation.datastores.lost.contains($0)
-                }
-                guard
-                    wanted.contains(where: {
-                        simulation.datastores.clusters[$0]?.founder == founder.id
-                    })
-                else { continue }
+            case .run(.clusterKeep(let history), _):
+                guard wantedCluster(named: history, on: reporter) != nil else { continue }
                 machine = reporter
+            case .run(.clusterRejoin, let target)
+            where simulation.node(of: reporter)?.knownClusters.rivals.isEmpty == false:
+                machine = resolve(target, reportedBy: reporter)
+                if let machine, simulation.datastores.hasWantedHistory(id(of: machine)) { continue }
             case .run(.clusterRebuild, _) where backup == nil: continue
             case .addMachines: guard canStartMore else { continue }
             // These are the alternatives for a machine that can reach the members.

@@ -1,15 +1,13 @@
+import AdminLog
 import ClusterPlan
 import Consensus
 import MeshBase
 import MeshNode
 import RecoveryPlanning
 
-/// Backups, and the commands that the owner key signs. They run the same ``RecoveryPlan`` as the
+/// Backups, and the commands that the owner key signs. They run the same ``RecoveryProcedure`` as the
 /// command line, and know only what their node and the backup know.
 extension DeploymentRun {
-    /// Long enough for a node to find that the servers are gone, or for a new cluster to start.
-    private static let outageSeconds: Int = 40
-
     /// Does nothing if the operator keeps no backups.
     func takeBackup() {
         guard !deployment.options.contains(.noBackup), let server = servers.first,
@@ -21,45 +19,137 @@ extension DeploymentRun {
     }
 
     /// `cluster restore BACKUP`.
-    func rebuild(on index: Int, isDrill: Bool = false) throws(DeploymentFailure) {
+    func rebuild(on index: Int) throws(DeploymentFailure) {
         guard let backup else { throw DeploymentFailure(.command, "there is no backup") }
         simulation.datastores.backupCA = backup.manifest.caHash
-        try perform(.rebuild(backup), on: index, isDrill: isDrill)
+        try perform(.rebuild(backup), on: index)
     }
 
-    /// - Parameter isDrill: whether the operator wants the present cluster to continue.
-    func perform(_ intent: RecoveryIntent, on index: Int, isDrill: Bool = false)
-        throws(DeploymentFailure)
-    {
-        var plan = try plan(intent, on: index)
-        if plan.contactsSurvivors {
-            let admission = RecoveryPlan.admission(
-                of: id(of: index), signedWith: adminKey, meshID: token.meshID,
-                at: simulation.clock(of: index).wall)
-            try require(on: index) { node in
-                if case .rebuild(let backup) = intent { _ = node.restore(backup.mesh) }
-                node.present(admissions: [admission].compactMap(\.self))
+    /// `cluster restore` on a server.
+    func restoreInPlace(on index: Int, without names: [String] = []) throws(DeploymentFailure) {
+        try perform(.restoreInPlace(snapshot: nil, without: names), on: index)
+    }
+
+    /// `cluster keep`.
+    func keep(_ history: String, on index: Int) throws(DeploymentFailure) {
+        if let kept = wantedCluster(named: history, on: index) { simulation.datastores.keep(kept) }
+        try perform(.keep(.id(history)), on: index)
+    }
+
+    /// `nil` unless `history` is the ID of the one that the operator wants.
+    func wantedCluster(named history: String, on index: Int) -> ClusterIdentity? {
+        guard let (own, rivals) = simulation.node(of: index)?.knownClusters,
+            let known = ([own] + rivals).first(where: { $0.name == history })
+        else { return nil }
+        let datastores = simulation.datastores
+        return datastores.released.first { identity in
+            let cluster = datastores.clusters[identity]
+            return !datastores.lost.contains(identity) && identity.generation == known.id.generation
+                && cluster?.founder == known.founder && cluster?.mark == known.mark
+        }
+    }
+
+    func perform(_ intent: RecoveryIntent, on index: Int) throws(DeploymentFailure) {
+        var procedure = try plan(on: index) { state throws(RecoveryRefusal) in
+            try RecoveryProcedure(intent, state)
+        }
+        while let step = try plan(
+            on: index, { state throws(RecoveryRefusal) in try procedure.next(state) })
+        {
+            switch step {
+            // The operator agrees to every plan, and the run converges afterward.
+            case .verify, .approve, .approveRisks, .awaitCluster: break
+            case .contactSurvivors: try contactSurvivors(intent, on: index)
+            case .replaceSponsors: try replaceSponsors(on: index)
+            case .loadData:
+                guard case .restoreInPlace(_, let names) = intent else { break }
+                try maintain(on: index) { simulation.restore(on: $0, excluding: names) }
+            case .submitOrders:
+                noteEffects(of: procedure.plan, intent, on: index)
+                try submit(procedure.plan, on: index)
+            case .revoke(let nodes): try revokeAndWipe(nodes, on: index)
+            // In every other run, the owner key is not on this server.
+            case .appointVoters:
+                if deployment.seed.isMultiple(of: 2) { try perform(.appoint, on: index) }
             }
-            try run(seconds: Int(RecoveryPlan.survivorTimeout.components.seconds))
-            plan = try self.plan(intent, on: index)
         }
-        for case .appointment(let duty, _, let generation, _) in plan.orders where duty.isFounder {
-            simulation.datastores.noteAppointment(generation, isDrill: isDrill)
-        }
-        try submit(plan, on: index)
     }
 
-    private func plan(_ intent: RecoveryIntent, on index: Int) throws(DeploymentFailure)
-        -> RecoveryPlan
+    private func plan<Value>(
+        on index: Int, _ body: (RecoveryState) throws(RecoveryRefusal) -> Value
+    )
+        throws(DeploymentFailure) -> Value
     {
         guard let node = simulation.node(of: index) else {
             throw DeploymentFailure(.command, "n\(index) is down")
         }
         do throws(RecoveryRefusal) {
-            return try RecoveryPlan(
-                intent, RecoveryState(node, at: simulation.clock(of: index).boot))
+            return try body(RecoveryState(node, at: simulation.clock(of: index).boot))
         } catch {
             throw DeploymentFailure(.command, error.text)
+        }
+    }
+
+    private func contactSurvivors(_ intent: RecoveryIntent, on index: Int) throws(DeploymentFailure)
+    {
+        let admission = RecoveryPlan.admission(
+            of: id(of: index), signedWith: adminKey, meshID: token.meshID,
+            at: simulation.clock(of: index).wall)
+        try require(on: index) { node in
+            if case .rebuild(let backup) = intent { _ = node.restore(backup.mesh) }
+            node.present(admissions: [admission].compactMap(\.self))
+        }
+        try run(seconds: Int(RecoveryPlan.survivorTimeout.components.seconds))
+    }
+
+    private func replaceSponsors(on index: Int) throws(DeploymentFailure) {
+        guard let node = simulation.node(of: index) else { return }
+        let online = RecoveryState(node, at: simulation.clock(of: index).boot).members.filter(
+            \.isOnline)
+        let signer = AdminSigner(
+            key: adminKey, meshID: token.meshID, state: node.adminLog.state,
+            now: simulation.clock(of: index).wall)
+        guard
+            let command = try? signer.handOverInvitations(
+                to: id(of: index), staying: Set(online.map(\.id))),
+            !command.entries.isEmpty
+        else { return }
+        try require(on: index) { _ = $0.trust.submit(command, &$0.context) }
+    }
+
+    /// Records what the operator has seen and named. It does not read the orders' lists, so that a
+    /// list which covers more is a violation.
+    private func noteEffects(of plan: RecoveryPlan, _ intent: RecoveryIntent, on index: Int) {
+        guard let (own, rivals) = simulation.node(of: index)?.knownClusters else { return }
+        for case .appointment(let duty, _, let generation, _) in plan.orders where duty.isFounder {
+            simulation.datastores.noteAppointment(generation)
+        }
+        for known in [own] + rivals {
+            let isNamed: Bool
+            switch intent {
+            case .appoint, .restoreInPlace: continue
+            case .keep(.id(let kept)): isNamed = known.name != kept
+            case .keep(.founder(let kept)): isNamed = known.founder != kept
+            case .rebuild, .rebuildFromSnapshot, .adopt, .reset:
+                for server in known.onlineServers {
+                    simulation.datastores.histories.name(copyOn: server)
+                }
+                isNamed = known.hasQuorum
+            }
+            guard isNamed else { continue }
+            for history in simulation.histories(matching: known) {
+                simulation.datastores.histories.name(history)
+            }
+        }
+    }
+
+    private func revokeAndWipe(_ nodes: [NodeID], on index: Int) throws(DeploymentFailure) {
+        let secret = newSecret()
+        try administer(on: index) { try $0.withdraw(Set(nodes), secret: secret) }
+        for spare in nodes.compactMap(self.index) {
+            reinstall(spare)
+            updateSparedFlows()
+            simulation.start(simulation.machines[spare])
         }
     }
 
@@ -96,41 +186,5 @@ extension DeploymentRun {
         try rebuild(on: server)
         try run(seconds: 2)
         try converge()
-    }
-
-    // MARK: - Events
-
-    /// Rebuilds on a reinstalled machine without a network, which then boots into the mesh. Does
-    /// nothing if the cluster or the mesh needs that machine.
-    func abandonDrill(on index: Int) throws(DeploymentFailure) {
-        guard backup != nil, mayRebuild(on: index), !servers.contains(index) || servers.count >= 3,
-            model.deployment.machine(index)?.has(.hub) == false
-        else { return }
-        simulation.split([index])
-        reinstall(index)
-        updateSparedFlows()
-        simulation.start(simulation.machines[index])
-        try run(seconds: 2)
-        try rebuild(on: index, isDrill: true)
-        try run(seconds: Self.outageSeconds)
-        simulation.shutDown(index)
-    }
-
-    /// Rebuilds while every server is off. The servers then boot with their data.
-    func rebuildWithoutServers(on index: Int) throws(DeploymentFailure) {
-        guard backup != nil, mayRebuild(on: index), !servers.contains(index) else { return }
-        model.mayNeedOperator = true
-        model.victims.formUnion(servers)
-        for server in servers { simulation.crash(server) }
-        updateSparedFlows()
-        try run(seconds: Self.outageSeconds)
-        try rebuild(on: index)
-        try run(seconds: Self.outageSeconds)
-    }
-
-    private func mayRebuild(on index: Int) -> Bool {
-        let settings = simulation.machines[index].settings
-        return model.clusterMachines.contains { $0.index == index } && settings.runsDatastore
-            && settings.clusterRole != .agent
     }
 }

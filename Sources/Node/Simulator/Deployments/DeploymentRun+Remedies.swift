@@ -73,16 +73,16 @@ extension DeploymentRun {
         case .clusterReset(let evenIfReady, let founder):
             if let founder { try requireUnique(founder, on: index) }
             try perform(.reset(founder: founder?.id, evenIfReady: evenIfReady), on: index)
-        case .clusterKeep(let machine):
-            try requireUnique(machine, on: index)
-            guard let founder = machine.id else { break }
-            simulation.datastores.keepCluster(of: founder)
-            try perform(.keep(founder: founder), on: index)
-        case .clusterRejoin: try require(on: index) { try $0.cluster.rejoin(&$0.context) }
+        case .clusterKeep(let history): try keep(history, on: index)
+        case .clusterRejoin:
+            if !simulation.datastores.hasWantedHistory(id(of: index)) {
+                simulation.datastores.histories.name(copyOn: id(of: index))
+            }
+            try require(on: index) { try $0.rejoinCluster() }
         case .clusterRemove(let name):
             try require(on: index) { _ = try $0.cluster.remove(name, &$0.context) }
         case .clusterRestore(let lost):
-            try maintain(on: index) { simulation.restore(on: $0, excluding: lost.map(\.name)) }
+            try restoreInPlace(on: index, without: lost.map(\.name))
         case .clusterMove(let from, let to):
             let moves = zip(from, to).map { (from: $0.name, to: $1.name) }
             try require(on: index) { try $0.cluster.moveServers(moves, $0.machines, &$0.context) }

@@ -224,7 +224,10 @@ extension NodeLogReplay {
         case .operatorTakeover: tell("an operator runs `cluster takeover`")
         case .operatorOrder(.reset): tell("an operator runs `cluster reset`")
         case .operatorOrder: tell("an operator submits an order of the owner key")
-        case .activity(let activity): tell("the node holds an order; its cluster is \(activity)")
+        case .operatorFollow: tell("an operator runs `cluster rejoin`")
+        case .stake(let stake): tell("the node holds an order; at stake: \(stake)")
+        case .split(let isSplit):
+            tell(isSplit ? "the cluster has two histories" : "the split has ended")
         case .addressable(let isAddressable):
             tell(isAddressable ? "the node has an IPv4 address" : "the node has no IPv4 address")
         case .runnable(let isRunnable):

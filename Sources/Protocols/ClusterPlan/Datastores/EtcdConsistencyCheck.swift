@@ -11,6 +11,10 @@ package struct EtcdHash: Hashable, Sendable {
         self.compactedRevision = compactedRevision
         self.value = value
     }
+
+    package func isComparable(with other: EtcdHash) -> Bool {
+        revision == other.revision && compactedRevision == other.compactedRevision
+    }
 }
 
 /// Decides when a server compares its etcd data with that of the others, and what the hashes prove.
@@ -19,18 +23,27 @@ package struct EtcdHash: Hashable, Sendable {
 /// reachable yet, and its periodic check stops the whole cluster for one damaged member.
 package struct EtcdConsistencyCheck: Sendable {
     package enum Verdict: Hashable, Sendable {
-        /// A majority of the voters has this server's data.
+        /// A majority of the voters responded, and all have this server's data.
         case consistent
         /// A majority of the voters has other data.
         case divergent
+        /// Another voter has other data, and a majority has this server's.
+        case othersDiverge
+        /// The data differs, and no majority agrees.
+        case undecided
         case unknown
+
+        package var isMismatch: Bool { self != .consistent && self != .unknown }
     }
 
     private var dueAt: BootInstant?
     private var delay: Duration = Self.firstDelay
+    private var last: (verdict: Verdict, at: BootInstant)?
 
     /// Leaves the first probes after a start undisturbed.
     private static let firstDelay: Duration = .seconds(10)
+    /// Another server's repair ends a mismatch, and the finding must end with it.
+    private static let mismatchInterval: Duration = .seconds(60)
     /// Each comparison reads every member's database.
     private static let interval: Duration = .seconds(12 * 3_600)
 
@@ -45,16 +58,22 @@ package struct EtcdConsistencyCheck: Sendable {
 
     package mutating func note(_ verdict: Verdict, at now: BootInstant) {
         dueAt = now + (verdict == .consistent ? Self.interval : delay)
-        delay = verdict == .consistent ? Self.firstDelay : min(delay * 2, Self.interval)
+        let limit = verdict.isMismatch ? Self.mismatchInterval : Self.interval
+        delay = verdict == .consistent ? Self.firstDelay : min(delay * 2, limit)
+        last = (verdict, now)
+    }
+
+    /// A mismatch that is too recent to be checked again for a server that wants to join.
+    package func hasRecentMismatch(at now: BootInstant) -> Bool {
+        last.map { $0.verdict.isMismatch && now - $0.at < Self.firstDelay } ?? false
     }
 
     /// - Parameter others: the hashes of the other voters that responded.
     package static func verdict(own: EtcdHash, others: [EtcdHash], voters: Int) -> Verdict {
-        let values = (others + [own]).filter {
-            $0.revision == own.revision && $0.compactedRevision == own.compactedRevision
-        }.map(\.value)
+        let values = (others + [own]).filter(own.isComparable).map(\.value)
         let majority = values.first { value in values.count { $0 == value } * 2 > voters }
-        guard let majority else { return .unknown }
-        return majority == own.value ? .consistent : .divergent
+        let isUniform = values.allSatisfy { $0 == own.value }
+        guard let majority else { return isUniform ? .unknown : .undecided }
+        return majority != own.value ? .divergent : isUniform ? .consistent : .othersDiverge
     }
 }

@@ -15,10 +15,32 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
     package enum Phase: UInt8, Hashable, Sendable {
         /// Stop the datastore and keep its data.
         case stop = 1
-        /// The restore is complete: archive older data and join.
+        /// The restore is complete: archive the data that it replaces, and join.
         case restored = 2
         /// The restore was canceled: restart with the existing data.
         case cancelled = 3
+    }
+
+    /// Where the restored history comes from. Releases before 0.6.0 omit it.
+    ///
+    ///     size  field
+    ///     1     1 if the parent is known
+    ///     36    the parent's ``RestoreMark``
+    ///     8     the branch index
+    ///     4     one bit for each excluded member, lowest first
+    package struct Origin: Hashable, Sendable {
+        /// `nil` if the restoring server has not had a quorum since its upgrade.
+        package var parent: RestoreMark?
+        /// The last entry of the parent's log that the restored data contains. It is 0 for a
+        /// snapshot, and until the restore is complete.
+        package var branchIndex: UInt64 = 0
+        /// The servers that the operator named with `--without`.
+        package var excluded: Set<NodeID>
+
+        package init(parent: RestoreMark?, excluded: Set<NodeID>) {
+            self.parent = parent
+            self.excluded = excluded
+        }
     }
 
     package var cluster: ClusterIdentity
@@ -29,6 +51,7 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
     package var members: [NodeID]
     /// Proves that the publisher knows the servers' shared secret.
     package var proof: Bytes32
+    package var origin: Origin?
 
     /// The datastore's member limit. 32 IDs fit in one ledger value.
     package static let memberLimit = MemberListFact.memberLimit
@@ -52,6 +75,14 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
         writer.write(proof)
         writer.write(UInt8(members.count))
         for member in members { writer.write(member.bytes) }
+        guard let origin else { return writer.bytes }
+        writer.write(UInt8(origin.parent == nil ? 0 : 1))
+        (origin.parent ?? .original).encode(into: &writer)
+        writer.write(origin.branchIndex)
+        writer.write(
+            members.reversed().reduce(UInt32(0)) {
+                $0 << 1 | (origin.excluded.contains($1) ? 1 : 0)
+            })
         return writer.bytes
     }
 
@@ -66,6 +97,24 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
         guard count <= ClusterRestoreRequest.memberLimit else { throw .field("count") }
         members = []
         for _ in 0..<count { members.append(try reader.readNodeID()) }
+        origin = try? readOrigin(from: &reader)
+    }
+
+    private func readOrigin(from reader: inout ByteReader) throws(DecodingFailure) -> Origin {
+        let isKnown = try reader.readByte() == 1
+        let parent = try RestoreMark(from: &reader)
+        let (branchIndex, bits) = (try reader.readUInt64(), try reader.readUInt32())
+        let excluded = members.enumerated().filter { bits >> $0.offset & 1 == 1 }.map(\.element)
+        var origin = Origin(parent: isKnown ? parent : nil, excluded: Set(excluded))
+        origin.branchIndex = branchIndex
+        return origin
+    }
+
+    /// Whether the restored data contains everything that a server of `history` has.
+    package func contains(_ history: RestoreMark?, upTo position: LogPosition?) -> Bool {
+        guard let origin, let position, origin.branchIndex > 0 else { return false }
+        return origin.parent ?? .original == history ?? .original
+            && position.last <= origin.branchIndex
     }
 
     /// Computes an HMAC that only a holder of cluster admin credentials can produce.

@@ -18,9 +18,11 @@ package enum MaintenanceTask: Hashable, Sendable {
     /// Stops the datastore and marks its data as outdated, so that the machine rejoins.
     case discard(reason: String)
     case resume
+    /// Results in `log`.
+    case readLog
     /// Turns a snapshot or the current data into a cluster of one server.
     case reset(snapshot: String?, number: UInt32)
-    /// Makes a successful reset final.
+    /// Makes a successful reset final, and gives the data the history of the saved restore.
     case commit
     /// Fails unless the server on this machine responds to a read.
     case checkReady
@@ -50,6 +52,8 @@ package enum MaintenanceResult: Hashable, Sendable {
     case failed(String)
     case inspected(RestoreInspection)
     case proof(Bytes32)
+    /// `nil` if the log cannot be read.
+    case log(LogPosition?)
     /// The servers' addresses when the datastore was last observed.
     case servers([IPAddress])
     case binary(K3sVersion, hash: Bytes32)
@@ -68,6 +72,7 @@ package struct RestoreInspection: Hashable, Sendable {
     /// The servers' addresses when the datastore was last observed.
     package var servers: [IPAddress] = []
     package var checkpoint: RestoreCheckpoint?
+    package var history: LocalHistory?
     /// The owners of the requests that have a valid proof. Any member can publish a request.
     package var authentic: Set<NodeID> = []
 
@@ -79,7 +84,8 @@ package struct RestoreInspection: Hashable, Sendable {
     /// A large number needs one, or any member could exhaust the numbers.
     package func lastNumber(among requests: [NodeID: ClusterRestoreRequest]) -> UInt32 {
         requests.filter { $1.number <= UInt16.max || authentic.contains($0) }
-            .map(\.value.number).reduce(checkpoint?.number ?? 0, max)
+            .map(\.value.number).reduce(
+                max(checkpoint?.number ?? 0, history?.mark.number ?? 0), max)
     }
 }
 

@@ -8,6 +8,8 @@ package struct RestoreCommand: Hashable, Sendable {
     /// Servers that are stopped or lost, by hostname, datastore name or node ID.
     package var without: [String]
     package var allowsForeign: Bool
+    /// Whether to run only the checks.
+    package var isDryRun: Bool = false
 
     package init(snapshot: String?, without: [String], allowsForeign: Bool) {
         self.snapshot = snapshot
@@ -84,6 +86,10 @@ package struct MaintenanceView: Sendable {
     package var alive: Set<NodeID> = []
     /// Whether this machine's datastore has exited or failed to start several times in a row.
     package var isCrashLooping: Bool = false
+    /// The history of each other server of this bootstrap, unless the owner has discarded it.
+    package var histories: [NodeID: RestoreMark] = [:]
+    /// Whether the owner has chosen another history of this bootstrap over the given one.
+    package var isDiscarded: @Sendable (RestoreMark) -> Bool = { _ in false }
     /// The ledger bucket `cluster`, by key and owner.
     package var entries: [String: [NodeID: [UInt8]]] = [:]
 

@@ -25,6 +25,8 @@ package struct RestoreCheckpoint: Codable, Hashable, Sendable {
     package var snapshot = ""
     /// The servers that the operator declared to be stopped or lost.
     package var excluded: [String] = []
+    /// See ``ClusterRestoreRequest/Origin/branchIndex``.
+    package var branchIndex: UInt64 = 0
 
     package init(
         number: UInt32, restorer: NodeID, stage: Stage, snapshot: String = "",
@@ -45,6 +47,7 @@ package struct RestoreCheckpoint: Codable, Hashable, Sendable {
         stage=\(stage.rawValue)
         excluded=\(excluded.joined(separator: ","))
         snapshot=\(snapshot)
+        branch=\(branchIndex)
 
         """
     }
@@ -64,6 +67,7 @@ package struct RestoreCheckpoint: Codable, Hashable, Sendable {
             number: number, restorer: NodeID(restorer), stage: stage,
             snapshot: fields["snapshot"].map(String.init) ?? "",
             excluded: (fields["excluded"] ?? "").split(separator: ",").map(String.init))
+        branchIndex = fields["branch"].flatMap { UInt64($0) } ?? 0
     }
 }
 
@@ -73,8 +77,10 @@ package enum RestoreStep: Hashable, Sendable {
     /// Stop the datastore, keep it stopped and acknowledge, even if it was stopped before a
     /// restart.
     case hold
-    /// The local data is outdated: archive it and join.
+    /// This server stopped for the restore: archive the local data and join.
     case join
+    /// The restore went on without this server: join only if that loses nothing.
+    case compare
     /// The restore was canceled: resume with the local data.
     case resume
 
@@ -89,9 +95,10 @@ package enum RestoreStep: Hashable, Sendable {
     ///   - note: this machine's persisted state.
     ///   - cluster: the cluster whose data is on this machine; `nil` for an agent or an empty
     ///     machine.
+    ///   - history: the history of that data, if it is known.
     package static func next(
         _ order: ClusterRestoreRequest, of owner: NodeID, note: RestoreCheckpoint?, node: NodeID,
-        cluster: ClusterIdentity?
+        cluster: ClusterIdentity?, history: RestoreMark? = nil
     ) -> RestoreStep {
         guard owner != node, order.members.contains(node), order.cluster == cluster else {
             return .ignore
@@ -106,11 +113,14 @@ package enum RestoreStep: Hashable, Sendable {
             }
         }
         guard order.number > known else { return .ignore }
+        // This includes a hold for an earlier attempt of the same node.
+        let isHeld = note?.stage == .held && owner == note?.restorer
+        let isOtherHistory = history != nil && order.origin?.parent ?? history != history
+        let isAsked = order.origin?.excluded.contains(node) != true && !isOtherHistory
         return switch order.phase {
-        case .stop: note?.stage == .resetting ? .ignore : .hold
-        case .restored: .join
-        // This also releases a hold for an earlier restore by the same node.
-        case .cancelled: note?.stage == .held && owner == note?.restorer ? .resume : .ignore
+        case .stop: note?.stage != .resetting && (isAsked || isHeld) ? .hold : .ignore
+        case .restored: isHeld ? .join : .compare
+        case .cancelled: isHeld ? .resume : .ignore
         }
     }
 }

@@ -76,6 +76,7 @@ extension RestoreCoordinator {
         _ machines: [RestoreRun.Machine], _ snapshot: String, _ view: MaintenanceView
     ) throws(MaintenanceRejection) {
         try checkOtherServers(machines)
+        try checkHistories(machines, view)
         let last = local.lastNumber(among: requests)
         // Real restores never reach the maximum, but a bad entry must not crash the node.
         guard last < .max else {
@@ -87,6 +88,7 @@ extension RestoreCoordinator {
             throw MaintenanceRejection(
                 .unavailable, "this machine is not a server of the certified cluster", fix: fix)
         }
+        guard command?.isDryRun != true else { return steps = [.accept] }
         let stage = local.checkpoint?.stage
         if stage != .stopping { heldFor = stage == .held ? local.checkpoint : nil }
         // An interrupted restore that already modified the data must be completed.
@@ -116,6 +118,19 @@ extension RestoreCoordinator {
             throw MaintenanceRejection(
                 .refused, "\(other.name) is already restoring the cluster",
                 fix: "wait for it to finish, or stop that machine and pass --without \(other.name)")
+        }
+    }
+
+    /// A server stops only for a restore of its own history.
+    private func checkHistories(_ machines: [RestoreRun.Machine], _ view: MaintenanceView)
+        throws(MaintenanceRejection)
+    {
+        guard let own = local.history?.mark else { return }
+        for other in machines where !other.isExcluded {
+            guard other.node.flatMap({ view.histories[$0] }) ?? own != own else { continue }
+            throw MaintenanceRejection(
+                .refused, "the data on \(other.name) belongs to another history of the cluster",
+                fix: "choose one history first; `edgevpn-swift doctor` shows the commands")
         }
     }
 

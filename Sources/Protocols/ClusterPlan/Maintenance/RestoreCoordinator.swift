@@ -6,9 +6,10 @@ import NetAddress
 /// It works through one list of steps at a time. When the list is empty, it selects the next:
 ///
 /// 1. After a start, it finishes or cancels the restore that a crash interrupted.
-/// 2. It follows the requests of other servers (``RestoreStep``).
+/// 2. It follows the requests of other servers (RestoreCoordinator+Requests).
 /// 3. It validates the operator's command (RestoreCoordinator+Command).
-/// 4. It advances the restore that was started here (``RestoreRun``).
+/// 4. It reviews the history of this server's data (``HistoryWatch``).
+/// 5. It advances the restore that was started here (``RestoreRun``).
 ///
 /// Requests and responses are ledger entries, so they also reach a server that comes back later.
 package struct RestoreCoordinator: Sendable {
@@ -17,12 +18,15 @@ package struct RestoreCoordinator: Sendable {
         case inspect
         case recover
         case handleRequest(of: NodeID)
+        case compareLog(with: NodeID, isStopped: Bool)
+        case reviewHistory
         case respond(ClusterRestoreResponse)
         case validate(RestoreCommand)
         case prepare([RestoreRun.Machine], snapshot: String)
         case start(ClusterIdentity, RestoreCheckpoint, [RestoreRun.Machine])
         case accept
         case announce(ClusterRestoreRequest.Phase)
+        case beginReset
         case endReset
         case complete
     }
@@ -43,17 +47,21 @@ package struct RestoreCoordinator: Sendable {
     private(set) var local = RestoreInspection()
     private(set) var requests: [NodeID: ClusterRestoreRequest] = [:]
     private var proof: Bytes32 = .zero
+    private(set) var logPosition: LogPosition?
+    package internal(set) var watch: HistoryWatch = HistoryWatch()
     /// The operator's command, until it is accepted or rejected.
     var command: RestoreCommand?
     /// The restore that was started on this machine, and its request to the other servers.
-    private(set) var run: RestoreRun?
-    private var request: ClusterRestoreRequest?
+    var run: RestoreRun?
+    private(set) var request: ClusterRestoreRequest?
     /// The other server's restore that had stopped the datastore when this one started.
     var heldFor: RestoreCheckpoint?
     /// The number of the restore for which this run of the node has stopped the datastore.
-    private var heldNumber: UInt32?
+    private(set) var heldNumber: UInt32?
     /// The restores that were complete before this machine had data, with which it can verify them.
-    private var precedingData: [NodeID: ClusterRestoreRequest] = [:]
+    var precedingData: [NodeID: ClusterRestoreRequest] = [:]
+    /// The restores that lack some of this server's data.
+    var declined: [NodeID: ClusterRestoreRequest] = [:]
     private var hasUnreadRequests: Bool = true
     private var rereadAt: BootInstant = .zero
     private var checkAt: BootInstant = .zero
@@ -64,7 +72,8 @@ package struct RestoreCoordinator: Sendable {
     package var deadline: BootInstant? {
         guard pending == nil else { return nil }
         guard steps.isEmpty, command == nil else { return .zero }
-        return earlier(hasUnreadRequests ? rereadAt : nil, run?.isOver == false ? checkAt : nil)
+        let next = earlier(hasUnreadRequests ? rereadAt : nil, run?.isOver == false ? checkAt : nil)
+        return earlier(next, watch.dueAt)
     }
 
     package var progress: MaintenanceProgress? {
@@ -86,6 +95,11 @@ package struct RestoreCoordinator: Sendable {
         }
     }
 
+    package mutating func update(_ situation: HistoryWatch.Situation) { watch.update(situation) }
+
+    /// Call when the histories of other servers or the owner's choice among them have changed.
+    package mutating func historiesChanged() { watch.refresh() }
+
     /// Handles the result of the outstanding task. Call ``advance(_:into:)`` afterward.
     package mutating func finishTask(
         _ result: MaintenanceResult, into actions: inout [MaintenanceAction]
@@ -94,7 +108,9 @@ package struct RestoreCoordinator: Sendable {
         guard let problem = result.problem else {
             if case .inspected(let found) = result { local = found }
             if case .proof(let found) = result { proof = found }
+            if case .log(let found) = result { logPosition = found }
             if case .save(let checkpoint) = task { local.checkpoint = checkpoint }
+            if case .discard = task { watch.noteDataGivenUp() }
             return
         }
         if failure != .log { steps = [] }
@@ -120,6 +136,9 @@ package struct RestoreCoordinator: Sendable {
                 readRequests(view)
             } else if let command {
                 steps = validationSteps(of: command)
+            } else if let due = watch.dueAt, due <= view.now {
+                watch.beginReview()
+                steps = [.inspect, .reviewHistory]
             } else {
                 advanceRun(view)
             }
@@ -141,6 +160,11 @@ package struct RestoreCoordinator: Sendable {
         case .handleRequest(let owner):
             let next = stepsForRequest(of: owner, view, into: &actions)
             steps = next + steps
+        case .compareLog(let owner, let isStopped):
+            let next = stepsAfterComparing(with: owner, isStopped: isStopped, view, into: &actions)
+            steps = next + steps
+        case .reviewHistory:
+            if watch.review(local, view) { steps = stepsToDiscardHistory(view, into: &actions) }
         case .respond(let response):
             if response.state == .stopped { heldNumber = response.number }
             actions.append(.publish(key: RestoreKey.answer, value: response.encoded))
@@ -152,6 +176,9 @@ package struct RestoreCoordinator: Sendable {
             request = ClusterRestoreRequest(
                 cluster: cluster, number: checkpoint.number, phase: .stop,
                 members: machines.compactMap(\.node), proof: proof)
+            request?.origin = ClusterRestoreRequest.Origin(
+                parent: local.history?.mark,
+                excluded: Set(machines.filter(\.isExcluded).compactMap(\.node)))
             run = RestoreRun(
                 number: checkpoint.number, machines: machines,
                 mustFinish: checkpoint.stage == .resetting, at: view.now)
@@ -160,9 +187,13 @@ package struct RestoreCoordinator: Sendable {
             actions.append(.reply(nil))
         case .announce(let phase):
             request?.phase = phase
+            if phase == .restored {
+                request?.origin?.branchIndex = local.checkpoint?.branchIndex ?? 0
+            }
             if let request {
                 actions.append(.publish(key: RestoreKey.order, value: request.encoded))
             }
+        case .beginReset: beginReset()
         case .endReset: schedule(run?.resetEnded(problem: nil))
         case .complete:
             run?.serves()
@@ -213,79 +244,10 @@ package struct RestoreCoordinator: Sendable {
     private mutating func readRequests(_ view: MaintenanceView) {
         hasUnreadRequests = false
         let open = view.decoded(RestoreKey.order, ClusterRestoreRequest.init(decoding:))
-            .filter { nextStep(for: $1, of: $0, in: $1.cluster, view) != .ignore }
+            .filter { nextStep(for: $1, of: $0, in: $1.cluster, history: nil, view) != .ignore }
         guard !open.isEmpty else { return }
         rereadAt = view.now + MaintenanceView.retryInterval
         steps = [.inspect] + open.keys.sorted().map(Step.handleRequest)
-    }
-
-    private func nextStep(
-        for request: ClusterRestoreRequest, of owner: NodeID, in cluster: ClusterIdentity?,
-        _ view: MaintenanceView
-    ) -> RestoreStep {
-        let step = RestoreStep.next(
-            request, of: owner, note: local.checkpoint, node: view.node, cluster: cluster)
-        return step == .hold && heldNumber == request.number ? .ignore : step
-    }
-
-    private mutating func stepsForRequest(
-        of owner: NodeID, _ view: MaintenanceView, into actions: inout [MaintenanceAction]
-    ) -> [Step] {
-        guard let request = requests[owner] else { return [] }
-        let name = view.name(of: owner)
-        func save(_ stage: RestoreCheckpoint.Stage) -> Step {
-            let saved = RestoreCheckpoint(number: request.number, restorer: owner, stage: stage)
-            return .run(.save(saved), .rereadRequests)
-        }
-        func respond(_ state: ClusterRestoreResponse.State) -> Step {
-            .respond(ClusterRestoreResponse(restorer: owner, number: request.number, state: state))
-        }
-        switch nextStep(for: request, of: owner, in: local.cluster, view) {
-        case .ignore:
-            // The datastore lists a server before it has any data, and then there is nothing to stop.
-            guard request.members.contains(view.node), local.cluster == nil,
-                view.cluster.phase == .joining, view.cluster.role == nil
-            else { return [] }
-            if request.phase == .restored { precedingData[owner] = request }
-            if request.phase == .stop {
-                let response = ClusterRestoreResponse(
-                    restorer: owner, number: request.number, state: .stopped)
-                actions.append(.publish(key: RestoreKey.answer, value: response.encoded))
-            }
-            return []
-        case _ where !local.authentic.contains(owner):
-            actions.append(
-                .warning("ignoring a restore request from \(owner.short), which is not a server"))
-            return []
-        case .hold:
-            actions.append(.notice("stopping the datastore: \(name) is restoring the cluster"))
-            let reason =
-                "the datastore is stopped while \(name) restores the cluster; if \(name) is lost, "
-                + "run `edgevpn-swift cluster restore --without \(name)` here"
-            // The checkpoint comes first, because a cancellation releases only a recorded hold.
-            return abandonRun(for: name) + [
-                respond(.stopping), save(.held), .run(.hold(reason: reason), .rereadRequests),
-                respond(.stopped),
-            ]
-        case .join where precedingData[owner] == request: return [save(.joined)]
-        case .join:
-            actions.append(
-                .notice(
-                    "\(name) restored the cluster; moving the local data to a backup directory"))
-            let reason = "the cluster was restored on \(name)"
-            return abandonRun(for: name) + [
-                .run(.discard(reason: reason), .rereadRequests), save(.joined),
-            ]
-        case .resume:
-            actions.append(.notice("the restore on \(name) was canceled; restarting the datastore"))
-            return [.run(.resume, .rereadRequests), save(.resumed)]
-        }
-    }
-
-    private mutating func abandonRun(for name: String) -> [Step] {
-        // After the reset, a cancellation would let other servers resume with outdated data.
-        run?.yieldToRestore(to: name) == .cancel && request?.phase == .stop
-            ? [.announce(.cancelled)] : []
     }
 
     // MARK: - The restore that was started here
@@ -304,19 +266,30 @@ package struct RestoreCoordinator: Sendable {
         schedule(run?.advance(at: view.now))
     }
 
+    private mutating func beginReset() {
+        guard var checkpoint = local.checkpoint else { return }
+        let snapshot = checkpoint.snapshot.isEmpty ? nil : checkpoint.snapshot
+        // After an interrupted reset, the log may be that of the new history.
+        if snapshot == nil, checkpoint.stage != .resetting {
+            checkpoint.branchIndex = logPosition?.committed ?? 0
+        }
+        checkpoint.stage = .resetting
+        steps = [
+            .run(.save(checkpoint), .failRestore),
+            .run(.reset(snapshot: snapshot, number: checkpoint.number), .failRestore), .endReset,
+        ]
+    }
+
     /// Each stage is saved before it is announced, so that it is announced again after a crash.
     private mutating func schedule(_ action: RestoreRun.Action?) {
         guard let action, var checkpoint = local.checkpoint else { return }
         switch action {
         case .reset:
-            checkpoint.stage = .resetting
-            let snapshot = checkpoint.snapshot.isEmpty ? nil : checkpoint.snapshot
-            run?.say("resetting the datastore to \(snapshot ?? "this machine's data")")
+            let source = checkpoint.snapshot.isEmpty ? "this machine's data" : checkpoint.snapshot
+            run?.say("resetting the datastore to \(source)")
             steps = [
                 .run(.hold(reason: "the datastore is being restored here"), .failRestore),
-                .run(.save(checkpoint), .failRestore),
-                .run(.reset(snapshot: snapshot, number: checkpoint.number), .failRestore),
-                .endReset,
+                .run(.readLog, .failRestore), .beginReset,
             ]
         case .publishRestored:
             checkpoint.stage = .restored

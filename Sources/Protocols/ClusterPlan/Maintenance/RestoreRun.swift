@@ -146,10 +146,10 @@ package struct RestoreRun: Hashable, Sendable {
         }
         for machine in machines where machine.isExcluded {
             say(
-                "to do: \(machine.name) has outdated data. If it comes back, it moves its data "
-                    + "to a backup directory and rejoins; if it runs an older release, move its data "
-                    + "away before it starts. If `edgevpn-swift cluster status` still lists it and it "
-                    + "is lost, run `edgevpn-swift cluster remove \(machine.name)`")
+                "to do: if \(machine.name) comes back with writes that this cluster lacks, it keeps "
+                    + "its data, and `edgevpn-swift doctor` shows your choices. If "
+                    + "`edgevpn-swift cluster status` still lists it and it is lost, run "
+                    + "`edgevpn-swift cluster remove \(machine.name)`")
         }
     }
 

@@ -107,6 +107,12 @@ extension AdminSession {
                 : "to verify the removal, run `edgevpn-swift cluster status` on a server")
     }
 
+    /// Revokes the machines whose rebuild has been voided.
+    func endAdmissions(of nodes: [NodeID]) async throws {
+        let command = try sign { try $0.withdraw(Set(nodes), secret: $1) }
+        _ = try await client.ask(SubmitAdminEntries(command))
+    }
+
     /// Keeps the invitations usable after a rebuild.
     ///
     /// - Returns: lines for the operator.

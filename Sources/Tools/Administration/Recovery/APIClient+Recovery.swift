@@ -55,6 +55,7 @@ extension RecoveryState {
                 release: ProtocolRelease(rawValue: model.release ?? 0))
             member.role = model.role.map(DatastoreRole.init)
             member.highestRole = trust.grantedRoles?[model.id].map(DatastoreRole.init)
+            member.credential = try model.credential.map(Credential.init)
             return member
         }
         self.init(

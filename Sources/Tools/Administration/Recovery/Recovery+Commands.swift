@@ -52,7 +52,7 @@ extension Recovery {
             throw CommandFailure.refused(
                 "only K3s can be adopted", fix: "restart the node with --cluster k3s")
         }
-        _ = try plan(.adopt(steps: []))
+        _ = try key(for: plan(.adopt(steps: [])), .adopt(steps: []))
         let found = try await client.ask(PlanAdoption())
         let others = found.otherNodes.map { $0.isEmpty ? "none" : $0.joined(separator: ", ") }
         let intent = RecoveryIntent.adopt(steps: [
@@ -61,7 +61,7 @@ extension Recovery {
             "other Nodes (\(others ?? "not listed, because K3s is stopped or has no quorum")): each restarts with its name once its node runs with --cluster k3s",
         ])
         guard found.obstacles.isEmpty else {
-            if prompt.isDryRun { prompt.showPlan(try plan(intent).plan.lines, risks: []) }
+            if prompt.isDryRun { prompt.showPlan(try plan(intent).lines, risks: []) }
             throw CommandFailure.refused(
                 "this K3s cannot be adopted yet, and nothing was changed",
                 fix: found.obstacles.joined(separator: "; ").printable)
@@ -75,27 +75,46 @@ extension Recovery {
         return try await perform(.reset(founder: id, evenIfReady: evenIfReady))
     }
 
-    /// Ends a split brain.
-    package mutating func keep(founder name: String) async throws -> AdminOutcome {
+    /// Keeps the history with this ID or this founder, and discards the others.
+    package mutating func keep(_ name: String) async throws -> AdminOutcome {
+        let histories = [state.duties.cluster] + state.duties.rivals
         // A cluster outlives its founder, which may no longer be a member.
-        let founders = ([state.duties.cluster] + state.duties.rivals).compactMap(\.founder)
-        let id =
-            try (try? resolve(name, among: founders.map(\.description), "FOUNDER", noun: "founder"))
-            ?? trust.member(name, "FOUNDER").id
-        return try await perform(.keep(founder: try nodeID(id, "FOUNDER")))
+        let founders = Set(histories.compactMap(\.founder)).map(\.description)
+        let founder =
+            (try? resolve(name, among: founders, "HISTORY", noun: "founder"))
+            ?? (try? trust.member(name, "HISTORY").id)
+        let isID = histories.contains { $0.name == name.lowercased() }
+        guard !isID, founder != nil || name.utf8.count != 8 || !name.allSatisfy(\.isHexDigit) else {
+            return try await perform(.keep(.id(name.lowercased())))
+        }
+        let id = try nodeID(founder ?? trust.member(name, "HISTORY").id, "HISTORY")
+        return try await perform(.keep(.founder(id)))
+    }
+
+    /// Restores the cluster on this server.
+    ///
+    /// - Parameter follow: prints the progress of a restore that has begun, and returns at its end.
+    /// - Returns: the outcome of a dry run, or else the lines that remain to be printed.
+    package mutating func restoreInPlace(
+        from snapshot: String?, without excluded: [String], allowForeign: Bool,
+        follow: (ProgressModel) async throws -> Void
+    ) async throws -> (dryRun: AdminOutcome?, lines: [String]) {
+        let own = state.members.first { $0.id == state.node }
+        let (client, canCheck) = (client, own.map { $0.release >= .keepsHistories } ?? false)
+        let outcome = try await perform(.restoreInPlace(snapshot: snapshot, without: excluded)) {
+            dryRun in
+            guard !dryRun || canCheck else { return }
+            let begun = try await client.ask(
+                RestoreCluster(
+                    snapshot: snapshot, without: excluded, allowForeign: allowForeign,
+                    dryRun: dryRun))
+            if !dryRun { try await follow(begun) }
+        }
+        return prompt.isDryRun ? (outcome, []) : (nil, outcome.notes)
     }
 
     package mutating func appointVoters() async throws -> AdminOutcome {
         try await perform(.appoint)
-    }
-
-    /// Appoints new lease voters if a restore has excluded the majority.
-    ///
-    /// - Returns: a line for the operator, or `nil` if the voters have a majority.
-    package mutating func replaceExcludedVoters() async -> String? {
-        guard !state.duties.hasLeaseQuorum else { return nil }
-        return await (try? appointVoters())?.summary
-            ?? "warning: `lock` and `elect` have lost their voters; run `edgevpn-swift cluster appoint` with the owner key"
     }
 }
 

@@ -9,7 +9,7 @@ import Operations
 import ProcessSupport
 import RecoveryPlanning
 
-/// Carries out a ``RecoveryPlan`` through a node's API. The owner key signs in this process.
+/// Carries out a ``RecoveryProcedure`` through a node's API. The owner key signs in this process.
 package struct Recovery {
     let client: APIClient
     var keys: OwnerKeys
@@ -31,53 +31,70 @@ package struct Recovery {
         state = try await client.recoveryState(trust)
     }
 
-    /// Plans a recovery, gets consent for it, and submits its orders.
+    /// Plans a recovery, gets consent for it, and carries it out.
     ///
-    /// - Parameter prepare: verifies the new cluster's data, and keeps it unless `dryRun` is set.
+    /// - Parameter load: verifies the new data, and loads it unless `dryRun` is set.
     mutating func perform(
-        _ intent: RecoveryIntent, prepare: (_ dryRun: Bool) async throws -> Void = { _ in }
+        _ intent: RecoveryIntent, load: (_ dryRun: Bool) async throws -> Void = { _ in }
     ) async throws -> AdminOutcome {
-        var (plan, key) = try self.plan(intent)
-        guard let firstKey = key else { return AdminOutcome(plan.summary) }
-        try await prepare(true)
-        guard !prompt.isDryRun else {
-            return AdminOutcome(notes: plan.lines + plan.risks.map(\.line))
-        }
-        try prompt.approve(plan)
-
-        if plan.contactsSurvivors {
-            try await contactSurvivors(intent, ownerKey: firstKey)
-            let approved = plan.risks
-            (plan, key) = try self.plan(intent)
-            try prompt.approve(risks: plan.risks.filter { !approved.contains($0) })
-        }
-        if case .rebuild = intent {
-            for line in try await session(key ?? firstKey).replaceOfflineSponsors() {
-                prompt.show(line)
+        var procedure = try planned { try RecoveryProcedure(intent, state) }
+        var notes: [String] = []
+        while let step = try planned({ try procedure.next(state) }) {
+            let plan = procedure.plan
+            switch step {
+            case .verify:
+                if !plan.orders.isEmpty { _ = try key(for: plan, intent) }
+                try await load(true)
+                if prompt.isDryRun {
+                    return AdminOutcome(notes: plan.lines + plan.risks.map(\.line))
+                }
+            case .approve: try prompt.approve(plan)
+            case .contactSurvivors:
+                try await contactSurvivors(intent, ownerKey: key(for: plan, intent))
+            case .approveRisks(let risks): try prompt.approve(risks: risks)
+            case .replaceSponsors:
+                try await session(key(for: plan, intent)).replaceOfflineSponsors().forEach(
+                    prompt.show)
+            case .loadData:
+                try await load(false)
+                // The data is loaded, so this must not fail the command.
+                try? await refresh()
+            case .submitOrders: try await client.submit(plan, signedWith: key(for: plan, intent))
+            case .revoke(let nodes):
+                try await session(key(for: plan, intent)).endAdmissions(of: nodes)
+            case .appointVoters:
+                notes.append(
+                    await (try? appointVoters())?.summary
+                        ?? "warning: `lock` and `elect` have lost their voters; run `edgevpn-swift cluster appoint` with the owner key"
+                )
+            case .awaitCluster(let generation): try await waitForCluster(generation: generation)
             }
         }
-        try await prepare(false)
-        try await client.submit(plan, signedWith: key ?? firstKey)
-        if let generation = plan.ownGeneration { try await waitForCluster(generation: generation) }
-        return AdminOutcome(plan.summary)
+        var outcome = AdminOutcome(procedure.plan.summary)
+        outcome.notes = notes
+        return outcome
     }
 
-    /// - Returns: no key if the plan has no order.
-    func plan(_ intent: RecoveryIntent) throws -> (plan: RecoveryPlan, key: AdminKey?) {
-        let plan: RecoveryPlan
-        do throws(RecoveryRefusal) {
-            plan = try RecoveryPlan(intent, state)
-        } catch {
-            throw CommandFailure.refused(error.text.printable, fix: error.fix)
+    func plan(_ intent: RecoveryIntent) throws -> RecoveryPlan {
+        try planned { try RecoveryPlan(intent, state) }
+    }
+
+    private func planned<Value>(_ body: () throws -> Value) throws -> Value {
+        do {
+            return try body()
+        } catch let refusal as RecoveryRefusal {
+            throw CommandFailure.refused(refusal.text.printable, fix: refusal.fix.printable)
         }
-        guard !plan.orders.isEmpty else { return (plan, nil) }
+    }
+
+    func key(for plan: RecoveryPlan, _ intent: RecoveryIntent) throws -> AdminKey {
         // Releases have reported another key as a refusal for these two commands.
         let isRefusal =
             switch intent {
             case .reset(founder: nil, _), .keep: true
-            case .reset, .rebuild, .rebuildFromSnapshot, .adopt, .appoint: false
+            case .reset, .rebuild, .rebuildFromSnapshot, .adopt, .appoint, .restoreInPlace: false
             }
-        return (plan, try keys.require(plan.owner, of: trust.meshBytes, refusesOthers: isRefusal))
+        return try keys.require(plan.owner, of: trust.meshBytes, refusesOthers: isRefusal)
     }
 
     /// Restores the mesh, and waits until the members that are online have shared what they know.

@@ -5,27 +5,25 @@ extension ClusterCommand {
     struct Keep: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "keep",
-            abstract:
-                "Resolve a split brain by choosing which cluster to keep. Requires the admin key.",
+            abstract: "Choose which history of the cluster to keep. Requires the owner key.",
             discussion: """
-                Two clusters run in one mesh if two groups of nodes that had never been in contact \
-                each elected a founder, or if a cluster was rebuilt while the original was still \
-                running. This command keeps one of the two. \
-                The nodes of the other cluster stop their datastore, rename its data and join the \
-                cluster that you keep. Nothing is deleted. The admin key signs the request \
-                locally and is never transmitted.
+                A cluster has two histories after a split brain, or when a server returns with \
+                writes that a rebuild or a restore lacks. `doctor` shows their IDs, and --dry-run \
+                shows the servers, quorum, revision and last write of each. The machines of the \
+                other histories stop their datastore, rename its data and join the one that you \
+                keep. Nothing is deleted.
                 """)
 
         @Argument(
             help: ArgumentHelp(
-                "The hostname or node ID of the founder of the cluster to keep.",
-                valueName: "founder"))
-        var founder: String
+                "The ID of the history to keep, or the hostname or node ID of its founder.",
+                valueName: "history"))
+        var history: String
 
         @OptionGroup var options: RecoveryOptions
 
         func run() async throws {
-            try await options.runAndExplain { try await $0.keep(founder: founder) }
+            try await options.runAndExplain { try await $0.keep(history) }
         }
     }
 }

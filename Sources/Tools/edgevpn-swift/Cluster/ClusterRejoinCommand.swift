@@ -7,7 +7,8 @@ extension ClusterCommand {
             commandName: "rejoin",
             abstract: "Replace this machine's datastore data with a copy from the other servers.",
             discussion: """
-                Use this command when the data on this machine is damaged. The datastore stops, \
+                Use this command when the data on this machine is damaged, or belongs to a \
+                history that you no longer want and that has no quorum. The datastore stops, \
                 another server removes this machine, the data is renamed, and the machine joins \
                 again. If the other servers have no quorum, the command changes nothing and exits \
                 with status 3. The command also undoes `cluster leave`.

@@ -4,7 +4,6 @@ import ClusterHost
 import NodeClient
 import Operations
 import ProcessSupport
-import RecoveryPlanning
 
 extension ClusterCommand {
     struct Restore: AsyncParsableCommand {
@@ -14,8 +13,8 @@ extension ClusterCommand {
                 "Restore the cluster from a backup or a snapshot, or recover from a lost quorum (beta).",
             discussion: """
                 With a backup, this machine rebuilds the cluster, also after all servers are lost. \
-                That requires the owner key. All other machines of the cluster rename their data \
-                and rejoin.
+                That requires the owner key. The machines that the plan shows rename their data \
+                and rejoin. A server that is offline keeps its data until you choose a history.
 
                 With a snapshot, run this on a server. The datastore stops on all servers, this \
                 machine starts it from the snapshot, and the other servers rename their data and \
@@ -81,18 +80,11 @@ extension ClusterCommand {
                     try await $0.rebuild(fromSnapshot: path, secrets: secrets)
                 }
             }
-            guard !options.consent.plan.dryRun else {
-                throw CommandFailure.usageError(
-                    "--dry-run", "only a rebuild has a dry run",
-                    fix: "specify a backup, or remove the flag")
-            }
             if let path, try await options.node.ask(ShowCluster()).cluster.role != "server" {
                 printError(
                     "note: \(path) is not a backup, so it is treated as a plain snapshot; to rebuild the cluster from one, add --secrets, or --allow-foreign for etcd"
                 )
             }
-            try options.consent.prompt.approve(
-                RecoveryPlan(restoringInPlace: path, without: without))
             try await restoreInPlace(path)
         }
 
@@ -118,20 +110,25 @@ extension ClusterCommand {
         }
 
         private func restoreInPlace(_ snapshot: String?) async throws {
-            // A large snapshot is read before anything is stopped.
-            let client = try options.node.client(timeout: .seconds(300))
-            let begun = try await client.ask(
-                RestoreCluster(snapshot: snapshot, without: without, allowForeign: allowForeign))
-            var result = try await ProgressPrinter(isSilent: options.output.json).printUntilDone(
-                begun,
-                fix: "the other servers continue with their existing data; nothing was deleted"
-            ) {
-                try await client.ask(ShowRestore())
+            let (client, printer) = (
+                try options.node.client(timeout: .seconds(300)),
+                ProgressPrinter(isSilent: options.output.json)
+            )
+            var recovery = try await options.open()
+            var result: ProgressModel?
+            let (dryRun, lines) = try await recovery.restoreInPlace(
+                from: snapshot, without: without, allowForeign: allowForeign
+            ) { begun in
+                result = try await printer.printUntilDone(
+                    begun,
+                    fix: "the other servers continue with their existing data; nothing was deleted"
+                ) {
+                    try await client.ask(ShowRestore())
+                }
             }
-            var recovery = without.isEmpty ? nil : try? await options.open()
-            let handover = await recovery?.replaceExcludedVoters()
-            result.steps += handover.map { [$0] } ?? []
-            try options.output.show(result) { handover ?? "" }
+            if let dryRun { return try options.output.show(dryRun, isProse: true) { dryRun.text } }
+            result?.steps += lines
+            try options.output.show(result) { lines.joined(separator: "\n") }
         }
     }
 }

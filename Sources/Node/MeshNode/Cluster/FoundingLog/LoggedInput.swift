@@ -43,7 +43,9 @@ extension FoundingInput {
         case .order(let order): "reset \(word(order.encoded))"
         case .objection(let objection, let server):
             "objection \(server) \(word(objection?.encoded ?? []))"
-        case .activity(let activity): "activity \(activity.rawValue)"
+        case .stake(let stake): "stake \(stake.text)"
+        case .split(let isSplit): "split \(word(isSplit))"
+        case .operatorFollow: "operator-follow"
         case .voterSeen(let voter): "voter-seen \(voter)"
         case .namesVoters(let voter): "names-voters \(voter)"
         case .reachable(let nodes): "reachable \(words(nodes) { "\($0)" })"
@@ -73,7 +75,9 @@ extension FoundingInput {
         case "objection":
             let (server, bytes) = (try words.node(), try words.bytes())
             self = .objection(try? Objection(decoding: bytes), from: server)
-        case "activity": self = .activity(try words.raw(ClusterActivity.self))
+        case "stake", "activity": self = .stake(try ClusterStake(&words))
+        case "split": self = .split(try words.flag())
+        case "operator-follow": self = .operatorFollow
         case "voter-seen": self = .voterSeen(try words.node())
         case "names-voters": self = .namesVoters(try words.node())
         case "reachable": self = .reachable(try words.nodes())
@@ -97,6 +101,33 @@ extension FoundingInput {
         case "operator-takeover": self = .operatorTakeover
         case "operator-reset": self = .operatorOrder(try words.order())
         case "timeout": self = .timeout
+        default: throw LogParseError()
+        }
+    }
+}
+
+extension ClusterStake {
+    fileprivate var text: String {
+        switch self {
+        case .data(let generation, let names, let hasQuorum):
+            "data \(generation) \(words(names.compactMap(\.founder)) { "\($0)" }) \(word(hasQuorum))"
+        case .awaitingServers: "awaiting-servers"
+        case .agent: "agent"
+        case .none: "none"
+        }
+    }
+
+    /// Also reads the cluster's activity, which 0.5.0 logged instead.
+    fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
+        switch try words.word() {
+        case "data":
+            let generation: UInt32 = try words.number()
+            let names = try words.nodes().map { BootstrapID(generation: generation, founder: $0) }
+            self = .data(generation: generation, names: names, hasQuorum: try words.flag())
+        case "running": self = .data(generation: 0, names: [], hasQuorum: true)
+        case "awaiting-servers", "runningElsewhere", "uncertain": self = .awaitingServers
+        case "agent": self = .agent
+        case "none", "stopped": self = .none
         default: throw LogParseError()
         }
     }

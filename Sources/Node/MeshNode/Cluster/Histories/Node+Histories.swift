@@ -1,0 +1,151 @@
+import ClusterPlan
+import Consensus
+import Ledger
+import MeshBase
+
+extension Cluster {
+    /// This node's cluster, or the bootstrap that it follows.
+    var bootstrap: KnownCluster {
+        KnownCluster(
+            id: founding.bootstrapID, founder: founding.owner ?? founding.appointment?.node,
+            caHash: founding.readyCAHash)
+    }
+
+    /// Whether a survey of the histories could find a rival.
+    fileprivate var mayHaveRivals: Bool {
+        histories.facts.values.contains(where: \.isKept) || !founding.objectingServers.isEmpty
+    }
+}
+
+/// Publishes the history of this machine's data, and tells the bootstrap what is at stake.
+extension Node {
+    /// This node's history, and every other one that awaits the operator's choice.
+    package var knownClusters: (own: KnownCluster, rivals: [KnownCluster]) { survey.all }
+
+    /// The same for a node that only needs to know of a problem, which is cheaper.
+    var contestedClusters: (own: KnownCluster, rivals: [KnownCluster])? {
+        guard cluster.mayHaveRivals else { return nil }
+        let all = knownClusters
+        return all.rivals.isEmpty ? nil : all
+    }
+
+    private var survey: HistorySurvey {
+        HistorySurvey(cluster, members: members, records, at: context.now.wall)
+    }
+
+    mutating func updateHistories() {
+        let (data, contested) = (localData, contestedClusters)
+        var served: ClusterIdentity?
+        if case .server(let identity) = cluster.coordinator.data { served = identity }
+        cluster.maintenance.restore?.update(
+            HistoryWatch.Situation(
+                cluster: served, isReady: cluster.coordinator.isReadyServer,
+                hasRivals: contested != nil))
+        publishHistory(of: data, withProgress: contested != nil)
+
+        // A rival without a quorum serves no client, so it does not disturb a working cluster.
+        let isSplit = contested.map { !$0.own.hasQuorum || $0.rivals.contains(where: \.hasQuorum) }
+        if isSplit ?? false != cluster.founding.isSplit {
+            cluster.stepFounding(.split(isSplit ?? false), &context)
+        }
+        guard cluster.founding.hasHeldOrders, let stake = stake(with: data),
+            stake != cluster.founding.stake
+        else { return }
+        cluster.stepFounding(.stake(stake), &context)
+    }
+
+    /// What this machine has on its disk. If the host does not report that, as without `--cluster`,
+    /// it follows from the role that the machine last published.
+    private var localData: ClusterData {
+        let reported = cluster.coordinator.data
+        guard reported == .unknown else { return reported }
+        guard let fact = cluster.coordinator.roleFacts[id] else {
+            return configuration.hasClusterData && cluster.runsDatastore ? .unknown : .none
+        }
+        guard configuration.hasClusterData, !cluster.histories.withoutData.contains(id) else {
+            return cluster.runsDatastore && cluster.histories.facts[id] != nil ? .unknown : .none
+        }
+        return fact.role == .server ? .server(fact.cluster) : .agent
+    }
+
+    private mutating func publishHistory(of data: ClusterData, withProgress: Bool) {
+        guard let value = historyEntry(of: data, withProgress: withProgress) else { return }
+        let published = cluster.histories
+        let isCurrent =
+            value.isEmpty
+            ? published.withoutData.contains(id) : published.facts[id]?.encoded == value
+        if !isCurrent { context.emit(.clusterFact(key: HistoryFact.key, value: value)) }
+    }
+
+    /// - Returns: `nil` to leave the entry as it is.
+    private func historyEntry(of data: ClusterData, withProgress: Bool) -> [UInt8]? {
+        let (founding, watch) = (cluster.founding, cluster.maintenance.restore?.watch)
+        guard case .server(let identity) = data else {
+            let wasServer =
+                cluster.histories.facts[id] != nil
+                || cluster.coordinator.roleFacts[id]?.role == .server
+            return data != .unknown && wasServer ? [] : nil
+        }
+        guard let founder = founding.owner, founding.readyCAHash == identity.caHash,
+            founding.generation == identity.generation,
+            let stored = watch?.history
+                ?? (cluster.maintenance.isEnabled && watch == nil
+                    ? LocalHistory(mark: .original) : nil)
+        else { return nil }
+        return HistoryFact(
+            generation: identity.generation, founder: founder,
+            history: withProgress ? stored : LocalHistory(mark: stored.mark),
+            isKept: watch?.isKept ?? false
+        ).encoded
+    }
+
+    /// - Returns: `nil` until the disk has been inspected.
+    private func stake(with data: ClusterData) -> ClusterStake? {
+        switch data {
+        case .unknown: return nil
+        case .server(let identity):
+            let history = survey.facts(of: cluster.bootstrap)[id].map {
+                cluster.bootstrap.history($0.history.mark)
+            }
+            return .data(
+                generation: identity.generation,
+                names: history.map { [$0.historyID, $0.copyID(on: id)] } ?? [],
+                hasQuorum: cluster.coordinator.isReadyServer)
+        case .agent, .none:
+            return awaitsServers ? .awaitingServers : data == .agent ? .agent : ClusterStake.none
+        }
+    }
+
+    /// Whether an online server has neither objected nor followed an order. A member that has not
+    /// been discovered yet counts as online.
+    private var awaitsServers: Bool {
+        let (bootstrap, objecting) = (cluster.bootstrap, cluster.founding.objectingServers)
+        let servers = Array(survey.facts(of: bootstrap).keys) + survey.otherServers(of: bootstrap)
+        let undecided = servers.filter { server in
+            guard let member = members[server], objecting[server] == nil else { return false }
+            return member.isPresent
+                || member.state == .unknown
+                    && context.now.boot - member.lastPresent <= Cluster.discoveryTimeout
+        }
+        guard !undecided.isEmpty else { return false }
+        let gone = cluster.followersOfLaterOrders(in: records.entries(bucket: LedgerBucket.cluster))
+        return !gone.isSuperset(of: undecided)
+    }
+
+    /// Whether `cluster rejoin` makes this server follow a held order. Data that has a quorum is
+    /// given up only for a command that names its history.
+    var mayFollowHeldOrder: Bool {
+        guard cluster.founding.objectingServers[id] != nil, let (own, rivals) = contestedClusters
+        else { return false }
+        let order = cluster.founding.unfollowedOrders.first
+        return !own.hasQuorum && rivals.contains { $0.id == order && $0.hasQuorum }
+    }
+
+    /// Starts to replace this machine's data with a copy from the servers that have a quorum.
+    package mutating func rejoinCluster() throws(ClusterRejoinError) {
+        guard mayFollowHeldOrder else { return try cluster.rejoin(&context) }
+        context.log(
+            .warning, "an operator ran `cluster rejoin`, so this server gives up its history")
+        cluster.stepFounding(.operatorFollow, &context)
+    }
+}

@@ -1,0 +1,47 @@
+import AdminLog
+import MeshBase
+import MeshNode
+
+/// The plan of `cluster restore` on a server of the present cluster, which needs no order.
+extension RecoveryPlan {
+    mutating func planRestore(
+        from snapshot: String?, without excluded: [String], _ state: RecoveryState
+    ) {
+        let own = state.duties.cluster
+        let others = own.onlineServers.filter { server in
+            server != state.node && !excluded.contains(where: state.names(of: server).contains)
+        }
+        steps = [
+            "this machine: stops its datastore, and starts a new history with "
+                + (snapshot.map { "the data of \($0)" } ?? "its present data")
+        ]
+        if !others.isEmpty {
+            steps.append(
+                "\(state.labels(others)): stop their datastore, rename its data and join again")
+        }
+        question = .onTerminal("Restore the cluster?")
+        if snapshot != nil {
+            risks.append(
+                AdminRisk(
+                    .none, "the writes since the snapshot are lost",
+                    fix: "if you may need them, run `edgevpn-swift cluster snapshot save` first"))
+        } else if !others.isEmpty, !state.duties.isServing {
+            risks.append(
+                AdminRisk(
+                    own.hasQuorum ? .confirmation : .none,
+                    "this machine has no quorum, and the writes that only the other servers have are lost",
+                    fix: own.hasQuorum
+                        ? "they have a quorum; to repair only this machine, run `edgevpn-swift cluster rejoin`"
+                        : "run the command on the server that has the latest intact data"))
+        }
+        guard !excluded.isEmpty else { return }
+        let names = excluded.map(\.printable).joined(separator: ", ")
+        steps.append("\(names): not waited for")
+        risks.append(
+            AdminRisk(
+                .none, "the writes that only \(names) received are missing from the new history",
+                fix:
+                    "a server that returns with such writes keeps its data until you choose a history"
+            ))
+    }
+}

@@ -1,0 +1,74 @@
+import AdminLog
+import MeshBase
+
+/// The order of a recovery's steps. The command line and the simulator both carry them out.
+package struct RecoveryProcedure: Sendable {
+    package enum Step: Sendable {
+        /// Check the owner key and the new data, and change nothing. A dry run ends here.
+        case verify
+        /// Get the operator's consent for the plan.
+        case approve
+        /// Restore the backup's mesh, present this machine's admission, and wait for the members.
+        /// That only adds knowledge.
+        case contactSurvivors
+        /// Get consent for the risks that the survivors have revealed.
+        case approveRisks([AdminRisk])
+        /// Hand the invitations of offline sponsors to a machine that is online.
+        case replaceSponsors
+        /// Unpack the data of a rebuild, or run an in-place restore to its end.
+        case loadData
+        /// Sign and submit the plan's orders. The nodes finish the work without the command.
+        case submitOrders
+        case revoke([NodeID])
+        /// Run the procedure for ``RecoveryIntent/appoint``, if the owner key is available.
+        case appointVoters
+        case awaitCluster(generation: UInt32)
+    }
+
+    private enum Item: Sendable {
+        case step(Step)
+        case planAgain
+        case checkVoters
+    }
+
+    package private(set) var plan: RecoveryPlan
+    private let intent: RecoveryIntent
+    private var items: [Item] = []
+
+    package init(_ intent: RecoveryIntent, _ state: RecoveryState) throws(RecoveryRefusal) {
+        self.intent = intent
+        plan = try RecoveryPlan(intent, state)
+        if case .restoreInPlace(_, let without) = intent {
+            items = [.step(.verify), .step(.approve), .step(.loadData)]
+            if !without.isEmpty { items.append(.checkVoters) }
+        } else if !plan.orders.isEmpty {
+            items = [.step(.verify), .step(.approve)]
+            items += plan.contactsSurvivors ? [.step(.contactSurvivors), .planAgain] : orderSteps
+        }
+    }
+
+    /// - Parameter state: the node's state after the previous step.
+    /// - Returns: `nil` when the recovery is complete.
+    package mutating func next(_ state: RecoveryState) throws(RecoveryRefusal) -> Step? {
+        guard !items.isEmpty else { return nil }
+        switch items.removeFirst() {
+        case .step(let step): return step
+        case .planAgain:
+            let approved = plan.risks
+            plan = try RecoveryPlan(intent, state)
+            items = orderSteps
+            return .approveRisks(plan.risks.filter { !approved.contains($0) })
+        case .checkVoters: return state.duties.hasLeaseQuorum ? nil : .appointVoters
+        }
+    }
+
+    private var orderSteps: [Item] {
+        var steps: [Step] = [.loadData, .submitOrders]
+        if case .rebuild = intent { steps.insert(.replaceSponsors, at: 0) }
+        if !plan.revoked.isEmpty { steps.append(.revoke(plan.revoked)) }
+        if let generation = plan.ownGeneration {
+            steps.append(.awaitCluster(generation: generation))
+        }
+        return steps.map(Item.step)
+    }
+}

@@ -1,0 +1,50 @@
+import ClusterPlan
+import MeshBase
+import MeshNode
+
+/// Gives each history of the fake datastore its own quorum and its own writes.
+extension Simulation {
+    /// Partitions a server from all others until ``heal()``. Unlike other partitions, this one also
+    /// applies to its datastore.
+    package func cutOff(_ index: Int) {
+        split([index])
+        datastores.cutOff = machines[index].disk.identity.node
+    }
+
+    /// The probe of a server that is cut off, or whose history is not the one that the operator wants.
+    func probeApart(_ node: NodeID) -> HostReport? {
+        guard let members = datastores.membersOfOtherHistory(of: node) else {
+            return datastores.cutOff == node ? .unobservable(reason: "no quorum") : nil
+        }
+        return quorum(of: node, among: members) == nil
+            ? .unobservable(reason: "no quorum")
+            : .observed(Observation(isHealthy: true, members: members, agents: []))
+    }
+
+    /// A client writes whenever a probe finds a server healthy.
+    func write(after report: HostReport?, on node: NodeID) {
+        guard case .observed(let found) = report, found.isHealthy,
+            let servers = quorum(of: node, among: found.members)
+        else { return }
+        datastores.histories.acknowledgeWrite(on: servers)
+    }
+
+    /// The running members that have the same history as `node`, if they are a majority.
+    private func quorum(of node: NodeID, among members: [DatastoreMember]) -> [NodeID]? {
+        let (copies, voters) = (datastores.histories.copies, members.filter(\.isStarted).map(\.id))
+        guard let history = copies[node]?.history else { return nil }
+        let running = machines.filter(\.host.isRunning).compactMap(\.id).filter { other in
+            copies[other]?.history == history && voters.contains(other.bytes.prefix64)
+                && (other == node || ![node, other].contains(datastores.cutOff))
+        }
+        return running.count * 2 > voters.count ? running : nil
+    }
+
+    /// The histories on any disk that `known` describes.
+    func histories(matching known: KnownCluster) -> Set<SimulatedHistories.History> {
+        Set(datastores.histories.copies.values.map(\.history)).filter { history in
+            history.cluster.generation == known.id.generation && history.mark == known.mark
+                && datastores.clusters[history.cluster]?.founder == known.founder
+        }
+    }
+}
