@@ -60,7 +60,7 @@ extension DatastoreHost {
         else { return false }
         var file = stored ?? HistoryFile(history: LocalHistory(mark: .original))
         file.hasMetRival = true
-        attend(to: .record) { () throws(HostFailure) in try file.store(in: paths.directory) }
+        attend(to: .clusterRecord) { () throws(HostFailure) in try file.store(in: paths.directory) }
         return true
     }
 
