@@ -58,7 +58,7 @@ import Testing
         #expect(eventually { calls == "before 0 0\nafter\n" })
         let problem = scratch.path + "/cluster/hook-problem"
         #expect(eventually { run(["/bin/cat", problem]).output.contains("cannot label") })
-        #expect(executor.problems.map(\.diagnostic.code) == ["bootstrap-hook-failed"])
+        #expect(executor.problems.map(\.code) == ["bootstrap-hook-failed"])
     }
 
     @Test(
