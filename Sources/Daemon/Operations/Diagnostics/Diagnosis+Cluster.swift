@@ -42,9 +42,7 @@ extension Diagnosis {
             ]
         }
         guard details.clusterPorts == .auto else { return [] }
-        return [
-            Diagnostic(.clusterPortsOpen)
-        ]
+        return [Diagnostic(.clusterPortsOpen)]
     }
 
     var previousDataFindings: [Diagnostic] {

@@ -7,9 +7,7 @@ extension Diagnosis {
     var dhtFindings: [Diagnostic] {
         guard let dht = status.dht else { return [] }
         guard dht.mode != "off" else {
-            return [
-                Diagnostic(.dhtOff)
-            ]
+            return [Diagnostic(.dhtOff)]
         }
         return [nodes(dht), clock(dht), service(dht), address(dht)].compactMap { $0 }
     }

@@ -22,8 +22,7 @@ extension Diagnosis {
                         .or(Self.enableTLSOnPeer, "if the proxy allows only port 443")))
         }
         if let failure = details?.tlsListenerFailure {
-            findings.append(
-                Diagnostic(.relayTLSFailed, failure))
+            findings.append(Diagnostic(.relayTLSFailed, failure))
         }
         if let summary = healthyPaths(alive) { findings.append(summary) }
         findings += alive.filter { $0.tunnelFailed != true }.compactMap(peer)

@@ -26,12 +26,10 @@ extension Diagnosis {
                     remedy: Remedy(.manual("upgrade them"))))
         }
         if trust.needsRotation {
-            findings.append(
-                Diagnostic(.secretNotRotated))
+            findings.append(Diagnostic(.secretNotRotated))
         }
         if trust.tokenOpen, status.cluster.works {
-            findings.append(
-                Diagnostic(.tokenOpen))
+            findings.append(Diagnostic(.tokenOpen))
         }
         return findings + secretFindings(trust) + quotaFindings(trust) + invitationFindings(trust)
     }

@@ -33,8 +33,7 @@ extension FindingCode {
     /// systemd-resolved manages resolv.conf, but D-Bus does not respond.
     package static let resolvedWithoutDBus = Self(
         "resolved-without-dbus", .names, .problem,
-        remedy: Remedy(
-            .shell("systemctl start dbus && systemctl enable --now systemd-resolved")))
+        remedy: Remedy(.shell("systemctl start dbus && systemctl enable --now systemd-resolved")))
     /// NetworkManager manages resolv.conf.
     package static let resolvConfNetworkManager = Self(
         "resolv-conf-network-manager", .names, .detail)

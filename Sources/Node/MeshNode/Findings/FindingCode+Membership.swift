@@ -17,8 +17,7 @@ extension FindingCode {
     /// The cluster is ready, and the token still admits machines.
     package static let tokenOpen = Self(
         "token-open", .membership, .note, text: "anyone who has the token can still join the mesh",
-        remedy: Remedy(
-            .admin(.closeToken), "if all machines have joined"))
+        remedy: Remedy(.admin(.closeToken), "if all machines have joined"))
     /// Members use the token's discovery secret, for example after two concurrent revocations.
     package static let secretNotRotated = Self(
         "secret-not-rotated", .membership, .note,

@@ -50,8 +50,7 @@ extension FindingCode {
     /// A hostname in `advertise-endpoint` does not resolve.
     package static let endpointUnresolved = Self(
         "endpoint-unresolved", .node, .problem,
-        remedy: Remedy(
-            .set("advertise-endpoint", "HOST:PORT"), "if the hostname is wrong"))
+        remedy: Remedy(.set("advertise-endpoint", "HOST:PORT"), "if the hostname is wrong"))
     /// The node [cannot write](docs/reference/failures.md#failing-disks) to its state directory.
     package static let stateNotSaved = Self("state-not-saved", .node, .problem)
     /// The state directory may not survive a reboot, and the node is not ephemeral.

@@ -70,8 +70,7 @@ package struct BackupCoverage: Sendable {
     }
 
     private var summary: Diagnostic {
-        let setup = Remedy(
-            .set("keep-backups", "14", on: .described("a member at another site")))
+        let setup = Remedy(.set("keep-backups", "14", on: .described("a member at another site")))
         guard let best, let age = best.age(at: now) else {
             let text = "no machine has a copy of a backup"
             guard let overdue = keepers.first(where: { watch.isFirstCopyOverdue($0.id) }) else {

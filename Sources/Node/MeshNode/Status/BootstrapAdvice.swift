@@ -92,8 +92,7 @@ struct BootstrapAdvice {
                 ? .cluster(node.cluster.datastoreOption(node.records)) : .automaticRole
             return Remedy(.configure(option, on: .thisMachine), condition)
         }
-        return Remedy(
-            .run(.clusterRejoin, on: .thisMachine), condition)
+        return Remedy(.run(.clusterRejoin, on: .thisMachine), condition)
     }
 
     // MARK: - With a founder

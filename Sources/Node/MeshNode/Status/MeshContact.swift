@@ -132,8 +132,7 @@ package struct MeshContact: Sendable {
                 "if this machine's address has changed")
         }
         if let admissible {
-            let admit = Remedy(
-                .run(.admit(admissible), on: .admin), "if the token is closed")
+            let admit = Remedy(.run(.admit(admissible), on: .admin), "if the token is closed")
             // A node that has found a member and gets no session is most likely being rejected.
             remedy = knownPeers > 0 ? admit.or(remedy) : remedy.or(admit)
         }

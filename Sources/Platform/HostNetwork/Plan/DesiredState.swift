@@ -86,8 +86,7 @@ package struct DesiredState: Sendable {
         canRoute = supports(
             forwarding.features, else: "this machine cannot \(role)", .problem,
             under: forwarding.offersExit ? .exit : .routes,
-            alternative: Remedy(
-                change, "if another machine can do that"))
+            alternative: Remedy(change, "if another machine can do that"))
         if !canRoute {
             forwarding.subnets = []
             forwarding.offersExit = false

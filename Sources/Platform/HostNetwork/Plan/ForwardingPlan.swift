@@ -255,12 +255,10 @@ struct ForwardingPlan {
         var findings = subnets.compactMap { missingRoute(to: $0.lan) }
         guard family == .ipv4 else { return findings }
         if wanted.offersExit, allUplinks.isEmpty {
-            findings.append(
-                Diagnostic(.exitNoDefaultRoute))
+            findings.append(Diagnostic(.exitNoDefaultRoute))
         }
         if wanted.offersExit, !wanted.servesDNS {
-            findings.append(
-                Diagnostic(.exitNoDNS))
+            findings.append(Diagnostic(.exitNoDNS))
         }
         findings += closedPublicSubnets.map { subnet in
             Diagnostic(

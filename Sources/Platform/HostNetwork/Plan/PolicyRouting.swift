@@ -40,8 +40,7 @@ struct PolicyRouting {
         return state.supports(
             features.union(families.map(KernelFeature.policyRouting)),
             else: "this machine cannot use an exit node", .problem, under: .exit,
-            alternative: Remedy(
-                .set("exit-node", "off"), "if it may use the Internet directly"))
+            alternative: Remedy(.set("exit-node", "off"), "if it may use the Internet directly"))
     }
 
     /// Fails closed on a kernel that cannot use the exit node.

@@ -114,8 +114,7 @@ extension ClusterHealthState {
         guard isTokenClosable, !members.contains(where: { $0.node == node }),
             !agents.contains(where: { $0.node == node })
         else { return Remedy() }
-        return Remedy(
-            .run(.admit(node), on: .admin), "if they are running and the token is closed")
+        return Remedy(.run(.admit(node), on: .admin), "if they are running and the token is closed")
     }
 
     var leaseRemedy: Remedy {
