@@ -29,8 +29,6 @@ package struct Maintenance: Sendable {
     package internal(set) var upgrade: UpgradeCoordinator?
     var participant: UpgradeParticipant?
     var renewal: CertificateRenewal?
-    /// Whether the interpreter has reported which of them it supports.
-    var isEnabled: Bool = false
     /// The IDs of the commands that are being validated.
     var commands: [MaintenancePart: UInt64] = [:]
 

@@ -65,7 +65,6 @@ extension Cluster {
 
     /// Call once, with the operations whose tasks the interpreter can run.
     package mutating func enableMaintenance(restores: Bool, upgrades: Bool, renews: Bool = false) {
-        maintenance.isEnabled = true
         if restores { maintenance.restore = RestoreCoordinator() }
         if renews { maintenance.renewal = CertificateRenewal() }
         guard upgrades else { return }

@@ -14,6 +14,7 @@ extension Cluster {
     /// Whether a survey of the histories could find a rival.
     fileprivate var mayHaveRivals: Bool {
         histories.facts.values.contains(where: \.isKept) || !founding.objectingServers.isEmpty
+            || founding.hasContradiction
     }
 }
 
@@ -86,11 +87,10 @@ extension Node {
                 || cluster.coordinator.roleFacts[id]?.role == .server
             return data != .unknown && wasServer ? [] : nil
         }
+        let hasOneHistory = cluster.runsDatastore && !cluster.kind.isRestorable
         guard let founder = founding.owner, founding.readyCAHash == identity.caHash,
             founding.generation == identity.generation,
-            let stored = watch?.history
-                ?? (cluster.maintenance.isEnabled && watch == nil
-                    ? LocalHistory(mark: .original) : nil)
+            let stored = hasOneHistory ? LocalHistory(mark: .original) : watch?.history
         else { return nil }
         return HistoryFact(
             generation: identity.generation, founder: founder,
