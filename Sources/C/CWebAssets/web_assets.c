@@ -56,6 +56,9 @@ static const unsigned char map_js[] = {
 static const unsigned char mesh_js[] = {
 #embed "../../Services/WebPage/Assets/mesh.js"
 };
+static const unsigned char problems_js[] = {
+#embed "../../Services/WebPage/Assets/problems.js"
+};
 static const unsigned char qr_js[] = {
 #embed "../../Services/WebPage/Assets/qr.js"
 };
@@ -125,6 +128,7 @@ static const struct web_asset assets[] = {
     ASSET("layout.js", layout_js),
     ASSET("map.js", map_js),
     ASSET("mesh.js", mesh_js),
+    ASSET("problems.js", problems_js),
     ASSET("qr.js", qr_js),
     ASSET("remote.js", remote_js),
     ASSET("table.js", table_js),

@@ -20,13 +20,46 @@ extension MeshTests {
                 let (alpha, gamma) = try await startMesh(mesh)
                 try await checkReadOnlyClient(alpha)
                 let script = screenshots == nil ? "test_page.py" : "screenshots.py"
-                let output = try await alpha.host.run(
-                    [
-                        "/usr/bin/python3", "-B",
-                        checkout.appending(path: "Tests/WebPageTests/Browser/\(script)").path,
-                        try Lab.binary(), alpha.api, "\(gamma.identifier)",
-                    ] + [screenshots].compactMap { $0 }, within: .seconds(600))
-                print(output)
+                try await run(script, on: alpha, gamma: gamma)
+            }
+        }
+
+        @Test("The page of the README's three machines names the grant, and blames a dead etcd")
+        func browserShowsTheReadmeSetup() async throws {
+            try Lab.requireTool("chromedriver", package: "chromium-driver")
+            try await withMesh(.cluster(machines: 3)) { mesh in
+                let token = try await MeshLab.newToken(
+                    mesh.lab,
+                    policy: ["--nodes", "3", "--admin-key", "\(mesh.lab.directory)/admin.key"])
+                var machines: [MeshMachine] = []
+                for name in ["alpha", "beta", "gamma"] {
+                    machines.append(try await mesh.machine(name, token: token))
+                }
+                try await mesh.connect(machines)
+                // The lab has no upstream DNS server, which `doctor` would report.
+                let nodes = try machines.map {
+                    try $0.start(["--cluster", "etcd", "--dns", "off"])
+                }
+                try await waitForCluster(of: machines)
+                try await run("test_readme_setup.py", on: machines[0], gamma: nodes[2])
+            }
+        }
+
+        private func run(_ script: String, on alpha: MeshMachine, gamma: LabProcess) async throws {
+            let output = try await alpha.host.run(
+                [
+                    "/usr/bin/python3", "-B",
+                    checkout.appending(path: "Tests/WebPageTests/Browser/\(script)").path,
+                    try Lab.binary(), alpha.api, "\(gamma.identifier)",
+                ] + [screenshots].compactMap { $0 }, within: .seconds(600))
+            print(output)
+        }
+
+        private func waitForCluster(of machines: [MeshMachine]) async throws {
+            for machine in machines {
+                try await eventually("\(machine.name) joins the cluster", within: .seconds(120)) {
+                    try await machine.ask(["wait-for", "cluster", "--timeout", "10"]).status == 0
+                }
             }
         }
 
@@ -55,11 +88,7 @@ extension MeshTests {
                 server + ["--accept-routes", "all", "--api-socket-mode", "0666"])
             _ = try beta.start(server + ["--route", "192.168.7.0/24"])
             let gamma = try machines[2].start(server)
-            for machine in machines[..<3] {
-                try await eventually("\(machine.name) joins the cluster", within: .seconds(120)) {
-                    try await machine.ask(["wait-for", "cluster", "--timeout", "10"]).status == 0
-                }
-            }
+            try await waitForCluster(of: Array(machines[..<3]))
             for machine in machines[3...] { _ = try machine.start() }
             for machine in machines[1...] { try await alpha.waitForPeer(machine, "alive") }
             try await addContent(alpha, key: key)

@@ -4,6 +4,7 @@ import contextlib
 import json
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 from selenium import webdriver
@@ -97,6 +98,28 @@ class Browser:
             {"name": "prefers-color-scheme", "value": scheme},
             {"name": "prefers-reduced-motion", "value": "reduce"}]})
 
+    def use_font(self, family):
+        self.run("document.body.style.fontFamily = arguments[0]", family)
+
+    def layout_faults(self):
+        """Returns the words and addresses that span two lines, and the tables that are cut off."""
+        return self.run(r"""
+            const faults = [...document.querySelectorAll(".table")].filter((e) => e.scrollWidth > e.clientWidth)
+              .map((e) => `the table ${e.firstChild.ariaLabel} is too wide`);
+            const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+            const range = document.createRange();
+            for (let node; (node = walker.nextNode());) {
+              if (node.parentElement.closest(".hidden, .skip, svg")) continue;
+              for (const { 0: word, index } of node.data.matchAll(/\w+([.:]+\w+)*/g)) {
+                range.setStart(node, index);
+                range.setEnd(node, index + word.length);
+                const lines = new Set([...range.getClientRects()].map(({ top }) => top));
+                // Keys and IDs are longer than an IPv6 address, and may wrap.
+                if (lines.size > 1 && word.length <= 39) faults.push(word);
+              }
+            }
+            return faults;""")
+
     def simulate_machines(self, count, first_name):
         """Adds machines to the node's status, after the next login."""
         script = (Path(__file__).parent / "simulated-machines.js").read_text()
@@ -129,3 +152,14 @@ def open_browser(binary, api):
             yield browser
         finally:
             driver.quit()
+
+
+def run_tests(namespace, binary, api):
+    """Runs a script's tests in one tab, in the order of the file."""
+    with open_browser(binary, api) as browser:
+        for name, test in list(namespace.items()):
+            if name.startswith("test_"):
+                start = time.monotonic()
+                test(browser)
+                assert not (errors := browser.errors()), errors
+                print(f"passed in {time.monotonic() - start:.1f} s: {name}", flush=True)

@@ -7,12 +7,11 @@ import re
 import signal
 import subprocess
 import sys
-import time
 
 from pyzbar import pyzbar
 from selenium.webdriver.common.keys import Keys
 
-from browser import VIEWS, open_browser
+from browser import VIEWS, run_tests
 
 MARKUP = '<img src=x onerror=alert(1)></text><script>alert(2)</script>'
 INJECTED = "main img, main script"
@@ -159,6 +158,14 @@ def test_every_view_fits_360_pixels(page):
     page.resize(1280, 800)
 
 
+def test_no_view_breaks_a_word_at_1280_pixels(page):
+    page.use_font("DejaVu Sans")
+    for path in VIEWS:
+        page.show(path)
+        assert not (faults := page.layout_faults()), (path, faults)
+    page.use_font("")
+
+
 def test_policy_explains_a_connection(page):
     page.show("access")
     page.click("Check a connection")
@@ -171,7 +178,8 @@ def test_other_machines_are_inspected_and_configured(page):
     ids = {peer["hostname"]: peer["id"] for peer in page.command("peers")}
     page.show("machines")
     page.expect(f"tr[data-key='{ids['beta']}']", page.command("status")["node"]["version"])
-    page.expect(f"tr[data-key='{ids['laptop']}']", "not been granted")
+    page.expect(f"tr[data-key='{ids['laptop']}']", "No access")
+    page.expect(".refusal", "No report from laptop: alpha has not been granted read access")
     page.show(f"machines/{ids['beta']}/paths", "beta")
     page.expect(f"tr[data-key='{ids['laptop']}']", "Direct")
     page.show(f"machines/{ids['beta']}/settings", "beta")
@@ -279,11 +287,4 @@ def test_page_reports_that_the_node_stopped_serving_it(page):
     page.expect("[role=alert]", "not responding")
 
 
-with open_browser(*sys.argv[1:3]) as browser:
-    # The tests share one tab, and run in the order of this file.
-    for name, test in list(globals().items()):
-        if name.startswith("test_"):
-            start = time.monotonic()
-            test(browser)
-            assert not (errors := browser.errors()), errors
-            print(f"passed in {time.monotonic() - start:.1f} s: {name}", flush=True)
+run_tests(globals(), *sys.argv[1:3])

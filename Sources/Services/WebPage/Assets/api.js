@@ -5,10 +5,11 @@ import { redraw } from "./dom.js";
 
 /** An error response of the node, or a failure to reach it. */
 export class RequestError extends Error {
-  /** @param {string} message @param {string} fix */
-  constructor(message, fix) {
+  /** @param {string} message @param {string} fix @param {string} [kind] such as `refused` */
+  constructor(message, fix, kind) {
     super(message);
     this.fix = fix;
+    this.kind = kind;
   }
 }
 
@@ -55,7 +56,7 @@ export async function request(method, path, body) {
     if (path !== "/session" && token === session()?.token) localStorage.removeItem("session");
     redraw();
   }
-  throw new RequestError(result.error, result.fix);
+  throw new RequestError(result.error, result.fix, result.kind);
 }
 
 /** @param {string} code */
@@ -88,8 +89,8 @@ export class Resource {
   }
 
   /** Returns the latest response, and requests a newer one if it is old. */
-  read() {
-    if (!this.pending && Date.now() - this.time > this.seconds * 1000) this.refresh();
+  read(seconds = this.seconds) {
+    if (!this.pending && Date.now() - this.time > seconds * 1000) this.refresh();
     return this.value;
   }
 

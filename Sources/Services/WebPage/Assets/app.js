@@ -9,6 +9,8 @@ import { badge, button, empty, errorNotice, finding, icon, prose } from "./compo
 import { html, redraw, update } from "./dom.js";
 import { capitalized, since } from "./format.js";
 import { Mesh } from "./mesh.js";
+import { clusterProblems } from "./problems.js";
+import { expireReports } from "./remote.js";
 import { accessView } from "./views/access.js";
 import { auditView } from "./views/audit.js";
 import { clusterView } from "./views/cluster.js";
@@ -74,11 +76,20 @@ async function poll() {
 
 async function refreshMesh() {
   try {
-    mesh = new Mesh(await api.request("GET", "/v1/status"), Date.now(), mesh);
+    const status = await api.request("GET", "/v1/status");
+    const previous = mesh;
+    mesh = new Mesh(status, Date.now(), previous);
+    // The affected machine's own report has the cause of a new fault.
+    if (previous && faults(previous) !== faults(mesh)) expireReports();
     failure = undefined;
   } catch (error) {
     failure = /** @type {api.RequestError} */ (error);
   }
+}
+
+/** @param {Mesh} state */
+function faults(state) {
+  return clusterProblems(state).map(({ code, machine }) => `${code} ${machine}`).join();
 }
 
 function scheduleNextPoll() {

@@ -8,6 +8,7 @@ import { qrCode } from "./qr.js";
 /** @typedef {import("./dom.js").Content} Content */
 /** @typedef {import("./mesh.js").Machine} Machine */
 
+const longestAddress = 39;
 const circle = "M3 12a9 9 0 1 0 18 0a9 9 0 1 0-18 0";
 /** Strokes on a grid of 24 by 24. */
 const icons = {
@@ -79,9 +80,9 @@ export function button(label, action, style = "", subject) {
   }, label);
 }
 
-/** @param {string | undefined} text an address, a key or an ID */
+/** @param {string | undefined} text an address, or a key or an ID, which may wrap */
 export function literal(text) {
-  return text && html("span", { class: "literal" }, text);
+  return text && html("span", { class: `literal ${text.length > longestAddress ? "long" : ""}` }, text);
 }
 
 /**
@@ -108,6 +109,11 @@ export function finding(tone, text, fix, code) {
     html("div", {}, html("p", {}, prose(text)),
       [fix || []].flat().map((step) => html("p", { class: "fix" }, prose(capitalized(step))))),
     code && html("span", { class: "literal code" }, code));
+}
+
+/** @param {import("./problems.js").Problem} problem */
+export function problemRow({ subject, reporter, text, fix, code }) {
+  return finding("bad", `${reporter.name}${reporter === subject ? "" : " reports"}: ${text}`, fix, code);
 }
 
 /** @param {import("./api.js").RequestError} error */

@@ -2,6 +2,7 @@
 
 import { counted, listed } from "./format.js";
 import { isReachable } from "./mesh.js";
+import { clusterProblems } from "./problems.js";
 
 /** @typedef {import("./mesh.js").Mesh} Mesh */
 /** @typedef {{tone: Tone, text: string}} Consequence */
@@ -10,13 +11,18 @@ import { isReachable } from "./mesh.js";
  * @param {Mesh} mesh @param {Set<string>} failed node IDs, in addition to the machines that are down
  */
 export function quorum(mesh, failed = new Set()) {
-  const { members = [], servers: total = members.length, serversResponding = total } = mesh.status.cluster;
-  const reachable = members.filter((id) => isRunning(mesh, id, new Set()));
-  // A reachable machine can have a datastore that does not respond, or that does not vote yet.
-  const responding = Math.min(serversResponding, reachable.length);
-  const up = Math.max(0, responding - reachable.filter((id) => failed.has(id)).length);
+  const { members = [], servers: total = members.length, serversResponding = 0 } = mesh.status.cluster;
+  const up = Math.max(0, serversResponding - members.filter((id) => failed.has(id) && isServing(mesh, id)).length);
   const needed = Math.floor(total / 2) + 1;
   return { total, up, needed, spare: up - needed };
+}
+
+/**
+ * Whether the node reports no problem with a server or an agent.
+ * @param {Mesh} mesh @param {string} id
+ */
+export function isServing(mesh, id) {
+  return clusterProblems(mesh, id).length === 0;
 }
 
 /** @param {Mesh} mesh @param {string | undefined} id @param {Set<string>} failed */
@@ -34,7 +40,7 @@ export function consequences(mesh, failed) {
   /** @param {Tone} tone @param {string} text */
   const add = (tone, text) => result.push({ tone, text });
 
-  if (cluster.members?.some((id) => failed.has(id))) {
+  if (cluster.members?.some((id) => failed.has(id) && isServing(mesh, id))) {
     const { total, up, needed, spare } = quorum(mesh, failed);
     const count = `${up} of ${counted(total, "server")} up, ${needed} needed`;
     if (spare < 0) add("bad", `The cluster loses its quorum and accepts no writes: ${count}.`);

@@ -32,7 +32,7 @@ interface Peer {
   rxBytes?: number; txBytes?: number;
 }
 
-interface Finding { code: string; level: string; text: string; fix?: string }
+interface Finding { code: string; level: string; machine?: string; text: string; fix?: string }
 
 interface Diagnostic extends Finding { section: string; kind?: string; steps?: { condition?: string; action: string }[] }
 interface DoctorReport { findings: Diagnostic[] }

@@ -4,6 +4,7 @@ import { Resource } from "./api.js";
 
 /** A browser opens six connections to a server, and the status needs one of them. */
 const concurrentRequests = 4;
+const retrySeconds = 6;
 const malformed = "The machine sent a malformed response.";
 /** @type {Map<string, Resource<any>>} by path */
 const resources = new Map();
@@ -35,21 +36,43 @@ export function remote(id) {
  * @param {Resource<T>} wanted
  */
 export function readInTurn(wanted) {
-  const pending = [...resources.values()].filter((other) => other.pending).length;
-  return pending < concurrentRequests ? wanted.read() : wanted.value;
+  const all = [...resources.values()];
+  if (all.filter((other) => other.pending).length >= concurrentRequests) return wanted.value;
+  if (!awaitsRepair(wanted)) return wanted.read();
+  // A grant or a repair should show soon, but all retries together stay below one per second.
+  return wanted.read(Math.min(wanted.seconds, Math.max(retrySeconds, all.filter(awaitsRepair).length)));
+}
+
+/** @param {Resource<any>} resource */
+function awaitsRepair(resource) {
+  const findings = resource.value?.findings;
+  return isRefused(resource) || (Array.isArray(findings) && findings.some((entry) => entry?.level === "problem"));
+}
+
+/** @param {Resource<any>} resource */
+export function isRefused({ error }) {
+  return error?.kind === "refused";
 }
 
 /**
- * The problems that `doctor` finds on a machine; undefined until it has responded.
+ * The problems that `doctor` finds on a machine; undefined unless its latest request succeeded.
  * @param {string} id
+ * @returns {Finding[] | undefined}
  */
 export function reportedProblems(id) {
+  const { doctor } = remote(id);
   try {
-    return readInTurn(remote(id).doctor)?.findings.filter(({ level }) => level === "problem")
-      .map(({ section, text }) => `${section}: ${text}`);
+    const problems = readInTurn(doctor)?.findings.filter(({ level }) => level === "problem");
+    return doctor.error ? undefined : problems?.map(({ code, level, text, fix }) =>
+      ({ code: String(code), level, text: String(text), fix: fix && String(fix) }));
   } catch (_) {
-    return [malformed];
+    return [{ code: "", level: "problem", text: malformed }];
   }
+}
+
+/** Has every report requested again when a view shows it. */
+export function expireReports() {
+  for (const found of resources.values()) found.time = 0;
 }
 
 /**

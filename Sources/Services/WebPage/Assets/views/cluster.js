@@ -4,8 +4,9 @@ import {
 } from "../components.js";
 import { html, redraw } from "../dom.js";
 import { ago, capitalized, compareNames, counted, listed } from "../format.js";
-import { consequences, quorum } from "../impact.js";
+import { consequences, isServing, quorum } from "../impact.js";
 import { isReachable } from "../mesh.js";
+import { clusterProblems } from "../problems.js";
 import { table } from "../table.js";
 
 /** @typedef {import("../mesh.js").Mesh} Mesh */
@@ -29,10 +30,13 @@ export const isSinglePointOfFailure = (item) => item.code === "critical-site" ||
 
 /** @param {Mesh} mesh @param {string} [href] */
 export function clusterStatistic(mesh, href) {
-  const { up, total, needed } = quorum(mesh);
+  const { up, total } = quorum(mesh);
   let { health } = mesh.status.cluster;
-  // A machine outside the cluster can judge it only by its servers.
-  if (health === "none" && total) health = up === total ? "healthy" : up >= needed ? "degraded" : "unavailable";
+  if (health === "none" && total) {
+    // A machine outside the cluster has no health of its own, but it has the findings.
+    const levels = clusterProblems(mesh).map(({ level }) => level);
+    health = levels.includes("outage") ? "unavailable" : levels.length ? "degraded" : "healthy";
+  }
   const servers = total ? `${up} of ${counted(total, "server")} up` : health === "none" ? "Mesh only" : "No server yet";
   return statistic("Cluster", capitalized(health), servers, healthTones[health], href);
 }
@@ -53,7 +57,7 @@ export function clusterView(mesh) {
       statistic("Can lose", counted(Math.max(0, spare), "server"), total ? `Quorum is ${needed} of ${total}`
         : "No quorum yet"),
       statistic("Agents", String(cluster.agents?.length ?? 0),
-        `${mesh.machines.filter((m) => m.role === "agent" && isReachable(m)).length} up`),
+        `${mesh.machines.filter((m) => m.role === "agent" && isReachable(m) && isServing(mesh, m.id)).length} up`),
       statistic("Newest snapshot", cluster.snapshotAgeSeconds === undefined ? "None" : ago(cluster.snapshotAgeSeconds),
         cluster.offSiteBackupAgeSeconds === undefined ? "No off-site backup"
           : `Off-site backup: ${ago(cluster.offSiteBackupAgeSeconds)}`)),
@@ -76,18 +80,19 @@ export function clusterView(mesh) {
 /** @param {Mesh} mesh */
 function simulation(mesh) {
   const servers = mesh.machines.filter(({ role }) => role === "server");
-  const failed = new Set(servers.filter((m) => isReachable(m) && selected.has(m.id)).map((m) => m.id));
+  const failed = new Set(servers.filter((m) => isServing(mesh, m.id) && selected.has(m.id)).map((m) => m.id));
   const switches = servers.map((server) => {
     const { id, name } = server;
     const remaining = quorum(mesh, new Set([...failed, id])).spare;
     /** @type {[Tone, string]} */
-    const [tone, text] = !isReachable(server) ? ["bad", "Already down"] : failed.has(id) ? ["bad", "Simulated failure"]
-      : remaining < 0 ? ["warning", "No quorum without it"] : ["good", "Quorum holds without it"];
+    const [tone, text] = !isServing(mesh, id) ? ["bad", isReachable(server) ? "Already failing" : "Already down"]
+      : failed.has(id) ? ["bad", "Simulated failure"]
+        : remaining < 0 ? ["warning", "No quorum without it"] : ["good", "Quorum holds without it"];
     return html("button", {
       class: "server",
       "data-key": id,
       "aria-pressed": String(failed.has(id)),
-      disabled: !isReachable(server),
+      disabled: !isServing(mesh, id),
       onclick: () => { if (!selected.delete(id)) selected.add(id); redraw(); },
     }, icon("server"), html("strong", {}, name), html("small", { class: `dot ${tone}` }, text));
   });
@@ -123,8 +128,12 @@ function members(mesh) {
     },
   ];
   return table("Members", rows, ({ id }) => id, [
-    { title: "Name", cell: ({ id, machine }) => machine ? machineLink(machine) : mesh.nameOf(id) },
-    { title: "State", cell: ({ machine }) => machine ? stateBadge(machine) : badge("Not in the mesh", "bad") },
+    { title: "Name", cell: ({ id, machine }) => machine ? machineLink(machine) : mesh.nameOf(id), isName: true },
+    {
+      title: "State",
+      cell: ({ id, machine }) => !machine ? badge("Not in the mesh", "bad")
+        : isReachable(machine) && !isServing(mesh, id) ? badge("Failing", "bad") : stateBadge(machine),
+    },
     {
       title: "Role",
       cell: ({ id }) => (members.includes(id) ? "Server" : "Agent") + (id === founder ? ", founder" : ""),

@@ -2,12 +2,13 @@ import { changeMembership } from "../admin.js";
 import { canEdit } from "../api.js";
 import { chart, trafficChart } from "../chart.js";
 import {
-  button, card, empty, eventList, facts, finding, heading, literal, loaded, machineURL, stateBadge,
+  button, card, empty, eventList, facts, finding, heading, literal, loaded, machineURL, problemRow, stateBadge,
 } from "../components.js";
 import { html } from "../dom.js";
 import { ago, bytes, capitalized, listed, milliseconds } from "../format.js";
 import { consequences } from "../impact.js";
 import { isReachable, Mesh } from "../mesh.js";
+import { FleetProblems } from "../problems.js";
 import { guarded, remote } from "../remote.js";
 import { findingCards } from "./diagnostics.js";
 import { machineTable, pathText } from "./machines.js";
@@ -56,7 +57,9 @@ export function machineView(mesh, id, tabName) {
 function summary(machine, mesh) {
   const { id } = machine;
   const impact = consequences(mesh, new Set([id])).map(({ tone, text }) => finding(tone, text));
+  const problems = new FleetProblems(mesh, [machine]).about(machine);
   return [
+    problems.length > 0 && card("Problems", problems.map(problemRow)),
     html("div", { class: "columns" },
       !machine.isSelf && card("Latency", chart(machine.history, [{ field: "rtt", label: "Round trip" }], milliseconds)),
       card("Traffic", trafficChart(machine.history))),

@@ -6,14 +6,13 @@ import { html } from "../dom.js";
 import { counted, milliseconds, rate } from "../format.js";
 import { busyRate, meshMap } from "../map.js";
 import { isReachable, traffic } from "../mesh.js";
-import { reportedProblems } from "../remote.js";
+import { FleetProblems } from "../problems.js";
 import { clusterStatistic, findingTones, isSinglePointOfFailure } from "./cluster.js";
+import { refusalNotices } from "./machines.js";
 
 /** @typedef {import("../mesh.js").Mesh} Mesh */
 
 const listLimit = 5;
-/** Each query opens a session and runs the probes of `doctor`. */
-const queryLimit = 100;
 let query = "";
 
 /** @param {Mesh} mesh */
@@ -21,6 +20,7 @@ export function overviewView(mesh) {
   return [
     heading("Overview", `The mesh as seen from ${mesh.self.name}.`),
     problems(mesh),
+    refusalNotices(mesh.peers),
     statistics(mesh),
     html("div", { class: "columns wide-first" },
       card("Mesh", meshMap(mesh, query), searchField("Find a machine", query, (text) => { query = text; })),
@@ -67,22 +67,22 @@ function statistics(mesh) {
 }
 
 /**
- * Lists failed machines, then those that report problems, then relayed ones.
+ * Lists failed machines, then those with problems, then relayed ones.
  * @param {Mesh} mesh
  */
 function attention(mesh) {
   const failed = mesh.peers.filter(({ state }) => state === "down" || state === "suspect");
   const up = mesh.peers.filter(({ state }) => state === "up");
-  const counts = new Map([mesh.self, ...up].slice(0, queryLimit).map((m) => [m, reportedProblems(m.id)?.length]));
-  const faulty = [...counts.keys()].filter((machine) => counts.get(machine));
+  const found = new FleetProblems(mesh, [mesh.self, ...up]);
+  const faulty = found.all.map(({ subject }) => subject);
   const machines = [...new Set([...failed, ...faulty, ...up.filter(({ path }) => path === "relay")])];
-  const unchecked = up.filter((machine) => counts.get(machine) === undefined).length;
+  const unchecked = up.filter((machine) => !found.reporters.has(machine)).length;
   /** @param {import("../mesh.js").Machine} machine */
   const reason = (machine) => failed.includes(machine) ? stateBadge(machine)
-    : faulty.includes(machine) ? badge(counted(counts.get(machine) ?? 0, "problem"), "bad")
+    : faulty.includes(machine) ? badge(counted(found.about(machine).length, "problem"), "bad")
       : badge(`Relayed by ${machine.peer.relay ?? "a peer"}`, "warning");
   return card("Needs attention", [
-    machines.length === 0 ? empty("No machine is down or relayed, or reports a problem.")
+    machines.length === 0 ? empty("No machine is down or relayed, or has a problem.")
       : html("ul", { class: "rows" }, machines.slice(0, listLimit).map((machine) =>
         html("li", { "data-key": machine.id }, machineLink(machine), reason(machine)))),
     unchecked > 0 && html("small", { class: "note" }, `No report from ${counted(unchecked, "machine")}.`),
