@@ -75,7 +75,7 @@ extension Simulation {
                 return transmit(
                     bytes, from: source, to: peer, through: uplinks[site] ?? SimulatedUplink())
             }
-            guard let (far, link) = link(at: target.ip), far.site != site,
+            guard let (far, link) = link(at: target.ip, seenFrom: sender), far.site != site,
                 !isLost(from: sender, to: far)
             else { return }
             far.traffic.countOnUplink(bytes)
@@ -90,7 +90,8 @@ extension Simulation {
                     && (machine.address.ip == destination.ip
                         || machine.extraLinks.contains { $0.end.ip == destination.ip })
             }),
-            site != sender.site || !isLost(from: sender, to: receiver),
+            site == sender.site
+                ? !isLost(from: sender, to: receiver) : !isCut(sender.index, receiver.index),
             !isLostInitiation(bytes, from: sender.index, to: receiver.index)
         else { return }
         if let link = receiver.extraLinks.first(where: { $0.end.ip == destination.ip }) {
@@ -141,8 +142,15 @@ extension Simulation {
     }
 
     /// Returns the link that has this public address, and a machine behind it.
-    private func link(at ip: IPAddress) -> (SimulatedMachine, SimulatedLink)? {
-        if let machine = machine(at: ip) { return (machine, machine.mainLink) }
+    ///
+    /// A machine that is cut off from `sender` does not take its router with it.
+    private func link(at ip: IPAddress, seenFrom sender: SimulatedMachine? = nil)
+        -> (SimulatedMachine, SimulatedLink)?
+    {
+        let connected = sender.flatMap { sender in
+            machines.first { $0.outerAddress == ip && !isCut(sender.index, $0.index) }
+        }
+        if let machine = connected ?? machine(at: ip) { return (machine, machine.mainLink) }
         for machine in machines {
             if let link = machine.extraLinks.first(where: { $0.outerAddress == ip }) {
                 return (machine, link)

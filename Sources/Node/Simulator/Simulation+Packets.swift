@@ -88,9 +88,13 @@ extension Simulation {
     /// Drops the packet if there is no session. The real packet threads would queue it.
     func send(_ packet: EchoPacket, from machine: SimulatedMachine) {
         refreshDataPlane(of: machine)
-        guard machine.dataPlane.allows(packet),
-            let peer = machine.dataPlane.peer(for: packet.destination)
-        else { return }
+        guard let peer = machine.dataPlane.peer(for: packet.destination) else { return }
+        guard machine.dataPlane.allows(packet) else {
+            let denial = AccessDenial(
+                direction: .outbound, source: packet.source, destination: packet.destination,
+                service: .ping)
+            return step(machine, .denied(denial))
+        }
         guard let endpoint = peer.endpoint,
             let datagram = peer.sending?.seal(packet.encoded, at: machine.clock.local(now))
         else { return step(machine, .sessionWanted(peer.key)) }

@@ -5,7 +5,7 @@ import MeshNode
 extension Diagnosis {
     /// Older denials are probably not what the operator is looking for.
     private static let denialAgeLimit: Int64 = 600
-    private static let sendingLimit: Int64 = 15
+    private static let sendingLimit: Int64 = RecentDenial.sendingSeconds
     private static let denialLimit = 5
 
     var policyFindings: [Diagnostic] {

@@ -8,6 +8,14 @@ package struct RecentDenial: Hashable, Sendable {
     package fileprivate(set) var samples: UInt64 = 0
     package fileprivate(set) var lastSeen: BootInstant
     fileprivate var loggedAt: BootInstant?
+
+    /// An application that was denied within this many seconds counts as still sending.
+    package static let sendingSeconds: Int64 = 15
+
+    /// Whether this machine's own packets are being dropped, which `doctor` reports as a problem.
+    package func isCurrent(at now: BootInstant) -> Bool {
+        denial.direction == .outbound && now - lastSeen < .seconds(Self.sendingSeconds)
+    }
 }
 
 /// The most recently denied flows.

@@ -32,9 +32,14 @@ extension DeploymentRun {
     var adminMachine: Int { member(among: model.present) }
 
     private func member(among machines: [Deployment.Machine]) -> Int {
-        let members = machines.map(\.index).filter {
+        let claimants = machines.map(\.index).filter {
             simulation.machines[$0].withNode { $0.ownStatus } == .member
         }
+        // A pending machine does not learn that the token is closed, and takes itself for a member.
+        let informed = claimants.filter {
+            simulation.machines[$0].withNode { $0.adminLog.state.isTokenOpen } == false
+        }
+        let members = informed.isEmpty ? claimants : informed
         return members.first { simulation.machines[$0].withNode { $0.members.isEmpty } == false }
             ?? members.first ?? machines[0].index
     }

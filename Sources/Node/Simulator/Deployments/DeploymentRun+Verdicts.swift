@@ -16,6 +16,8 @@ extension DeploymentRun {
     }
 
     private static let detectionLimit: Duration = .seconds(30)
+    /// One ping starts a handshake, the next gets a reply, and either may be lost once.
+    private static let replyLimit: Duration = tick * 4
 
     func noteBreakages() {
         let broken = brokenDatastores + brokenFlows
@@ -25,17 +27,32 @@ extension DeploymentRun {
 
     func checkVerdicts() throws(DeploymentFailure) {
         for breakage in brokenDatastores + brokenFlows {
-            guard let since = brokenSince[breakage], simulation.now - since > Self.detectionLimit
+            guard let since = brokenSince[breakage], simulation.now - since > Self.detectionLimit,
+                isHealthy(breakage.machine)
             else { continue }
-            // `doctor` would ping a peer first, and get a response if any tunnel works.
-            let findings = diagnostics(on: breakage.machine).filter { !$0.has(.tunnelUnproven) }
-            guard Verdict(findings) == .healthy else { continue }
             let flow = flows.first { .flow($0.id) == breakage.dependency }
-            throw DeploymentFailure(
+            let failure = DeploymentFailure(
                 .doctor,
                 "n\(breakage.machine) is healthy at \(simulation.now), although "
                     + "\(flow?.description ?? "its datastore") has been broken since \(since)")
+            guard flow != nil else { throw failure }
+            doubtedVerdicts[breakage] = (failure, simulation.now + Self.replyLimit)
         }
+    }
+
+    /// Only the pings after a verdict can refute it, because the flow may have recovered just before.
+    func judgeDoubtedVerdicts() throws(DeploymentFailure) {
+        doubtedVerdicts = doubtedVerdicts.filter { brokenSince[$0.key] != nil }
+        let refuted = doubtedVerdicts.values.filter { $0.deadline <= simulation.now }
+        if let failure = refuted.map(\.failure).min(by: { $0.text < $1.text }) { throw failure }
+    }
+
+    private func isHealthy(_ index: Int) -> Bool {
+        // `doctor` would ping a peer first, and get a response if any tunnel works.
+        let findings = diagnostics(on: index).filter { !$0.has(.tunnelUnproven) }
+        let now = simulation.clock(of: index).boot
+        let isDenied = simulation.node(of: index)?.recentDenials.contains { $0.isCurrent(at: now) }
+        return Verdict(findings) == .healthy && isDenied != true
     }
 
     private var brokenDatastores: [Breakage] {

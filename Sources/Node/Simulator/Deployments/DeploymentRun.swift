@@ -51,6 +51,8 @@ package final class DeploymentRun {
     var watchedLogs: [Int: ClusterChanges] = [:]
     /// When each breakage was first seen.
     var brokenSince: [Breakage: BootInstant] = [:]
+    /// The verdicts that are wrong unless a broken flow gets a reply by the deadline.
+    var doubtedVerdicts: [Breakage: (failure: DeploymentFailure, deadline: BootInstant)] = [:]
 
     private(set) var stage = Stage.boot
     var model: DeploymentModel
@@ -192,6 +194,7 @@ package final class DeploymentRun {
             try checkConnections()
             if ticks.isMultiple(of: 2) { try checkLogs() }
             noteBreakages()
+            try judgeDoubtedVerdicts()
             if ticks.isMultiple(of: 10) { try checkVerdicts() }
         }
     }
