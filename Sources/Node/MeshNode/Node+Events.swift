@@ -148,6 +148,7 @@ extension Node {
         case .pathBroke(let member):
             context.revisions.paths &+= 1
             membership.swim.probeSoon(member, at: context.now.boot)
+            membership.doubtTunnel(to: member, context)
         case .pathRecovered(let member):
             membership.resumeHandshake(with: member, at: context.now.boot)
         case .pathFiltered(let member, let address):

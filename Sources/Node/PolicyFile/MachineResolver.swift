@@ -33,6 +33,10 @@ package struct MachineResolver: Sendable {
         if isHex, let id = Bytes32(hex: name) { return NodeID(id) }
         var matches = machinesByName[name] ?? []
         if isHex { matches.formUnion(isOnline.keys.filter { $0.description.hasPrefix(name) }) }
+        if let qualified = QualifiedHostname(name), qualified.digits.count >= minimumDigits {
+            let namesakes = machinesByName[qualified.hostname] ?? []
+            matches.formUnion(namesakes.filter { $0.description.hasPrefix(qualified.digits) })
+        }
         guard matches.count > 1 else { return matches.first }
 
         let listed = matches.sorted().prefix(8).map {

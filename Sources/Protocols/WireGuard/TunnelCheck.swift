@@ -62,6 +62,7 @@ package struct TunnelCheck: Sendable {
     private var silentSince: BootInstant
     private var pingAt: BootInstant
     private var pingingSince: BootInstant?
+    private var isDoubted: Bool = false
 
     /// - Parameter time: when the packet was sent that got no response.
     package init(silentSince time: BootInstant) {
@@ -75,6 +76,15 @@ package struct TunnelCheck: Sendable {
         pingingSince = nil
     }
 
+    /// Lets only a pong end the check. Packets from the peer do not show that those to it arrive.
+    package mutating func doubt() { isDoubted = true }
+
+    /// Counts the tunnel as failed without further pings. The next poll starts them again.
+    package mutating func giveUp(at now: BootInstant) {
+        failedAt = failedAt ?? now
+        restart(at: now)
+    }
+
     /// Call this once per second.
     ///
     /// - Parameter grace: extra time for the pings, because either node may be overloaded.
@@ -82,7 +92,7 @@ package struct TunnelCheck: Sendable {
     {
         guard let since = pingingSince else {
             if activity.received ?? .zero >= silentSince {
-                guard failedAt != nil else { return .end }
+                guard failedAt != nil || isDoubted else { return .end }
                 pingAt = now
             } else if activity.awaitsSession {
                 pingAt = min(pingAt, silentSince + Self.handshakeWait)

@@ -68,7 +68,13 @@ package struct MachineDirectory: Sendable {
             .key
         }
         guard lowered.count >= 4 else { return nil }
-        let matches = ([id] + members.keys).filter { $0.description.hasPrefix(lowered) }
+        let qualified = QualifiedHostname(lowered)
+        let matches = ([id] + members.keys).filter { node in
+            guard let qualified else { return node.description.hasPrefix(lowered) }
+            let requested = node == id ? settings.hostname : members[node]?.record?.hostname
+            return requested?.lowercased() == qualified.hostname
+                && node.description.hasPrefix(qualified.digits)
+        }
         return matches.count == 1 ? matches.first : nil
     }
 

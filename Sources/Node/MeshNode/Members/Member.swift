@@ -46,6 +46,8 @@ package struct Member: Sendable {
     var hasQueuedPackets = false
     /// When a packet thread last requested a session for an IP packet.
     var packetQueuedAt: BootInstant?
+    /// The bytes received through the tunnel when the member was last declared dead.
+    var receivedBeforeDeath: UInt64?
     /// When a long-absent neighbor is next searched for.
     var nextSearch = BootInstant.zero
     /// When a rekey was last reported for getting no response.
@@ -76,6 +78,11 @@ package struct Member: Sendable {
 
     /// Whether packets or control frames wait for a session.
     var hasQueuedTraffic: Bool { hasQueuedPackets || !waiting.isEmpty }
+
+    /// Whether an application has recently sent the member a packet, with or without a session.
+    func wasSentPacket(within age: Duration, at now: BootInstant) -> Bool {
+        [packetQueuedAt, activity?.packetSent].contains { $0.map { now - $0 < age } == true }
+    }
 
     var supportsPodRoutes: Bool { routesPods || facts.podNetworks != nil }
 

@@ -1,4 +1,6 @@
 import MeshBase
+import NetAddress
+import PathDiscovery
 
 extension MachineFacts {
     /// The member through which a metered machine is reachable.
@@ -56,6 +58,16 @@ extension Members {
         guard homeRelay == nil, known[member]?.isReplicationPaused == true else { return false }
         known[member]?.isReplicationPaused = false
         return true
+    }
+
+    /// The addresses of the metered members whose home relays can connect them to this node.
+    func meteredEndpoints(_ paths: PathFinder, at now: BootInstant) -> [SocketAddress] {
+        let metered = known.all.values.filter { $0.isPresent && $0.facts.homeRelay != nil }
+        guard !metered.isEmpty else { return [] }
+        let relays = paths.relays(at: now) + [node]
+        return metered.filter {
+            isLinkMetered(to: $0) && homeRelay(of: $0).map(relays.contains) == true
+        }.flatMap(\.candidates)
     }
 
     private func bestHomeRelay(_ reachability: Reachability, at now: BootInstant) -> NodeID? {

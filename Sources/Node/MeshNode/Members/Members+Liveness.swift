@@ -82,6 +82,8 @@ extension Members {
                 context.emit(.memberMissing(member))
             }
         case .dead, .left:
+            let received = known[member]?.traffic.received
+            if state == .dead { known[member]?.receivedBeforeDeath = received }
             disconnect(member)
         case .unknown:
             break

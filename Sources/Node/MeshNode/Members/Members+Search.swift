@@ -84,9 +84,11 @@ extension Members {
     }
 
     /// Whether a member has been gone for so long that it can be left to make contact when it returns.
-    /// A node without any connection may be the one that is gone, and searches on unless it is metered.
+    /// A node without any connection may be the one that is gone, and searches on unless either end is
+    /// metered.
     func isAbsent(_ member: Member, _ settings: NodeSettings, at now: BootInstant) -> Bool {
-        !member.isPresent && (settings.isMetered || !connected.isEmpty)
+        !member.isPresent
+            && (settings.isMetered || member.facts.homeRelay != nil || !connected.isEmpty)
             && now - member.lastPresent >= Self.absenceTime + swim.lag.grace
     }
 

@@ -10,6 +10,11 @@ extension Members {
     /// The extra time for the members of a large site, which may all be starting.
     private static let crowdGrace: Duration = .seconds(20)
 
+    /// Longer than the interval at which queued packets request a session.
+    private static let sendingLimit: Duration = .seconds(10)
+    /// Long enough to run `doctor` after an application has given up.
+    private static let unusedTime: Duration = .seconds(60)
+
     /// Six initiations, and half of the time for which the old session still works.
     private static let rekeyTime: Duration = .seconds(30)
 
@@ -20,6 +25,16 @@ extension Members {
         guard tunnelChecks[member] == nil else { return }
         tunnelChecks[member] = TunnelCheck(silentSince: time)
         scheduleTrafficPoll(at: context.now.boot)
+    }
+
+    /// Checks a tunnel in use whose path has lost its probes, which may have failed in one direction.
+    mutating func doubtTunnel(to member: NodeID, _ context: StepContext) {
+        let now = context.now.boot
+        guard let found = known[member], found.sending != nil, found.isPresent,
+            found.wasSentPacket(within: Self.sendingLimit, at: now)
+        else { return }
+        watchTunnel(to: member, silentSince: now, context)
+        tunnelChecks[member]?.doubt()
     }
 
     /// Leaves a path that drops only handshakes, before the session expires and the traffic stops.
@@ -33,8 +48,17 @@ extension Members {
     }
 
     /// Whether a member's tunnel has failed, or has not delivered its first packet yet.
-    func tunnelCondition(of member: NodeID) -> TunnelCondition {
-        guard let check = tunnelChecks[member], let found = known[member] else { return .working }
+    func tunnelCondition(of member: NodeID, at now: BootInstant) -> TunnelCondition {
+        guard let found = known[member], found.isPresent || found.state == .unknown else {
+            return .working
+        }
+        // A rumor that a dead member is alive does not show that this node reaches it again.
+        if found.receivedBeforeDeath == found.traffic.received,
+            found.wasSentPacket(within: Self.sendingLimit, at: now)
+        {
+            return .failed
+        }
+        guard let check = tunnelChecks[member] else { return .working }
         if check.failedAt != nil { return .failed }
         return found.traffic.received == 0 ? .unproven : .working
     }
@@ -47,13 +71,26 @@ extension Members {
             case .ping(let count): ping(member, count: count, &context)
             case .fail: context.emit(.tunnelFailed(member))
             }
+            if isUnusedFailure(member, at: context.now.boot) { tunnelChecks[member] = nil }
         }
         if !tunnelChecks.isEmpty { scheduleTrafficPoll(at: context.now.boot) }
     }
 
+    /// Nothing searches for a new path to a member that is no neighbor and gets no packets, so such a
+    /// failure would be reported forever.
+    private func isUnusedFailure(_ member: NodeID, at now: BootInstant) -> Bool {
+        tunnelChecks[member]?.failedAt != nil && !wantsSession(with: member)
+            && known[member]?.wasSentPacket(within: Self.unusedTime, at: now) == false
+    }
+
     private mutating func poll(_ member: NodeID, at now: BootInstant) -> TunnelCheck.Action {
-        guard !isLeaving, let found = known[member], found.state != .dead, found.state != .left
-        else { return .end }
+        guard !isLeaving, let found = known[member], found.state != .left else { return .end }
+        if found.state == .dead {
+            // Rumors can revive a member that this node cannot reach, faster than a new check fails.
+            guard found.wasSentPacket(within: Self.sendingLimit, at: now) else { return .end }
+            tunnelChecks[member]?.giveUp(at: now)
+            return .wait
+        }
         let use = found.activity
         // A hello is much larger than a probe, and no handshake starts without its response.
         let awaitsWelcome = found.suites == nil && found.isPresent && wantsSession(with: member)

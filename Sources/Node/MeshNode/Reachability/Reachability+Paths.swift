@@ -161,10 +161,11 @@ extension Reachability {
     }
 
     /// Keeps the paths to the configured peers alive, because they may be the only relays that all
-    /// members share. A metered node stops contacting them instead.
-    mutating func maintainConfiguredPaths(at now: BootInstant) {
+    /// members share. Contact stops instead if either end is metered.
+    mutating func maintainConfiguredPaths(_ membership: Members, at now: BootInstant) {
+        meteredPeers = configured.peers.intersection(membership.meteredEndpoints(paths, at: now))
         for address in configured.peers.sorted() {
-            if isDiscoveryPaused {
+            if isPaused(address) {
                 paths.pauseConfigured(address)
             } else {
                 paths.resumeConfigured(address, at: now)
@@ -239,7 +240,7 @@ extension Reachability {
         // The list is repeated after each DNS lookup. A peer that responds needs no further hello.
         let targets = addresses.filter { address in
             !configured.peers.contains(address)
-                || !isDiscoveryPaused && paths.member(at: address, now: context.now.boot) == nil
+                || !isPaused(address) && paths.member(at: address, now: context.now.boot) == nil
         }
         configured.peers = Set(addresses)
         for address in removed { paths.removeConfigured(address) }

@@ -43,9 +43,16 @@ struct Reachability {
     var relayDroppedAt: BootInstant?
     private(set) var isMetered = false
     var localContacts: LocalContacts = LocalContacts()
+    /// The configured peers that are metered, and reachable through their home relays.
+    var meteredPeers: Set<SocketAddress> = []
 
     /// A metered node leaves the configured peers to a member that is not metered.
     var isDiscoveryPaused: Bool { isMetered && hasUnmeteredConnection }
+
+    /// Whether contact with a configured peer would only add traffic to a metered uplink.
+    func isPaused(_ peer: SocketAddress) -> Bool {
+        isDiscoveryPaused || meteredPeers.contains(peer)
+    }
 
     /// Draws this run's nonce from `random` first, then the values for each service.
     init(

@@ -130,7 +130,7 @@ extension Node {
             membership.updateLeadingCandidates(cluster.founding)
             membership.searchMissingMembers(settings, &context)
             for member in membership.pauseMeteredReplication() { updateReplication(with: member) }
-            reachability.maintainConfiguredPaths(at: now)
+            reachability.maintainConfiguredPaths(membership, at: now)
         case .probePlan: membership.updateProbePlan(settings, at: now)
         case .discovery:
             membership.isLinkCrowded = reachability.isLinkCrowded

@@ -18,6 +18,8 @@ struct OwnAddress: Sendable {
     var isSettled = false
     /// Until this time, an address that was chosen without knowing any member yields to other claims.
     var guessedUntil: BootInstant = .zero
+    /// The members whose records were known when the address was last replaced.
+    var checkedMembers: Set<NodeID> = []
 }
 
 /// The IPv4 address of a member, after all claims on it are resolved.
@@ -126,12 +128,17 @@ extension Records {
         return changes
     }
 
-    /// Members that have just joined cannot tell which claim is older, so a guess yields by itself.
+    /// Members that have just joined cannot tell which claim is older, so a guess yields by itself. Its
+    /// replacement is a guess too, because the records arrive one by one. It yields to each member only
+    /// once, or two new machines could keep moving together.
     private func isWrongGuess(_ mesh: RecordInputs, at now: BootInstant) -> Bool {
-        guard now < address.guessedUntil, let rival = conflictingClaimant(in: mesh.members),
-            let priority = mesh.members[rival]?.record?.priority
-        else { return false }
-        return address.priority == .requested || address.priority < priority
+        guard now < address.guessedUntil, let ipv4 = address.ipv4 else { return false }
+        return mesh.members.contains { id, member in
+            guard member.isPresent, let record = member.record, record.ipv4 == ipv4,
+                !address.checkedMembers.contains(id)
+            else { return false }
+            return address.priority == .requested || address.priority < record.priority
+        }
     }
 
     // MARK: - This machine's address
@@ -225,7 +232,8 @@ extension Records {
         let former = address.ipv4
         address.ipv4 = nil
         address.provenAt = nil
-        (address.isSettled, address.guessedUntil) = (false, .zero)
+        address.isSettled = false
+        address.checkedMembers = Set(mesh.members.filter { $1.record != nil }.keys)
         claimAddress(mesh, &context)
         guard address.ipv4 != former else { return }
         if let ipv4 = address.ipv4 {

@@ -120,7 +120,8 @@ extension Members {
             suite: member.sending == nil ? nil : tunnel?.suite,
             isVoter: member.certificate.roles.contains(.voter),
             refusesJoined: !member.segmentation.isUsable, offeredExit: member.facts.offeredExit,
-            path: path, tunnel: path?.isFiltered == true ? .failed : tunnelCondition(of: node),
+            path: path,
+            tunnel: path?.isFiltered == true ? .failed : tunnelCondition(of: node, at: now),
             isVisitor: member.facts.isVisitor)
     }
 }

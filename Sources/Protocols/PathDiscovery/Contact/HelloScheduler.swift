@@ -5,7 +5,7 @@ import NetAddress
 ///
 /// 1. ``add(_:source:at:)`` adds an address from the LAN, the configuration, the cache or another
 ///    member.
-/// 2. ``nextHello(to:isMetered:at:random:)`` schedules hellos to it with exponential backoff.
+/// 2. ``nextHello(to:metered:at:random:)`` schedules hellos to it with exponential backoff.
 /// 3. ``finish(_:at:)`` handles the welcome.
 struct HelloScheduler {
     /// A candidate address that hellos are sent to.
@@ -18,6 +18,14 @@ struct HelloScheduler {
         /// first.
         var transaction: [UInt8] = []
         var lastNotice: JoinNotice?
+    }
+
+    /// The end of a link that pays for each hello.
+    enum MeteredEnd {
+        case sender, receiver
+
+        /// A metered sender still keeps its NAT mapping open.
+        fileprivate var pause: Duration { self == .sender ? .seconds(25) : .seconds(90) }
     }
 
     private var targets: [SocketAddress: Target] = [:]
@@ -34,8 +42,8 @@ struct HelloScheduler {
 
     /// More addresses than any site announces.
     private static let targetLimit = 512
-    /// After ten minutes of hellos, a metered node sends only enough to keep its NAT mapping open.
-    private static let meteredBackoff: (hellos: Int, pause: Duration) = (120, .seconds(25))
+    /// Ten minutes of hellos. After those, the pause on a metered link is a ``MeteredEnd``'s.
+    private static let meteredHelloLimit: Int = 120
     private static let maximumWelcomeLatency = Duration.seconds(2)
 
     /// How long to wait for a response that nothing urgent depends on.
@@ -134,7 +142,7 @@ struct HelloScheduler {
     ///
     /// - Returns: the hello's transaction ID, or `nil` if the target is abandoned or rate-limited.
     mutating func nextHello(
-        to address: SocketAddress, isMetered: Bool, at now: BootInstant,
+        to address: SocketAddress, metered: MeteredEnd?, at now: BootInstant,
         random: inout SeededGenerator
     ) -> [UInt8]? {
         guard var target = targets[address] else { return nil }
@@ -158,8 +166,8 @@ struct HelloScheduler {
         target.firstHello = target.firstHello ?? now
         // If responses are slow, more hellos would only slow them further.
         var pause = max(target.source.pause(afterHello: target.hellos), helloTimeout(grace: grace))
-        if isMetered, target.hellos > Self.meteredBackoff.hellos {
-            pause = max(pause, Self.meteredBackoff.pause)
+        if target.hellos > Self.meteredHelloLimit, let metered {
+            pause = max(pause, metered.pause)
         }
         target.nextHello = now + pause + random.duration(in: .zero...(pause / 8))
         targets[address] = target

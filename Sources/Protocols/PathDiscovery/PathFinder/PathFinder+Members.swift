@@ -183,9 +183,10 @@ extension PathFinder {
         to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
+        let metered = meteredEnd(of: address)
         guard
             let transaction = firstContact.nextHello(
-                to: address, isMetered: hasMeteredUplink, at: now, random: &random),
+                to: address, metered: metered, at: now, random: &random),
             // A hub's token lists the hub. The address stays a target, because it may move.
             !localEndpoints.local.contains(address)
         else { return }
@@ -200,6 +201,14 @@ extension PathFinder {
                 || !peers.values.contains(where: { $0.hasUsablePath(at: now) })
         else { return }
         actions.append(.resolveConfigured)
+    }
+
+    /// A node that members ignore, such as a revoked one, never stops greeting its configured peers.
+    private func meteredEnd(of address: SocketAddress) -> HelloScheduler.MeteredEnd? {
+        let isMeteredPeer =
+            configured.contains(address)
+            && peers.contains { isMetered($0.key) && $0.value.paths[address] != nil }
+        return isMeteredPeer ? .receiver : hasMeteredUplink ? .sender : nil
     }
 
     // MARK: - Own addresses
