@@ -134,7 +134,7 @@ struct FoundFailureTests {
         expectPasses(deployment)
     }
 
-    @Test("A member accepts the name that a pending machine gave to a reinstalled one")
+    @Test("A pending machine that has met only a revoked one gets admitted")
     func adviceOfPendingMachine() {
         let deployment = Deployment(
             seed: 7_100_027, token: .namedVoters,
@@ -226,6 +226,134 @@ struct FoundFailureTests {
                 Machine(2, site: 2), Machine(3, site: 3), Machine(6, site: 3, pings: 2),
             ],
             events: [.init(.setMetered, 0), .init(.abandonedDrill, 3)])
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test("A metered node is not healthy while its relayed tunnel works only inbound")
+    func oneWayRelay() {
+        let deployment = Deployment(
+            seed: 37, token: .manualInit,
+            sites: [Site(nat: nil, latency: 47), Site(nat: .symmetricSequential, latency: 29)],
+            machines: [
+                Machine(0, [.branchRouter, .exitNode, .hub, .invited], pings: 3),
+                Machine(1, site: 1, [.acceptsRoutes, .branchRouter, .exitNode], pings: 3),
+                Machine(2, site: 1, [.branchRouter], pings: 1),
+                Machine(3, site: 1, [.acceptsRoutes, .exitNode, .metered], pings: 0),
+            ],
+            options: [.dht, .noMulticast, .openRouters],
+            events: [
+                .init(.oneWayCut, 1, 0, seconds: 40, overlaps: true),
+                .init(.damagedFiles, 0, 99, overlaps: true),
+            ])
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test("A node is not healthy when a rumor revives a subnet router that it cannot reach")
+    func revivedRouter() {
+        let deployment = Deployment(
+            seed: 8_100_072, token: .manualInit,
+            sites: [
+                Site(nat: nil, latency: 33), Site(nat: .firewall, latency: 25),
+                Site(nat: .symmetric, latency: 10),
+            ],
+            machines: [
+                Machine(0, [.acceptsRoutes, .hub], pings: 1),
+                Machine(1, site: 1, role: .server, pings: 5),
+                Machine(2, site: 2, role: .agent, [.acceptsRoutes], pings: 1),
+                Machine(3, site: 2, role: .agent, [.branchRouter], pings: 5),
+                Machine(4, site: 1, role: .server, [.acceptsRoutes], pings: 6),
+                Machine(5, site: 1, pings: 2),
+                Machine(6, site: 2, role: .agent, [.acceptsRoutes], pings: 3),
+            ],
+            options: [
+                .addressChanges, .birthdayPunching, .crashes, .datastoreErrors, .noMulticast,
+                .partitions, .reordering, .sameSubnets, .wrongClocks,
+            ],
+            events: [
+                .init(.reinstall, 1, overlaps: true),
+                .init(.sitePowerCut, 2, seconds: 25, overlaps: true),
+                .init(.setMetered, 0, overlaps: true),
+            ])
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test("A metered hub that machines without UDP cannot reach advises to relay")
+    func meteredHubWithoutPeers() {
+        let deployment = Deployment(
+            seed: 8_100_112, token: .meshOnly,
+            sites: [
+                Site(nat: nil, latency: 1, loss: 7), Site(nat: nil, latency: 50, loss: 1),
+                Site(nat: .fullCone, latency: 4, loss: 1, blocksUDP: true),
+                Site(nat: .symmetric, latency: 1, loss: 11, blocksUDP: true),
+            ],
+            machines: [
+                Machine(0, [.hub, .subnetRouter], pings: 5), Machine(1, site: 1, [.hub, .metered]),
+                Machine(2, site: 2, role: .agent, pings: 13), Machine(3, site: 3, [.acceptsRoutes]),
+                Machine(4, site: 3, role: .agent), Machine(5, site: 2, pings: 14),
+                Machine(6, site: 3, [.late]), Machine(7, site: 3, [.subnetRouter]),
+                Machine(8, site: 2, [.subnetRouter], pings: 9),
+                Machine(9, site: 3, [.metered], pings: 14),
+                Machine(10, site: 3, role: .none, pings: 5),
+                Machine(11, site: 3, [.late, .metered, .subnetRouter], pings: 6),
+                Machine(12, site: 2, pings: 3), Machine(13, site: 2, role: .none, [.late]),
+                Machine(14, site: 2),
+            ],
+            options: [
+                .birthdayPunching, .dht, .diskLoss, .heavyLoss, .noBackup, .openRouters,
+                .reordering,
+            ],
+            events: [
+                .init(.history, 11), .init(.withdraw, 0), .init(.history, 8),
+                .init(.slowCPU, 4, seconds: 1),
+            ])
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test("A full address range does not advise to forget a server while none runs")
+    func fullRangeWithoutServers() {
+        let deployment = Deployment(
+            seed: 8_100_192, token: .manualInit,
+            sites: [
+                Site(nat: nil, latency: 36), Site(nat: nil, latency: 10),
+                Site(nat: .portRestricted, latency: 45, blocksUDP: true),
+                Site(nat: .portRestricted, latency: 1), Site(nat: nil, latency: 42),
+            ],
+            machines: [
+                Machine(0, [.hub], pings: 9), Machine(1, site: 1, [.hub], pings: 4),
+                Machine(2, site: 2, role: .agent, pings: 5), Machine(3, site: 3, pings: 8),
+                Machine(4, site: 4), Machine(5, site: 4, pings: 2), Machine(6, site: 3, pings: 9),
+                Machine(7, site: 3, pings: 2),
+                Machine(8, site: 2, role: .agent, [.metered], pings: 10),
+                Machine(9, site: 2, role: .agent, [.metered]), Machine(10, site: 2, [.metered]),
+            ],
+            options: [.openRouters, .smallAddressRange, .staggeredStart],
+            events: [.init(.setMetered, 1), .init(.copyHostname, 4), .init(.reinstallServers, 8)])
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test("A checkpoint may end an invitation whose joins have earlier dates than others")
+    func endedInvitation() {
+        let deployment = Deployment(
+            seed: 8_100_168, token: .namedVoters,
+            sites: [
+                Site(nat: nil, latency: 31), Site(nat: nil, latency: 7),
+                Site(nat: .symmetric, latency: 26), Site(nat: .addressRestricted, latency: 31),
+            ],
+            machines: [
+                Machine(0, [.hub], pings: 3), Machine(1, site: 1, role: .agent, [.hub]),
+                Machine(2, site: 2, [.growthToken], pings: 10), Machine(3, site: 3, [.growthToken]),
+                Machine(4, site: 2, pings: 11), Machine(5, site: 3, role: .agent, pings: 7),
+                Machine(6, site: 2, pings: 11), Machine(7, site: 2, role: .agent, pings: 5),
+                Machine(8, site: 3, role: .agent), Machine(9, site: 3, [.acceptsRoutes], pings: 4),
+                Machine(10, site: 3, role: .none), Machine(11, site: 3, role: .none),
+                Machine(12, site: 2, [.growthToken], pings: 4),
+            ],
+            options: [.noMulticast, .wrongClocks],
+            events: [
+                .init(.sitePowerCut, 12, seconds: 1, overlaps: true),
+                .init(.damagedFiles, 0, 99, overlaps: true), .init(.history, 3),
+                .init(.reinstallInTurn, 3), .init(.history, 12),
+            ])
         expectPasses(deployment, through: .events)
     }
 }

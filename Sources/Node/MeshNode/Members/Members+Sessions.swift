@@ -245,6 +245,7 @@ extension Members {
         known[member]?.endpoint = address
         known[member]?.segmentation.pathChanged()
         tunnelChecks[member]?.restart(at: context.now.boot)
+        doubtTunnel(to: member, context)
         searchPathMTU(of: member, &context)
     }
 

@@ -27,7 +27,7 @@ extension Members {
         scheduleTrafficPoll(at: context.now.boot)
     }
 
-    /// Checks a tunnel in use whose path has lost its probes, which may have failed in one direction.
+    /// Checks a tunnel in use whose path has changed or lost its probes. It may work only inbound.
     mutating func doubtTunnel(to member: NodeID, _ context: StepContext) {
         let now = context.now.boot
         guard let found = known[member], found.sending != nil, found.isPresent,

@@ -90,15 +90,27 @@ extension Records {
     /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
     func addressProblem(_ mesh: RecordInputs) -> Diagnostic? {
         guard lacksFreeAddress else { return rangeConflict(mesh) }
-        let absent = mesh.members.filter { !$1.isPresent && $1.ipv4 != nil }.keys.min()
-        let machine = Remedy.Machine(
-            absent, name: absent.flatMap { hostnames(among: mesh.members)[$0] } ?? "NAME")
         return Diagnostic(
             .addressRange, .problem,
             "no IPv4 address in the mesh: the address range \(plans.current) is full",
-            remedy: Remedy(
-                .run(.forget(machine), on: .admin),
-                "if \(absent == nil ? "a machine" : machine.name) is retired"))
+            remedy: fullRangeRemedy(mesh))
+    }
+
+    /// A server keeps its address until another server has removed it from the datastore.
+    private func fullRangeRemedy(_ mesh: RecordInputs) -> Remedy {
+        let coordinator = mesh.cluster.coordinator
+        let hasServer = coordinator.readyServers.contains { mesh.members[$0]?.isPresent == true }
+        let absent = mesh.members.filter { !$1.isPresent }.compactMapValues(\.ipv4)
+        let removable = absent.filter { hasServer || !coordinator.lists($0.key, at: $0.value) }
+        guard !removable.isEmpty || absent.isEmpty else {
+            return Remedy(.manual("repair the cluster, whose lost servers still have addresses"))
+        }
+        let retired = removable.keys.min()
+        let machine = Remedy.Machine(
+            retired, name: retired.flatMap { hostnames(among: mesh.members)[$0] } ?? "NAME")
+        return Remedy(
+            .run(.forget(machine), on: .admin),
+            "if \(retired == nil ? "a machine" : machine.name) is retired")
     }
 
     private func rangeConflict(_ mesh: RecordInputs) -> Diagnostic? {

@@ -15,6 +15,8 @@ package struct MeshContact: Sendable {
     private var unresponsive: [SocketAddress] = []
     /// The configured peers at other sites, if none of them relays.
     private var disabledRelays: [Remedy.Machine] = []
+    /// This machine, if it has no peers, and a public address at which it accepts no TCP connections.
+    private var closedRelay: Remedy.Machine?
     /// Whether the node neither knows nor searches for machines outside its LAN.
     private var isConfinedToLAN: Bool = false
     /// Set if the token can be closed, which a new node is not notified of.
@@ -65,6 +67,9 @@ package struct MeshContact: Sendable {
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
         if online.count * 2 <= peers.count { lockout = Self.lockout(of: node, status) }
         guard online.isEmpty else { return }
+        if node.settings.relayBudget == .off, !node.settings.isVisitor, paths.hasPublicAddress {
+            closedRelay = status.machine(status.id)
+        }
         // Only a node that was once accepted has received the records of other members.
         let introduced = peers.filter { $1.record != nil }.keys
         mayBeRevoked = node.hasAdminKey && !introduced.isEmpty
@@ -130,6 +135,10 @@ package struct MeshContact: Sendable {
             remedy = remedy.or(
                 .manual("update the peer option of the other machines"),
                 "if this machine's address has changed")
+        }
+        if let closedRelay, knownPeers > 0 {
+            remedy = remedy.or(
+                Self.enableRelay(on: [closedRelay], "if the other machines cannot use UDP"))
         }
         if let admissible {
             let admit = Remedy(

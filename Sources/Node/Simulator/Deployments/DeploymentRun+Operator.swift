@@ -131,6 +131,8 @@ extension DeploymentRun {
                 .run(.admit, _) where !model.isConnected:
                 continue
             case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
+            // A machine that members turn away must be admitted before it learns of any change.
+            case .run(.forget, _) where isTurnedAway(id(of: reporter)): continue
             // This command derives the key of an edgevpn token.
             case .run(.forget, _): break
             case .run(.set(.additionalPeer), _) where newHub == nil:
@@ -171,6 +173,15 @@ extension DeploymentRun {
     private func isTurnedAway(_ node: NodeID) -> Bool {
         index(of: node).flatMap { simulation.node(of: $0) }?.ownStatus == .pending
             || model.present.contains { ownPendingNodes(on: $0.index).contains(node) }
+            || isUnawareOfClosing(node)
+    }
+
+    /// Members may never meet such a node, because they have rotated the discovery secret.
+    private func isUnawareOfClosing(_ node: NodeID) -> Bool {
+        guard let admin = simulation.node(of: adminMachine), !admin.adminLog.state.isTokenOpen,
+            let stranger = index(of: node).flatMap({ simulation.node(of: $0) })
+        else { return false }
+        return stranger.adminLog.state.isTokenOpen && admin.members[node] == nil
     }
 
     /// A peer that has never responded is named by its address.

@@ -76,10 +76,10 @@ extension DeploymentRun {
         try administer(on: admin) { try $0.rotate(to: secret) }
         if let access = model.deployment.access { try apply(access) }
         let log = simulation.node(of: admin)?.adminLog.state
-        guard let invitation = log?.invitation(issuer: issuer),
-            invitation.joined.count < Self.pastJoins,
-            log?.remainingUses(of: invitation) == 0
-        else {
+        // The invitation ends altogether if a wrong clock has dated other joins after its own.
+        if let invitation = log?.invitation(issuer: issuer),
+            invitation.joined.count >= Self.pastJoins || log?.remainingUses(of: invitation) != 0
+        {
             throw DeploymentFailure(.command, "the checkpoint keeps all joins, or frees their uses")
         }
         try recover()

@@ -219,6 +219,11 @@ extension PathFinder {
             || observedAddresses.contains(address)
     }
 
+    /// Whether one of this machine's interfaces has a public IPv4 address.
+    package var hasPublicAddress: Bool {
+        localEndpoints.local.contains { $0.ip.isIPv4 && !$0.ip.isInternal }
+    }
+
     /// Records the address that a member reports for this node.
     mutating func recordObserved(
         _ address: SocketAddress, by node: NodeID, at location: SocketAddress, now: BootInstant,
