@@ -183,9 +183,10 @@ extension PathFinder {
         to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
+        let metered = meteredEnd(of: address)
         guard
             let transaction = firstContact.nextHello(
-                to: address, isMetered: hasMeteredUplink, at: now, random: &random),
+                to: address, metered: metered, at: now, random: &random),
             // A hub's token lists the hub. The address stays a target, because it may move.
             !localEndpoints.local.contains(address)
         else { return }
@@ -202,12 +203,25 @@ extension PathFinder {
         actions.append(.resolveConfigured)
     }
 
+    /// A node that members ignore, such as a revoked one, never stops greeting its configured peers.
+    private func meteredEnd(of address: SocketAddress) -> HelloScheduler.MeteredEnd? {
+        let isMeteredPeer =
+            configured.contains(address)
+            && peers.contains { isMetered($0.key) && $0.value.paths[address] != nil }
+        return isMeteredPeer ? .receiver : hasMeteredUplink ? .sender : nil
+    }
+
     // MARK: - Own addresses
 
     /// Whether the address is this node's, before or after a NAT.
     package func isOwn(_ address: SocketAddress) -> Bool {
         localEndpoints.local.contains(address) || localEndpoints.advertised.contains(address)
             || observedAddresses.contains(address)
+    }
+
+    /// Whether one of this machine's interfaces has a public IPv4 address.
+    package var hasPublicAddress: Bool {
+        localEndpoints.local.contains { $0.ip.isIPv4 && !$0.ip.isInternal }
     }
 
     /// Records the address that a member reports for this node.
