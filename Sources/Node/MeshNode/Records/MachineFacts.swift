@@ -158,6 +158,8 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     /// Objects to an order that does not list its running cluster, lets an appointed founder be a
     /// server under any policy, and accepts an admission in a hello.
     package static let protectsRunningCluster = ProtocolRelease(rawValue: 9)
+    /// Follows the number of servers in the admin log.
+    package static let followsServerCount = ProtocolRelease(rawValue: 10)
 
     /// Serves API calls of other nodes, and routes Kubernetes Services.
     package static let servesCalls = closesLAN
@@ -171,7 +173,7 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let monitorsMeteredClusters = protectsRunningCluster
 
     /// The version of this build.
-    package static let current = protectsRunningCluster
+    package static let current = followsServerCount
 
     /// Whether a server replaces the Service lists of all other servers, as only 0.3.0 does.
     var overwritesServiceLists: Bool { self == .closesLAN }

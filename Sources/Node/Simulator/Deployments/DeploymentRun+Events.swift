@@ -62,6 +62,7 @@ extension DeploymentRun {
         // The operator may change anything from here on.
         connections = []
         try repeatLostSetup()
+        try repeatLostScaling()
         try converge()
         try replaceEmptyCluster()
         restartMonitoring()
@@ -180,6 +181,7 @@ extension DeploymentRun {
         case .history: try addHistory(whileOff: index)
         case .abandonedDrill: try abandonDrill(on: index)
         case .serversReturn: try rebuildWithoutServers(on: index)
+        case .clusterScale: try scale(to: event.argument ?? 3, isInterrupted: event.overlaps)
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
     }

@@ -11,7 +11,7 @@ extension DeploymentRun {
     var convergenceProblem: DeploymentFailure? {
         clusterProblem ?? simulation.outstandingProblems.first.map { DeploymentFailure(.mesh, $0) }
             ?? livenessProblem ?? revocationProblem ?? policyProblem ?? gatewayProblem
-            ?? leaseProblem ?? doctorProblem
+            ?? leaseProblem ?? scalingProblem ?? doctorProblem
     }
 
     /// Losses that the nodes notice only after a while.
@@ -76,6 +76,7 @@ extension DeploymentRun {
 
     /// With different policies, the founder's decides.
     private var wantedServers: Int {
+        if let scaled = model.scaledServers { return scaled }
         guard deployment.machines.contains(where: { $0.has(.otherPolicy) }),
             let server = servers.first
         else { return deployment.wantedServers }
