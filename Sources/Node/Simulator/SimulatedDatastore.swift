@@ -21,31 +21,6 @@ package struct SimulatedDatastores {
         var branches: [RestoreMark: [DatastoreMember]] = [:]
     }
 
-    /// What one machine stores besides its data.
-    struct Installation {
-        /// The servers' addresses at the last probe.
-        var servers: [IPAddress] = []
-        var checkpoint: RestoreCheckpoint?
-        /// How a start fails while a restore keeps the datastore stopped.
-        var pause: StartFailure?
-        /// Whether a reset waits for its commit.
-        var isReset: Bool = false
-        /// Whether the server has run since before a rotation of the server token.
-        var hasOutdatedToken: Bool = false
-        private(set) var version: String = "v1.30.0+k3s1"
-        private var previous: (version: String, until: BootInstant) = ("", .zero)
-
-        /// A kubelet reports its version well after K3s has restarted.
-        mutating func install(_ next: String, at now: BootInstant) {
-            previous = (kubeletVersion(at: now), now + .seconds(12))
-            version = next
-        }
-
-        func kubeletVersion(at now: BootInstant) -> String {
-            now < previous.until ? previous.version : version
-        }
-    }
-
     /// Grants are padded to this size with filler that represents their secrets.
     var grantBytes = 0
     var needsQuorum: Bool = false
@@ -452,19 +427,5 @@ package struct SimulatedDatastores {
         case .none, .foreign, .retired:
             return .unobservable(reason: "no datastore")
         }
-    }
-}
-
-extension Simulation {
-    /// Makes probes and membership changes fail while no majority of the servers runs, and lets a
-    /// reinstalled server replace its previous member. Partitions have no effect on the majority.
-    package func requireDatastoreQuorum() { datastores.needsQuorum = true }
-
-    var lacksQuorum: Bool {
-        guard datastores.needsQuorum, let cluster = datastores.released.last else { return false }
-        let voters = datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
-        let running = included.filter(\.host.isRunning).compactMap(\.id)
-            .filter { !datastores.isOutdated($0) && $0 != datastores.cutOff }.map(\.bytes.prefix64)
-        return voters.count { running.contains($0.id) } * 2 <= voters.count
     }
 }

@@ -4,6 +4,18 @@ import MeshNode
 
 /// Gives each history of the fake datastore its own quorum and its own writes.
 extension Simulation {
+    /// Makes probes and membership changes fail while no majority of the servers runs, and lets a
+    /// reinstalled server replace its previous member. Partitions have no effect on the majority.
+    package func requireDatastoreQuorum() { datastores.needsQuorum = true }
+
+    package var lacksQuorum: Bool {
+        guard datastores.needsQuorum, let cluster = datastores.released.last else { return false }
+        let voters = datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
+        let running = included.filter(\.host.isRunning).compactMap(\.id)
+            .filter { !datastores.isOutdated($0) && $0 != datastores.cutOff }.map(\.bytes.prefix64)
+        return voters.count { running.contains($0.id) } * 2 <= voters.count
+    }
+
     /// Partitions a server from all others until ``heal()``. Unlike other partitions, this one also
     /// applies to its datastore.
     package func cutOff(_ index: Int) {
