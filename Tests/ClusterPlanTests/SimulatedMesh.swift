@@ -61,7 +61,8 @@ struct SimulatedMesh {
     var alarms: [String] = []
     /// Every command issued, for tests that check their order.
     var history: [(node: Int, command: HostCommand)] = []
-    let serverLimit: Int
+    /// The most members that the datastore may have.
+    var serverLimit: Int
     /// Hostnames other than the default, `n` and the index.
     var hostnames: [Int: String] = [:]
     /// Whether a restarted node learns a peer's state only from that peer, as in the real mesh.

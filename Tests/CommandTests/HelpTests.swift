@@ -151,7 +151,7 @@ struct HelpTests {
         "--version prints the version and the protocol release",
         arguments: ["--version", "version"])
     func version(_ word: String) throws {
-        #expect(try Program.run([word]).output == "0.5.0 (protocol release 9)\n")
+        #expect(try Program.run([word]).output == "0.5.0 (protocol release 10)\n")
     }
 
     @Test(

@@ -183,6 +183,10 @@ extension DocumentedRoute {
                 ShowServerMove.self, "showServerMove", "Show the progress of a server move",
                 "Reports the last move that started on this node."),
             Self(
+                PlanScaling.self, "planScaling", "Plan or follow a change of the number of servers",
+                "Changes nothing. `cluster scale` submits the number as an entry of the admin log.",
+                query: ["servers": "Plan for 1, 3 or 5 servers. (default: the number in force)"]),
+            Self(
                 RequestLease.self, "requestLease", "Acquire, renew or release a lease",
                 "`session` is a random ID of 16 hexadecimal digits. Repeat the request within "
                     + "seconds to keep the lease. Set `isOver` to release it.",

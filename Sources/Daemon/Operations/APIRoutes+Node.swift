@@ -31,6 +31,7 @@ extension APIRoutes {
         PlanAdoption.self,
         PlanConfig.self,
         PlanDeparture.self,
+        PlanScaling.self,
         PrepareRebuild.self,
         PresentAdmissions.self,
         PublishRecord.self,

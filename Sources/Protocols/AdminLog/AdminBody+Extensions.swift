@@ -27,6 +27,20 @@ package struct AccessGrant: Hashable, Sendable {
     package let access: UInt8
 }
 
+/// The number of servers that the owner set for the cluster.
+package struct ServerCount: Hashable, Sendable {
+    /// The highest version wins.
+    package let version: UInt64
+    package let count: Int
+
+    package static let allowed: [Int] = [1, 3, 5]
+
+    package init(version: UInt64, count: Int) {
+        self.version = version
+        self.count = count
+    }
+}
+
 // The kinds since protocol release 7. Earlier releases store them without reading them, so a body that
 // does not decode must count as an unknown kind and not as an error.
 extension AdminBody {
@@ -55,6 +69,11 @@ extension AdminBody {
                 try reader.readNodeID(),
                 AccessGrant(version: try reader.readUInt64(), access: try reader.readByte()))
         case 16: self = .checkpoint(try Checkpoint(from: &reader))
+        case 17:
+            let servers = ServerCount(
+                version: try reader.readUInt64(), count: Int(try reader.readByte()))
+            guard ServerCount.allowed.contains(servers.count) else { throw .field("servers") }
+            self = .scale(servers)
         default: throw .field("kind")
         }
         guard encoded == content else { throw .field("encoding") }

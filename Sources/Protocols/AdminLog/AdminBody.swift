@@ -30,6 +30,8 @@ package enum AdminBody: Hashable, Sendable {
     case names(policy: Bytes32, [String: Bytes32])
     case grant(NodeID, AccessGrant)
     case checkpoint(Checkpoint)
+    /// Sets the number of the cluster's servers. Any admin's entry is stored, but only an owner's counts.
+    case scale(ServerCount)
     /// A kind from a later release. It is stored and replicated like any admin's entry.
     case unknown(kind: UInt8, content: [UInt8])
 }
@@ -200,6 +202,7 @@ extension AdminBody {
         case .names: 14
         case .grant: 15
         case .checkpoint: 16
+        case .scale: 17
         case .unknown(let kind, _): kind
         }
     }
@@ -270,6 +273,9 @@ extension AdminBody {
             }
         case .checkpoint(let checkpoint):
             checkpoint.encode(into: &writer)
+        case .scale(let servers):
+            writer.write(servers.version)
+            writer.write(UInt8(clamping: servers.count))
         case .unknown(_, let content):
             writer.write(raw: content)
         }

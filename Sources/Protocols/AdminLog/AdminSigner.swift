@@ -253,6 +253,17 @@ package struct AdminSigner: Sendable {
         return try command([.checkpoint(proposal.checkpoint)]).entries.first
     }
 
+    /// Sets the number of servers to one of ``ServerCount/allowed``.
+    ///
+    /// The version is at least the time, so that the entry also replaces one that this log lacks, as
+    /// after a rebuild from an old backup.
+    package func scale(to count: Int) throws(AdminCommandProblem) -> AdminCommand {
+        guard key.publicKey == state.owner else { throw .notOwner }
+        let next = try Self.version(after: state.serverCount?.version ?? 0)
+        let version = max(next, UInt64(clamping: now.seconds))
+        return try command([.scale(ServerCount(version: version, count: count))])
+    }
+
     package func appoint(_ admin: NodeID) throws(AdminCommandProblem) -> AdminCommand {
         guard key.publicKey == state.owner else { throw .notOwner }
         guard admin != state.owner, !state.dismissed.contains(admin) else {
@@ -309,6 +320,7 @@ package struct AdminSigner: Sendable {
         // Entries that the transfer does not list need no checkpoint to stay invalid.
         let kept = state.entries.values.filter {
             $0.join == nil && $0.checkpoint == nil && !$0.body.isOwnerOnly
+                && !state.ignoredEntries.contains($0.hash)
         }
         var transfer = OwnerTransfer(
             previous: state.owner, entries: Set(kept.map(\.hash)).subtracting(omitted),

@@ -33,6 +33,9 @@ package struct AdminState: Hashable, Sendable {
     private(set) var acknowledged: Set<NodeID> = []
     private(set) var assignments: [NodeID: GroupAssignment] = [:]
     package private(set) var grants: [NodeID: AccessGrant] = [:]
+    package private(set) var serverCount: ServerCount?
+    /// The `scale` entries that no owner signed. A transfer must not list them.
+    private(set) var ignoredEntries: Set<Bytes32> = []
     /// The objects of previous owners that still count. `nil` if ownership was never transferred.
     package private(set) var keptObjects: Set<Bytes32>?
 
@@ -62,7 +65,7 @@ package struct AdminState: Hashable, Sendable {
             }
         }
         revocationDigest = sha256(signedBytes("admin revocations", [], revocations.bytes))
-        for entry in valid { apply(entry) }
+        for entry in valid { apply(entry, authority) }
         exposures = exposures.filter { [revoked] in revoked.contains($0.key) }
         for (hash, invitation) in invitations {
             invitations[hash]?.isOpen =
@@ -71,7 +74,7 @@ package struct AdminState: Hashable, Sendable {
         add(joins: candidates)
     }
 
-    private mutating func apply(_ entry: AdminEntry) {
+    private mutating func apply(_ entry: AdminEntry, _ authority: Authority) {
         switch entry.body {
         case .transfer(let transfer):
             keptObjects = keptObjects?.intersection(transfer.objects) ?? transfer.objects
@@ -105,6 +108,11 @@ package struct AdminState: Hashable, Sendable {
         case .grant(let node, let grant):
             if let known = grants[node], known.version >= grant.version { return }
             grants[node] = grant
+        case .scale where !authority.isOwnersOrInherited(entry):
+            ignoredEntries.insert(entry.hash)
+        case .scale(let servers):
+            if let serverCount, serverCount.version >= servers.version { return }
+            serverCount = servers
         case .appoint, .dismiss, .join, .names, .checkpoint, .unknown:
             break
         }

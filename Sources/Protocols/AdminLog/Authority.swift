@@ -44,7 +44,10 @@ struct Authority {
 
     /// Whether the owner signed or listed a valid entry, which exempts it from its signer's quota.
     func vouches(for entry: AdminEntry) -> Bool {
-        entry.signer == owner || dismissals[entry.signer] != nil
-            || inherited?.contains(entry.hash) == true
+        isOwnersOrInherited(entry) || dismissals[entry.signer] != nil
+    }
+
+    func isOwnersOrInherited(_ entry: AdminEntry) -> Bool {
+        entry.signer == owner || inherited?.contains(entry.hash) == true
     }
 }

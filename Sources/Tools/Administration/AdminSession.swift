@@ -100,7 +100,7 @@ package struct AdminSession {
     ) async throws -> AdminOutcome {
         let (entries, now) = (request.command.entries, SystemClock.wall())
         let after = mesh.applying(entries, withdrawing: request.withdrawal)
-        let plan = AdminPlan(from: mesh, to: after, forgetting: request.forgotten, at: now)
+        let plan = request.plan(from: mesh, to: after, at: now)
         let checkpoint = dueCheckpoint(before: entries)
         if plan.newOwner == nil, plan.keys.removed.isEmpty {
             try requireRoom(for: entries, after: checkpoint)
@@ -128,8 +128,7 @@ package struct AdminSession {
             outcome = AdminOutcome(
                 request.summary, entries: entries.map { "\($0.hash)" },
                 trust: try await settle(within: wait))
-            outcome.plan = AdminPlan(
-                from: mesh, to: after.with(stored), forgetting: request.forgotten, at: now)
+            outcome.plan = request.plan(from: mesh, to: after.with(stored), at: now)
         }
         outcome.risks = risks
         return outcome
@@ -155,8 +154,11 @@ package struct AdminSession {
     {
         let latest = try await MeshState(client.trust(), client.ask(ShowAdminLog(isBrief: true)))
         let after = latest.applying(request.command.entries, withdrawing: request.withdrawal)
-        guard AdminPlan(from: latest, to: after, forgetting: request.forgotten, at: now) != plan
-        else { return }
+        var current = request.plan(from: latest, to: after, at: now)
+        if let count = plan.scaling?.after {
+            current.scaling = try await client.planScaling(to: count).plan
+        }
+        guard current != plan else { return }
         throw CommandFailure.refused(
             "the mesh has changed since the plan was shown, and nothing was changed",
             fix: "run the command again")

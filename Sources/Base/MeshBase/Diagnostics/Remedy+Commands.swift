@@ -1,4 +1,4 @@
-/// The subcommands that neither change the cluster's membership nor discard data.
+/// The subcommands that discard no data.
 extension Remedy {
     /// One argument of `set`.
     package enum Edit: Codable, Hashable, Sendable {
@@ -64,6 +64,7 @@ extension Remedy {
         case moveOwner(keepsSome: Bool)
         case acknowledge(String, isDryRun: Bool)
         case grantBackups(String)
+        case scale(servers: Int)
 
         var words: String {
             switch self {
@@ -84,6 +85,7 @@ extension Remedy {
             case .acknowledge(let node, let isDryRun):
                 "admin acknowledge \(node.shellWord)" + (isDryRun ? " --dry-run" : "")
             case .grantBackups(let name): "access grant \(name.shellWord) backup"
+            case .scale(let count): "cluster scale --servers \(count)"
             }
         }
     }

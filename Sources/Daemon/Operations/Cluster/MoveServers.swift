@@ -35,7 +35,8 @@ package struct MoveServers: NodeOperation, Codable {
                 case .notServing, .unhealthy, .tokenNotLoaded: .unavailable
                 case .unknown: .notFound
                 case .repeated: .invalid
-                case .inProgress, .extraServer, .notServer, .notAgent, .outdated, .fixedRole,
+                case .inProgress, .scaling, .extraServer, .notServer, .notAgent, .outdated,
+                    .fixedRole,
                     .denied:
                     .refused
                 }

@@ -1,3 +1,4 @@
+import AdminLog
 import Consensus
 import HTTPAPI
 import MeshBase
@@ -12,7 +13,11 @@ package struct ShowCluster: NodeOperation {
 
     package func perform(on node: RunningNode) async -> ClusterStatusModel {
         let status = await node.runtime.statusWithFindings()
-        return ClusterStatusModel(status, cluster: await node.clusterModel(status))
+        var model = ClusterStatusModel(status, cluster: await node.clusterModel(status))
+        if let servers = await node.runtime.read({ $0.adminLog.state.serverCount }) {
+            model.policy?.append("; since scaled to \(counted(servers.count, "server"))")
+        }
+        return model
     }
 }
 

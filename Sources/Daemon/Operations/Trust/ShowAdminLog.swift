@@ -50,7 +50,7 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
     /// From the signer's clock. It decides nothing.
     package var dateUnixSeconds: Int64
     /// `appoint`, `dismiss`, `transfer`, `invite`, `admit`, `revoke`, `rotate`, `policy`, `join`,
-    /// `forget`, `expose`, `acknowledge`, `assign`, `names`, `grant`, `checkpoint` or `unknown`.
+    /// `forget`, `expose`, `acknowledge`, `assign`, `names`, `grant`, `checkpoint`, `scale` or `unknown`.
     package var kind: String
     /// The nodes, keys or invitation that the entry applies to.
     package var subjects: [String]
@@ -136,6 +136,10 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
         case .checkpoint:
             (kind, ids) = ("checkpoint", [])
             text = "discard replaced policies, ended invitations and the joins of past machines"
+        case .scale(let servers):
+            (kind, ids, text) = (
+                "scale", [], "scale the cluster to \(counted(servers.count, "server"))"
+            )
         case .unknown(let number, _):
             (kind, ids, text) = ("unknown", [], "an entry of kind \(number), from a later release")
         }

@@ -61,6 +61,7 @@ extension Node {
             let known = cluster.coordinator.peers
             return known.count == peers.count && peers.allSatisfy { known[$0.id] == $0 }
                 && cluster.coordinator.revoked == revoked
+                && cluster.coordinator.serverTarget == trust.rules.state.serverTarget
                 && access.founders == machines.allowedFounders
         case .reachableVoters:
             return cluster.holdsFounding

@@ -138,6 +138,7 @@ extension Node {
             reachability.updateDHTDuty(membership, settings, at: now)
         case .clusterPeers:
             cluster.updateRevocations(trust.rules.state.revoked, &context)
+            cluster.updateServerTarget(trust.rules.state, &context)
             updateFounders()
             cluster.stepCoordinator(.peers(machines.clusterPeers(records)), &context)
         case .reachableVoters:
@@ -154,6 +155,7 @@ extension Node {
             records.raiseClaimPriority(cluster, &context)
             cluster.updateAPIServers(in: records.plans.current)
             cluster.updateElectorate(among: members, &context)
+            cluster.reportLeaseVoters(&context)
             records.updateControlPlane(mesh, &context)
         case .histories: updateHistories()
         case .site: cluster.publishSite(settings, reachability, membership, &context)

@@ -171,6 +171,8 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let knowsVisitors = protectsRunningCluster
     /// Stays connected to a machine of its LAN or its cluster that has a home relay.
     package static let monitorsMeteredClusters = protectsRunningCluster
+    /// Follows the number of servers in the admin log.
+    package static let followsServerCount = keepsHistories
 
     /// The version of this build.
     package static let current = keepsHistories

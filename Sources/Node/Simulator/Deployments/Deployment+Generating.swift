@@ -11,7 +11,7 @@ extension Deployment {
         let options = Option.allCases.filter { $0 != .publicDHT }.filter {
             Option.bootFaults.contains($0) ? hasBootFaults && random.oneIn(2) : random.oneIn(4)
         }
-        let kinds = DeploymentEvent.Kind.allCases.filter { _ in random.oneIn(3) }
+        let kinds = DeploymentEvent.Kind.allCases.filter { $0 != .clusterScale && random.oneIn(3) }
 
         self.init(seed: seed, token: .meshOnly, sites: [], machines: [])
         addLayout(&random)
@@ -45,6 +45,19 @@ extension Deployment {
         for index in events.indices
         where [.abandonedDrill, .serversReturn].contains(events[index].kind) {
             events[index].argument = random.pick(0...DeploymentRun.Drill.all.rawValue)
+        }
+        if random.oneIn(5) { addScaling(&random) }
+    }
+
+    /// Prefers a position before a fault, which then interrupts the role changes.
+    private mutating func addScaling(_ random: inout SeededGenerator) {
+        for _ in 0..<random.pick(1...2) {
+            let faults = events.indices.filter { !events[$0].kind.isPlanned }
+            let position = faults.isEmpty ? events.count : random.pick(faults)
+            let event = DeploymentEvent(
+                .clusterScale, firstMachine, random.pick([1, 3, 5]),
+                seconds: random.pick([1, 6, 8, 12, 30]), overlaps: !random.oneIn(4))
+            propose { $0.events.insert(event, at: position) }
         }
     }
 

@@ -89,7 +89,7 @@ extension Deployment {
         case .clusterLeave, .clusterRejoin, .clusterRemove, .dropClusterOption: isInCluster(target)
         case .abandonedDrill, .serversReturn: isInCluster(target) && target.mayServe
         case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken, .reinstallServers,
-            .reinstallInTurn, .failingDisk:
+            .reinstallInTurn, .failingDisk, .clusterScale:
             token != .meshOnly
         }
     }

@@ -34,6 +34,8 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case abandonedDrill
         /// The cluster is recovered on the machine while the other servers are off, and they then return.
         case serversReturn
+        /// If it overlaps, the next fault begins while machines change their roles.
+        case clusterScale
 
         var removesFromMesh: Bool {
             [.revoke, .withdraw, .forget, .clusterRemove, .destroy].contains(self)
@@ -50,7 +52,7 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
             needsAdminKey || isMaintenance
                 || [
                     .forget, .clusterRemove, .addGuest, .reinstallInTurn, .failingDisk,
-                    .abandonedDrill, .serversReturn,
+                    .abandonedDrill, .serversReturn, .clusterScale,
                 ].contains(
                     self)
         }
@@ -76,6 +78,7 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
     package var machine: Int
     /// The second machine of a cut, the bits of an ``AccessMatrix``, or one bit for each damaged file.
     /// For a revocation, any value switches the machine off. For a recovery, a ``DeploymentRun/Drill``.
+    /// For `clusterScale`, the number of servers.
     package var argument: Int?
     package var seconds: Int
     /// Whether the next event begins before this one has ended or has been repaired.

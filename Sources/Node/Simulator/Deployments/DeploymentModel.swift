@@ -25,6 +25,8 @@ struct DeploymentModel {
     var revoked: Set<NodeID> = []
     /// Whether a mistake or a loss has occurred that the nodes need not repair by themselves.
     var mayNeedOperator: Bool
+    /// The number of servers that the operator has set.
+    var scaledServers: Int?
     /// The exit node of each machine that uses one.
     var exits: [Int: Int] = [:]
     /// The role with which the access policy lists each identity.

@@ -62,6 +62,7 @@ extension DeploymentRun {
         // The operator may change anything from here on.
         connections = []
         try repeatLostSetup()
+        try repeatLostScaling()
         try converge()
         try replaceEmptyCluster()
         restartMonitoring()
@@ -181,6 +182,7 @@ extension DeploymentRun {
         case .abandonedDrill: try abandonDrill(on: index, Drill(rawValue: event.argument ?? 0))
         case .serversReturn:
             try recoverWithoutServers(on: index, Drill(rawValue: event.argument ?? 0))
+        case .clusterScale: try scale(to: event.argument ?? 3, isInterrupted: event.overlaps)
         case .clusterMove: try moveServer(server(selectedBy: index))
         }
     }

@@ -13,7 +13,7 @@ extension DeploymentRun {
             DeploymentFailure(.mesh, $0)
         }
             ?? livenessProblem ?? revocationProblem ?? policyProblem ?? gatewayProblem
-            ?? leaseProblem ?? doctorProblem
+            ?? leaseProblem ?? scalingProblem ?? doctorProblem
     }
 
     /// Losses that the nodes notice only after a while.
@@ -78,6 +78,7 @@ extension DeploymentRun {
 
     /// With different policies, the founder's decides.
     private var wantedServers: Int {
+        if let scaled = model.scaledServers { return scaled }
         guard deployment.machines.contains(where: { $0.has(.otherPolicy) }),
             let server = servers.first
         else { return deployment.wantedServers }

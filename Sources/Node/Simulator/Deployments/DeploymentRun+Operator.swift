@@ -25,7 +25,9 @@ extension DeploymentRun {
             initializeClusterIfManual()
             return flowProblem ?? convergenceProblem ?? (isComplete ? serverSlotProblem : nil)
         }
-        let extra = isComplete ? Self.promotionSeconds * 2 : 0
+        let extra =
+            isComplete
+            ? Self.promotionSeconds * 2 : model.scaledServers == nil ? 0 : Self.scalingSeconds
         guard model.mayNeedOperator else {
             return try wait(seconds: Self.convergenceSeconds + extra, for: problem)
         }

@@ -284,7 +284,7 @@ extension NodeLogReplay {
         case .peers(let peers):
             for peer in peers { hostnames[peer.id] = peer.hostname }
         case .report(.observed), .report(.secretSealed), .founding, .fact, .message, .moveLeader,
-            .timeout:
+            .leaseVoters, .timeout:
             break
         case .forgotten(let nodes):
             tell("the forgotten nodes are " + nodes.sorted().map(name).joined(separator: ", "))
@@ -292,6 +292,8 @@ extension NodeLogReplay {
             tell("the revoked nodes are " + nodes.sorted().map(name).joined(separator: ", "))
         case .report(let report): tell("from the host: " + NodeLogText.words(report))
         case .moveServers: tell("an operator runs `cluster move`")
+        case .serverTarget(let target):
+            tell("the admin log sets \(target.map { "\($0.servers)" } ?? "no number of") servers")
         case .leave: tell("an operator runs `cluster leave`")
         case .retry: tell("an operator runs `reload`")
         case .rejoin: tell("an operator runs `cluster rejoin`")

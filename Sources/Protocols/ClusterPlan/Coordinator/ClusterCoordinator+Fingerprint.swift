@@ -32,6 +32,13 @@ extension ClusterCoordinator {
         print.mix(handover.sentAt)
         print.mix(handover.isDone)
         print.mix(mesh.siteFacts, \.encoded)
+        if let target = mesh.serverTarget {
+            print.mix(ScalingFact(target).encoded)
+            print.mix(mesh.isScaling)
+            print.mix(mesh.scalingFacts, \.encoded)
+            print.mix(scaling.due)
+            for voter in scaling.leaseVoters.sorted() { print.mix(voter) }
+        }
         if let sponsor = lifecycle.sponsor { print.mix(sponsor) }
         if let since = lifecycle.admissions.slotHeldSince { print.mix(since) }
         if let move = lifecycle.move {

@@ -36,6 +36,11 @@ extension ClusterCoordinator {
     /// The target number of servers.
     package var wantedServers: Int { mesh.wantedServers }
 
+    package var serverTarget: ServerTarget? { mesh.serverTarget }
+    package var isScaling: Bool { mesh.isScaling }
+    /// As last passed in ``ClusterInput/leaseVoters(_:)``.
+    package var leaseVoters: Set<NodeID> { scaling.leaseVoters }
+
     /// Whether this machine is a voting server whose datastore works.
     package var isReadyServer: Bool { members.isReadyServer }
 
@@ -74,6 +79,7 @@ extension ClusterCoordinator {
         if case .inspecting = lifecycle.stage, lifecycle.pending == nil {
             return lifecycle.notBefore ?? .zero
         }
-        return earlier(lifecycle.deadline(mesh: mesh), joinProgress.due)
+        let roleChange = lifecycle.pending == nil ? scaling.due : nil
+        return earlier(lifecycle.deadline(mesh: mesh), earlier(joinProgress.due, roleChange))
     }
 }

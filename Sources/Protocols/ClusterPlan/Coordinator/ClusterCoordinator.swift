@@ -17,7 +17,7 @@ import NetAddress
 ///
 /// The coordinator only connects its parts, each of which owns its state: ``MeshView``, ``Lifecycle``
 /// with its ``AdmissionQueue`` and ``ObservedDatastore``, ``HealthMonitor``, ``JoinProgress``,
-/// ``PromotionTimer``, ``LeaderHandover`` and ``FactPublisher``.
+/// ``PromotionTimer``, ``ScalingProgress``, ``LeaderHandover`` and ``FactPublisher``.
 ///
 /// The founder discloses nothing that lets another machine join (CA, address, grant) before `ready`
 /// is certified: only `running` servers of the certified cluster serve requests and publish facts.
@@ -26,6 +26,7 @@ package struct ClusterCoordinator: Sendable {
     var lifecycle = Lifecycle()
     private(set) var health = HealthMonitor()
     private(set) var promotion = PromotionTimer()
+    var scaling = ScalingProgress()
     private(set) var joinProgress = JoinProgress()
     private(set) var handover = LeaderHandover()
     private(set) var publisher = FactPublisher()
@@ -75,6 +76,15 @@ package struct ClusterCoordinator: Sendable {
     ) {
         mesh.forgotten = nodes
         applyAdminLog(at: now.boot)
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Replaces the number of servers that the admin log sets.
+    mutating func serverTargetChanged(
+        _ target: ServerTarget?, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        mesh.serverTarget = target
         step(at: now, random: &random, into: &actions)
     }
 
@@ -329,6 +339,7 @@ package struct ClusterCoordinator: Sendable {
         }
         mesh.confirmedList = members.confirmedList
         promoteIfDue(at: now, random: &random, into: &actions)
+        scale(at: now, random: &random, into: &actions)
         // Retract a "ready" fact that this run has not confirmed, and a departure that has ended.
         let isLeaving = if case .leaving = lifecycle.stage { true } else { false }
         if let fact = mesh.roleFacts[configuration.node], !members.isServing,
@@ -357,6 +368,41 @@ package struct ClusterCoordinator: Sendable {
                 isCandidate: isPromotionCandidate(at: now.boot), isIdle: lifecycle.pending == nil,
                 at: now.boot)
         else { return }
+        beginPromotion(at: now, random: &random, into: &actions)
+    }
+
+    private mutating func scale(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) {
+        guard mesh.serverTarget != nil || scaling.due != nil else { return }
+        if mesh.isScaling, members.isTargetReportedReached {
+            mesh.reachedTarget = mesh.serverTarget
+        }
+        let next =
+            members.mayTakeScalingStep(at: now.boot) ? evidence(at: now.boot).scalingStep : nil
+        if next == .done, members.isReadyServer { mesh.reachedTarget = mesh.serverTarget }
+        let role: DatastoreRole = lifecycle.stage.role == .server ? .agent : .server
+        let isSelected =
+            next == .change(RoleChange(configuration.node, to: role))
+            && lifecycle.move?.state != .running
+        if scaling.update(isSelected: isSelected, isIdle: lifecycle.pending == nil, at: now.boot) {
+            if role == .server {
+                beginPromotion(at: now, random: &random, into: &actions)
+            } else {
+                lifecycle.beginDemotion(
+                    because: "an operator ran `cluster scale`", mesh: mesh, at: now, random: &random
+                )
+                lifecycle.advance(mesh: mesh, at: now, random: &random, into: &actions)
+            }
+        }
+        scaling.finishIfSettled(members)
+        if let fact = scaling.fact(members) { publisher.publish(fact, mesh: mesh, into: &actions) }
+    }
+
+    private mutating func beginPromotion(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) {
+        promotion.begin()
         publisher.publishNotReady(mesh: mesh, into: &actions)
         let reason = "this agent is being promoted to server"
         lifecycle.enter(

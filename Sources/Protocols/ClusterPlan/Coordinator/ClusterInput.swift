@@ -16,6 +16,8 @@ package enum ClusterInput: Hashable, Sendable {
     case forgotten(Set<NodeID>)
     case moveLeader(from: [NodeID])
     case moveServers([ServerMove])
+    case serverTarget(ServerTarget?)
+    case leaseVoters([NodeID])
     case timeout
 }
 
@@ -85,6 +87,11 @@ extension ClusterCoordinator {
             } catch {
                 throw .moving(error)
             }
+        case .serverTarget(let target):
+            serverTargetChanged(target, at: now, random: &random, into: &actions)
+        case .leaseVoters(let voters):
+            scaling.replaceLeaseVoters(with: voters)
+            timeout(at: now, random: &random, into: &actions)
         case .retry:
             lifecycle.notBefore = nil
             timeout(at: now, random: &random, into: &actions)

@@ -44,6 +44,15 @@ struct FactPublisher: Sendable {
         publish(ClusterFactKey.standing, status.encoded, into: &actions)
     }
 
+    mutating func publish(_ fact: ScalingFact, mesh: MeshView, into actions: inout [ClusterAction])
+    {
+        let key = ClusterFactKey.scaling
+        guard published[key] != nil || mesh.scalingFacts[mesh.configuration.node] != fact else {
+            return
+        }
+        publish(key, fact.encoded, into: &actions)
+    }
+
     /// Publishes that this machine has a datastore that the mesh did not bootstrap.
     mutating func publishConflict(_ caHash: Bytes32, into actions: inout [ClusterAction]) {
         publish(ClusterFactKey.conflict, caHash.bytes, into: &actions)

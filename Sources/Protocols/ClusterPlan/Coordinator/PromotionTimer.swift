@@ -8,15 +8,15 @@ struct PromotionTimer: Sendable {
     /// Whether this former agent is rejoining as a server.
     private(set) var isBeingPromoted = false
 
-    /// Returns whether the promotion starts, because this agent has been the candidate for long enough.
+    /// Returns whether the promotion is due, because this agent has been the candidate for long enough.
     mutating func update(isCandidate: Bool, isIdle: Bool, at now: BootInstant) -> Bool {
         candidateSince = isCandidate ? candidateSince ?? now : nil
-        guard let since = candidateSince, isIdle, now - since >= ClusterTiming.promotionDelay else {
-            return false
-        }
+        return isIdle && candidateSince.map { now - $0 >= ClusterTiming.promotionDelay } == true
+    }
+
+    mutating func begin() {
         candidateSince = nil
         isBeingPromoted = true
-        return true
     }
 
     /// Ends the promotion, once this machine has joined in any role.

@@ -278,7 +278,7 @@ extension ClusterHealthState {
 
     var needsAuthentication: Bool { DatastoreFault(message: detail) == .authentication }
 
-    func hostname(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
+    package func hostname(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
 
     func named(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: hostname(id)) }
 

@@ -136,14 +136,11 @@ extension ClusterHealthState {
         case .noServer where id == node && voters.isEmpty:
             Remedy(.run(.doctor, on: .server)).or(rebuild ?? Remedy())
         case .noServer, .postponed: Remedy(.run(.doctor, on: .server))
+        case .noPlace where isScaling && members.count < serverLimit:
+            Remedy(waitingBecause: "the cluster is scaling, and has a free slot")
         case .noPlace:
             Remedy(becomeAgent, "if \(target.text) may be an agent")
-                .or(
-                    serverLimit > 1
-                        ? .local(.leave, on: .described("a server, to free its slot"))
-                        : .manual(
-                            "bootstrap a new cluster with more servers, because this one's policy is fixed at one"
-                        ))
+                .or(slotRemedy)
         case .notNamed: Remedy(.useToken(.voter(id), on: target))
         case .deniedByPolicy:
             Remedy(.addToAccessPolicy(named(id), list: "cluster.servers or cluster.agents"))
@@ -188,6 +185,8 @@ extension ClusterHealthState {
         case .promotionCandidate(let id):
             let agent = id == node ? "this agent" : "agent \(hostname(id))"
             return Remedy(waitingBecause: "\(agent) will be promoted in a few minutes")
+        case .postponed where serverProblem == nil && !serversIgnoringTarget.isEmpty:
+            return ScalingObstacle.unconfirmed(serversIgnoringTarget.map(named)).remedy
         case .postponed where !agents.isEmpty:
             return Remedy(.manual("an agent can be promoted once all servers are ready"))
         case .postponed, .nobody:

@@ -81,6 +81,11 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var agents: [ClusterAgent] = []
     /// The target number of servers.
     package var serverLimit: Int = 3
+    /// What `cluster scale` has set, and whether the cluster has yet to reach it.
+    package var serverTarget: ServerTarget?
+    package var isScaling: Bool = false
+    package var scalingFacts: [NodeID: ScalingFact] = [:]
+    package var isUpgrading: Bool = false
     /// Nodes that were revoked with the admin key.
     package var revoked: Set<NodeID> = []
     /// Nodes for which an operator has run `forget`. The servers remove those that are down.
@@ -234,16 +239,11 @@ extension ClusterHealthState {
             $0.presence == .here && $0.standing?.obstacle == .becomesServer
         }
         if isUnderWay { return .joining }
-        guard isMemberListReliable, serversRejectingToken.isEmpty,
+        guard isMemberListReliable, serversRejectingToken.isEmpty, serversIgnoringTarget.isEmpty,
             members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
         else { return .postponed }
-        let promotionCandidates = machines.filter { _, machine in
-            machine.presence == .here && machine.role == .agent && machine.isReady
-                && machine.mayServe && [.auto, .server].contains(machine.standing?.preference)
-        }
-        let configured = promotionCandidates.filter { $1.standing?.preference == .server }
-        if let best = bestServer(
-            among: Array((configured.isEmpty ? promotionCandidates : configured).keys))
+        if let best = nextServer(
+            among: promotableAgents.filter(followsTarget), joining: serverNodes)
         {
             return .promotionCandidate(best)
         }

@@ -96,7 +96,7 @@ extension FindingCode {
     package static let criticalSite = Self("critical-site", .cluster, .note)
     /// A majority of the servers reach each other only through one relay.
     package static let criticalRelay = Self("critical-relay", .cluster, .note)
-    /// A server move is in progress or was interrupted.
+    /// The cluster is scaling down, or a server move is in progress or was interrupted.
     package static let extraServer = Self("extra-server", .cluster, .note)
     /// Writes are slow, because etcd's leadership has not
     /// [moved](docs/reference/sites.md#the-leader) to the site with the most servers for five

@@ -7,7 +7,7 @@ package struct PlacementReport: Hashable, Sendable {
         case criticalSite(String)
         /// The servers have no quorum without this relay.
         case criticalRelay(NodeID)
-        /// A move has added a server and has not removed one.
+        /// A move has added a server and has not removed one, or the cluster is scaling down.
         case extraServer
         /// The attempts to move the leadership to the site with the most servers have failed.
         case remoteLeader(LeaderPlacement.Misplacement)
@@ -40,7 +40,7 @@ extension ClusterHealthState {
         guard founding == .ready, servers.count == members.count else { return report }
         if servers.count > serverLimit {
             report.issues = [.extraServer]
-            report.moves = removal(from: servers, map)
+            report.moves = isScaling ? [] : removal(from: servers, map)
         } else if servers.count == serverLimit {
             report.issues = risks(of: servers, map)
             if !report.issues.isEmpty { report.moves = moves(from: servers, map) }
@@ -55,17 +55,17 @@ extension ClusterHealthState {
     }
 
     /// Selects the agent that fills a free server slot.
-    func bestServer(among candidates: [NodeID]) -> NodeID? {
+    func bestServer(among candidates: [NodeID], joining servers: [NodeID]) -> NodeID? {
         // Earlier releases select the lowest ID, and all candidates must agree.
         guard candidates.count > 1, candidates.allSatisfy({ siteFacts[$0] != nil }) else {
             return candidates.min()
         }
-        let (map, servers) = (siteMap, members.compactMap(\.node))
+        let map = siteMap
         let suitable = candidates.filter { siteFacts[$0]?.isUnsuitable == false }
         return suitable.map { (map.cost(of: servers + [$0]), $0) }.min(by: <)?.1 ?? candidates.min()
     }
 
-    private var siteMap: SiteMap {
+    var siteMap: SiteMap {
         SiteMap(facts: siteFacts, hostnames: machines.mapValues(\.name))
     }
 
@@ -149,6 +149,7 @@ extension ClusterHealthState {
     }
 
     private func remedy(_ issue: PlacementReport.Issue, _ moves: [ServerMove]) -> Remedy {
+        if issue == .extraServer, isScaling { return scalingRemedy }
         let withoutMoves: Remedy.Action =
             switch issue {
             case .criticalSite:

@@ -15,6 +15,7 @@ package struct ServerMove: Hashable, Sendable {
 package enum ServerMoveError: Error, Hashable, Sendable {
     case notServing
     case inProgress
+    case scaling
     /// A server is missing, down or joining.
     case unhealthy
     case extraServer
@@ -31,6 +32,7 @@ package enum ServerMoveError: Error, Hashable, Sendable {
         switch self {
         case .notServing: "this machine is not a server, or its datastore has no quorum"
         case .inProgress: "another move is in progress"
+        case .scaling: "`cluster scale` has not finished"
         case .unhealthy:
             "a server is missing, down or still joining, so a move would risk the quorum"
         case .extraServer: "the cluster has an extra server from an unfinished move"
@@ -49,7 +51,7 @@ package enum ServerMoveError: Error, Hashable, Sendable {
     package var fix: String {
         switch self {
         case .notServing: "run the command on a healthy server"
-        case .inProgress: "wait for it to finish"
+        case .inProgress, .scaling: "wait for it to finish"
         case .unhealthy, .extraServer, .tokenNotLoaded:
             "follow the advice of `edgevpn-swift doctor` first"
         case .unknown, .notServer, .notAgent:
@@ -90,6 +92,7 @@ extension MemberView {
         guard isReadyServer else { throw .notServing }
         let servers = votingServers
         guard areAllServersReady, servers.count >= mesh.wantedServers else { throw .unhealthy }
+        guard !mesh.isScaling else { throw .scaling }
         guard !isServerTokenRejected else { throw .tokenNotLoaded }
         var seen: Set<NodeID> = []
         for id in moves.flatMap({ [$0.from, $0.to] }) where !seen.insert(id).inserted {

@@ -125,14 +125,25 @@ extension Lifecycle {
         let reason = "an operator ran `cluster move` on \(members.hostname(sender))"
         if role == .server {
             enter(.archivingData(generation: cluster.generation, reason: reason), at: now)
-        } else if servers.count > mesh.wantedServers, members.areAllServersReady {
-            // The member keeps running until its removal, so that it can hand over the leadership.
-            let departure = LeaveAttempt(
-                cluster: cluster, role: current, nonce: random.bytes(JoinMessage.nonceCount),
-                rejoinReason: reason)
-            enter(.leaving(departure), at: now)
+        } else {
+            beginDemotion(because: reason, mesh: mesh, at: now, random: &random)
         }
         return nil
+    }
+
+    /// Makes this server rejoin as an agent, if the cluster has too many servers and all are ready.
+    mutating func beginDemotion(
+        because reason: String, mesh: MeshView, at now: Now, random: inout SeededGenerator
+    ) {
+        let members = members(in: mesh)
+        guard case .running(let cluster, .server) = stage,
+            members.votingServers.count > mesh.wantedServers, members.areAllServersReady
+        else { return }
+        // The member keeps running until its removal, so that it can hand over the leadership.
+        let departure = LeaveAttempt(
+            cluster: cluster, role: .server, nonce: random.bytes(JoinMessage.nonceCount),
+            rejoinReason: reason)
+        enter(.leaving(departure), at: now)
     }
 }
 

@@ -66,6 +66,7 @@ extension AdminPlan {
 
     private var clusterLines: [String] {
         var lines: [String] = removals.map { "datastore: removes \($0)" }
+        lines += scaling?.lines ?? []
         if let quorum {
             lines.append(
                 "datastore: \(quorum.isKept ? "keeps" : "loses") its quorum, with \(quorum.online) of "

@@ -73,6 +73,8 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
     package let quorum: Quorum?
     /// The names of the forgotten machines that the servers remove from the datastore.
     package let removals: [String]
+    /// Present for `cluster scale`.
+    package var scaling: ScalingPlanModel?
 
     /// - Parameter forgotten: the IDs of the machines that the command forgets.
     package init(

@@ -23,9 +23,17 @@ package struct AdminRequest {
     package var closesCredentials: Bool = false
     /// The risks that do not follow from the admin log.
     var otherRisks: [AdminRisk] = []
+    /// The role changes that the nodes derive from the entries.
+    var scaling: ScalingPlanModel?
 
     package init(_ summary: String, _ command: AdminCommand) {
         (self.summary, self.command) = (summary, command)
+    }
+
+    func plan(from before: MeshState, to after: MeshState, at now: WallTime) -> AdminPlan {
+        var plan = AdminPlan(from: before, to: after, forgetting: forgotten, at: now)
+        plan.scaling = scaling
+        return plan
     }
 
     /// The one set of guards for all commands.

@@ -35,6 +35,8 @@ package struct AdminOutcome: Encodable {
     var changes: [String]?
     /// The warnings that were shown before the policy was applied.
     var warnings: [String]?
+    /// The servers' hostnames after `cluster scale`.
+    var servers: [String]?
     var notes: [String] = []
 
     init(_ summary: String, entries: [String] = [], trust: TrustModel? = nil) {

@@ -16,7 +16,8 @@ struct ClusterCommand: AsyncParsableCommand {
             """,
         subcommands: [
             Status.self, Explain.self, Init.self, Takeover.self, Reset.self, Keep.self, Leave.self,
-            Rejoin.self, Remove.self, Move.self, Snapshot.self, Backup.self, Restore.self,
+            Rejoin.self, Remove.self, Move.self, Scale.self, Snapshot.self, Backup.self,
+            Restore.self,
             Adopt.self, UndoAdoption.self, Appoint.self, Upgrade.self, Pause.self, Resume.self,
             Env.self,
             Kubeconfig.self,

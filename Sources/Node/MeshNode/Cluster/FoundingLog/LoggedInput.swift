@@ -151,6 +151,9 @@ extension ClusterInput {
         case .report(let report): "report \(report.text)"
         case .leave: "leave"
         case .moveServers(let moves): "move-servers \(words(moves) { "\($0.from) \($0.to)" })"
+        case .serverTarget(let target):
+            "server-target \(target.map { "\($0.version) \($0.servers)" } ?? "-")"
+        case .leaseVoters(let nodes): "lease-voters \(words(nodes) { "\($0)" })"
         case .rejoin: "rejoin"
         case .retry: "retry"
         case .remove(let machine): "remove \(quoted(machine))"
@@ -182,6 +185,12 @@ extension ClusterInput {
                 try words.list { words throws(LogParseError) in
                     ServerMove(from: try words.node(), to: try words.node())
                 })
+        case "server-target":
+            self = .serverTarget(
+                try words.optional { words throws(LogParseError) in
+                    ServerTarget(version: try words.number(), servers: try words.number())
+                })
+        case "lease-voters": self = .leaseVoters(try words.nodes())
         case "rejoin": self = .rejoin
         case "retry": self = .retry
         case "remove": self = .remove(machine: try words.text())

@@ -133,6 +133,10 @@ struct HealthMonitor: Sendable {
             isDiscoveryComplete || machines[$0.node] != nil
         }
         evidence.serverLimit = mesh.wantedServers
+        evidence.serverTarget = mesh.serverTarget
+        evidence.isScaling = mesh.isScaling
+        evidence.scalingFacts = mesh.scalingFacts
+        evidence.isUpgrading = mesh.upgraders.contains { mesh.peers[$0]?.isPresent == true }
         evidence.revoked = revoked
         evidence.forgotten = mesh.forgotten
         evidence.detail = lifecycle.lastErrorMessage

@@ -22,6 +22,11 @@ struct MeshView: Sendable {
     /// The role preference and join obstacle that each node published.
     private(set) var joinStatuses: [NodeID: ClusterJoinStatus] = [:]
     private(set) var siteFacts: [NodeID: SiteFact] = [:]
+    private(set) var scalingFacts: [NodeID: ScalingFact] = [:]
+    /// From the admin log.
+    var serverTarget: ServerTarget?
+    /// The last target that the cluster is known to have reached.
+    var reachedTarget: ServerTarget?
     private(set) var conflictAlarms = RateLimit()
     /// The CA hash of each node's datastore that this mesh did not bootstrap.
     private(set) var conflicts: [NodeID: Bytes32] = [:]
@@ -73,6 +78,8 @@ struct MeshView: Sendable {
             joinStatuses[owner] = try value.map(ClusterJoinStatus.init(decoding:))
         case ClusterFactKey.site:
             siteFacts[owner] = try value.map(SiteFact.init(decoding:))
+        case ClusterFactKey.scaling:
+            scalingFacts[owner] = try value.map(ScalingFact.init(decoding:))
         case ClusterFactKey.conflict:
             try storeConflict(owner, value, at: now, into: &actions)
         default:
@@ -117,8 +124,13 @@ struct MeshView: Sendable {
         configuration.kind != .none && configuration.role != .none
     }
 
-    /// The target number of servers: the value certified with READY, or else the policy's.
-    var wantedServers: Int { founding.facts.servers ?? configuration.serverLimit }
+    /// The target number of servers: the owner's, the value certified with READY, or the policy's.
+    var wantedServers: Int {
+        serverTarget?.servers ?? founding.facts.servers ?? configuration.serverLimit
+    }
+
+    /// Whether the cluster has yet to reach the owner's number of servers.
+    var isScaling: Bool { serverTarget != nil && serverTarget != reachedTarget }
 
     /// Whether another machine has already joined the certified cluster. If so, the founder has
     /// released it, and uncertified local data means that the disk was rolled back. Starting that

@@ -1,0 +1,164 @@
+import MeshBase
+
+/// A machine and the role that it gets.
+package struct RoleChange: Hashable, Sendable {
+    package var node: NodeID
+    package var role: DatastoreRole
+
+    package init(_ node: NodeID, to role: DatastoreRole) {
+        self.node = node
+        self.role = role
+    }
+}
+
+/// What the cluster does next to reach its number of servers.
+package enum ScalingStep: Hashable, Sendable {
+    case change(RoleChange)
+    case waiting(ScalingObstacle)
+    /// The cluster has that number, or as many servers as its machines allow.
+    case done
+}
+
+/// Selects the machines that change their role. The plan of `cluster scale` and the nodes that carry
+/// it out use the same functions.
+extension ClusterHealthState {
+    /// The changes that lead to `count` servers, in order, as far as the machines allow them.
+    package func roleChanges(toReach count: Int) -> [RoleChange] {
+        count > members.count
+            ? promotions(count - members.count, among: promotableAgents)
+            : demotions(members.count - count)
+    }
+
+    /// Why the cluster cannot get `count` servers, however long the nodes wait.
+    package func refusal(toReach count: Int) -> ScalingObstacle? {
+        guard founding == .ready, !members.isEmpty else { return .noCluster }
+        let fixed = serverNodes.filter { !mayBecomeAgent($0) }
+        return fixed.count > count ? .fixedServers(fixed.map(named)) : nil
+    }
+
+    /// Why a role change would now risk the quorum, or would leave a machine unable to rejoin.
+    package var serverProblem: ScalingObstacle? {
+        let changing = machinesChangingRole
+        let failing = members.filter { member in
+            guard let node = member.node, let machine = machines[node] else { return true }
+            let isReady =
+                member.isVoter && member.isStarted && machine.presence == .here
+                && machine.role == .server && machine.isReady && !machine.isLeaving
+            return !isReady && !changing.contains(node)
+        }
+        if !failing.isEmpty {
+            return .notReady(failing.map { $0.node.map(named) ?? .init(nil, name: $0.name) })
+        }
+        return serversRejectingToken.isEmpty ? nil : .tokenNotLoaded
+    }
+
+    package var scalingStep: ScalingStep {
+        if let obstacle = refusal(toReach: serverLimit) ?? serverProblem {
+            return .waiting(obstacle)
+        }
+        let changing = machinesChangingRole
+        guard changing.isEmpty else { return .waiting(.changingRole(changing.map(named))) }
+        guard maintainer == nil, !isUpgrading else { return .waiting(.maintenance) }
+        let lagging = serversIgnoringTarget
+        guard lagging.isEmpty else { return .waiting(.unconfirmed(lagging.map(named))) }
+        if let step = promotionStep { return step }
+        // The lease voters must never depend on more than one machine that is no longer a server.
+        guard serverNodes.allSatisfy({ scalingFacts[$0]?.areLeaseVotersCurrent == true }) else {
+            return .waiting(.leaseVoters)
+        }
+        return demotions(members.count - serverLimit).first.map(ScalingStep.change) ?? .done
+    }
+
+    /// The machines that are servers or could become servers, and so must follow the number.
+    package var potentialServers: [NodeID] {
+        let others = machines.filter { id, machine in
+            machine.mayServe && siteFacts[id]?.acceptsServerRole != false
+                && (machine.role == .agent || machine.standing?.obstacle == .noPlace)
+        }
+        return Set(serverNodes + others.keys).sorted()
+    }
+
+    /// Such a server would admit machines according to another number.
+    var serversIgnoringTarget: [NodeID] { serverNodes.filter { !followsTarget($0) } }
+
+    func followsTarget(_ node: NodeID) -> Bool {
+        serverTarget == nil || scalingFacts[node]?.target == serverTarget
+    }
+
+    var promotableAgents: [NodeID] {
+        machines.filter { _, machine in
+            machine.presence == .here && machine.role == .agent && machine.isReady
+                && machine.mayServe && [.auto, .server].contains(machine.standing?.preference)
+        }.keys.sorted()
+    }
+
+    /// Prefers an agent with `role: server`, and then the best-placed one.
+    func nextServer(among agents: [NodeID], joining servers: [NodeID]) -> NodeID? {
+        let configured = agents.filter { machines[$0]?.standing?.preference == .server }
+        return bestServer(among: configured.isEmpty ? agents : configured, joining: servers)
+    }
+
+    var serverNodes: [NodeID] { members.compactMap(\.node) }
+
+    private var promotionStep: ScalingStep? {
+        guard members.count < serverLimit else { return nil }
+        let agents = promotableAgents
+        guard let next = promotions(1, among: agents.filter(followsTarget)).first else {
+            return agents.isEmpty ? nil : .waiting(.unconfirmed(agents.map(named)))
+        }
+        return agents.contains(next.node)
+            ? .change(next) : .waiting(.changingRole([named(next.node)]))
+    }
+
+    /// Machines that wait for a server slot come first.
+    private func promotions(_ count: Int, among agents: [NodeID]) -> [RoleChange] {
+        let present = serverNodes
+        let waiting = machines.filter { id, machine in
+            machine.presence == .here && machine.mayServe && !present.contains(id)
+                && [.noPlace, .becomesServer].contains(machine.standing?.obstacle)
+        }
+        var added = Array(waiting.keys.sorted().prefix(count))
+        while added.count < count {
+            let servers = present + added
+            let remaining = agents.filter { !servers.contains($0) }
+            guard let next = nextServer(among: remaining, joining: servers) else { break }
+            added.append(next)
+        }
+        return added.map { RoleChange($0, to: .server) }
+    }
+
+    /// Removes metered and unwilling servers first, then the worst-placed, and then the last by hostname.
+    private func demotions(_ count: Int) -> [RoleChange] {
+        let map = siteMap
+        var servers = serverNodes.sorted { (hostname($0), $0) > (hostname($1), $1) }
+        var changes: [RoleChange] = []
+        while changes.count < count {
+            let remaining = servers
+            func rank(_ node: NodeID) -> (Int, PlacementCost) {
+                let cost = map.cost(of: remaining.filter { $0 != node })
+                let isUnfit = siteFacts[node].map { $0.isUnsuitable || !$0.acceptsServerRole }
+                return (isUnfit == true ? 0 : 1, cost)
+            }
+            guard let next = remaining.filter(mayBecomeAgent).min(by: { rank($0) < rank($1) })
+            else { break }
+            servers.removeAll { $0 == next }
+            changes.append(RoleChange(next, to: .agent))
+        }
+        return changes
+    }
+
+    private func mayBecomeAgent(_ node: NodeID) -> Bool {
+        siteFacts[node]?.preference != .server && machines[node]?.isListedAsAgent != false
+    }
+
+    private var machinesChangingRole: [NodeID] {
+        let listed = serverNodes
+        return machines.filter { id, machine in
+            // A member list lags behind what a new server reports.
+            let isUnlisted = machine.role == .server && machine.isReady && !listed.contains(id)
+            return machine.presence == .here && machine.mayServe
+                && (isUnlisted || scalingFacts[id]?.isChangingRole == true
+                    || machine.standing?.obstacle == .becomesServer)
+        }.keys.sorted()
+    }
+}
