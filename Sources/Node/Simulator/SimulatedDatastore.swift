@@ -460,7 +460,7 @@ extension Simulation {
     /// reinstalled server replace its previous member. Partitions have no effect on the majority.
     package func requireDatastoreQuorum() { datastores.needsQuorum = true }
 
-    var lacksQuorum: Bool {
+    package var lacksQuorum: Bool {
         guard datastores.needsQuorum, let cluster = datastores.released.last else { return false }
         let voters = datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
         let running = included.filter(\.host.isRunning).compactMap(\.id)
