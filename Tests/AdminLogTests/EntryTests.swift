@@ -19,7 +19,7 @@ struct EntryTests {
         .rotate(SecretRotation(version: 3, secretHash: .zero, digest: node("d").bytes)),
         .policy(version: 2, content: [1, 2]), .forget(node("a"), through: 9),
         .join(InvitationUse(invitation: .zero, number: 4, node: node("a"))),
-        .scale(ServerCount(version: 4, count: 3)), .unknown(kind: 200, content: [5]),
+        .unknown(kind: 200, content: [5]),
     ]
 
     @Test(

@@ -42,6 +42,13 @@ import Testing
         }
     }
 
+    @Test("The encoding is stable")
+    func encoding() throws {
+        let entry = try sign(.scale(ServerCount(version: 258, count: 3)), by: root)
+        #expect(entry.bytes.first == 17)
+        #expect(Array(entry.bytes.dropFirst(45).dropLast(64)) == [0, 0, 0, 0, 0, 0, 1, 2, 3])
+    }
+
     @Test("Any other number is an unknown entry", arguments: [0, 2, 7, 255] as [UInt8])
     func otherNumbersAreUnknown(count: UInt8) throws {
         var site = Site()

@@ -135,7 +135,7 @@ struct TrapTests {
             Place("Runtime/BackupStore.swift", widened),
             Place("Consensus/Founding+Policies.swift", half),
             Place("AccessPolicy/ResolvedPolicy+Coding.swift", clamped, times: 4),
-            Place("AdminLog/AdminBody.swift", "\(clamped); sums of 16-bit numbers", times: 3),
+            Place("AdminLog/AdminBody.swift", "\(clamped); sums of 16-bit numbers", times: 4),
             Place("AdminLog/AdminBody+Extensions.swift", clamped),
             Place("AdminLog/AdminEntry.swift", clamped, times: 6),
             Place("AdminLog/AdminLogFile.swift", clamped, times: 4),
