@@ -34,14 +34,15 @@ struct AdviceTests {
         let restricted: [String: Set<String>] = [
             // HealthTests covers the findings, and BootstrapAdvice checks the type. The others run only during a restore.
             "cluster restore": [
-                "Remedy+Text", "RestoreCoordinator", "RestoreRun", "DatastoreHost+Rebuilding",
+                "Remedy+Text", "RestoreCoordinator", "RestoreCoordinator+Requests", "RestoreRun",
+                "DatastoreHost+Rebuilding",
                 "BootstrapAdvice", "UpgradeCoordinator",
             ],
             // Only K3s reports a version.
             "cluster upgrade": ["MaintenanceReport", "UpgradeCoordinator"],
             "cluster env": ["KubectlCredentials"], "cluster kubeconfig": [],
-            // Only a server with etcd reports deleted files, and every such server can save a snapshot.
-            "cluster snapshot": ["UpgradeCoordinator"],
+            // Every server that can be upgraded or restored can save a snapshot.
+            "cluster snapshot": ["UpgradeCoordinator", "RecoveryPlan+InPlace"],
         ]
         for (file, command) in try suggestedCommands() {
             let name = URL(fileURLWithPath: file).deletingPathExtension().lastPathComponent

@@ -94,7 +94,7 @@ extension RecoveryPlan {
                     consent,
                     "the history that you keep has no quorum, and the one that you discard works",
                     fix:
-                        "afterward, start its other servers or run `edgevpn-swift cluster restore --without`"
+                        "afterward, run `edgevpn-swift doctor` to recover its quorum"
                 ))
         }
     }

@@ -175,8 +175,8 @@ extension FirewallRule {
                 "nfproto", "l4proto", "protocol", "nexthdr", "dport", "sport":
                 let isNegated = rest.first == "!="
                 if isNegated { _ = rest.popFirst() }
-                // The field may be the key of a map.
-                let value = rest.first == "vmap" ? "@" : rest.popFirst() ?? ""
+                // The field may be the key of a map, or a part of a concatenation.
+                let value = rest.first == "vmap" || rest.first == "." ? "@" : rest.popFirst() ?? ""
                 conditions.append(Condition(word, value, isNegated: isNegated))
             default: conditions.append(.unknown)
             }

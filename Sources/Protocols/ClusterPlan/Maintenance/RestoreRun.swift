@@ -146,7 +146,7 @@ package struct RestoreRun: Hashable, Sendable {
         }
         for machine in machines where machine.isExcluded {
             say(
-                "to do: if \(machine.name) comes back with writes that this cluster lacks, it keeps "
+                "to do: \(machine.name) has older data. If it comes back with later writes, it keeps "
                     + "its data, and `edgevpn-swift doctor` shows your choices. If "
                     + "`edgevpn-swift cluster status` still lists it and it is lost, run "
                     + "`edgevpn-swift cluster remove \(machine.name)`")
