@@ -37,7 +37,7 @@ import Testing
 
     @Test("An old server without a quorum keeps its data, and does not disturb the rebuilt cluster")
     func oldServerReturns() async throws {
-        try await withClusterLab(count: 3, policy: ["--nodes", "2", "--servers", "3"]) { cluster in
+        try await withClusterLab(count: 3, policy: ["--nodes", "3", "--disk-losses", "0"]) { cluster in
             let (old, new) = (Array(cluster.nodes[..<2]), cluster.nodes[2])
             let copy = "\(cluster.lab.directory)/copy.backup"
             try await cluster.start(old)
