@@ -5,6 +5,8 @@ struct MemberTable: Sendable {
     private(set) var all: [NodeID: Member] = [:]
     /// An index of the members that are ``Member/isConnected``.
     private(set) var connected: Set<NodeID> = []
+    /// An index of the members that have a session for sending, which may outlast the connection.
+    private(set) var withSession: Set<NodeID> = []
     /// Each modified member as it was at the last ``takeChanges()``.
     private var originals: [NodeID: Member?] = [:]
 
@@ -17,6 +19,7 @@ struct MemberTable: Sendable {
             if originals.index(forKey: id) == nil { originals.updateValue(all[id], forKey: id) }
             yield &all[id]
             if all[id]?.isConnected == true { connected.insert(id) } else { connected.remove(id) }
+            if all[id]?.sending != nil { withSession.insert(id) } else { withSession.remove(id) }
         }
     }
 

@@ -106,8 +106,10 @@ extension Members {
     mutating func pollTraffic(_ context: inout StepContext) {
         guard context.isDue(nextTrafficPoll) else { return }
         nextTrafficPoll = nil
-        for member in connected.sorted() {
-            guard let activity = known[member]?.activity else { continue }
+        for member in known.withSession.sorted() {
+            guard let found = known[member], found.isConnected || found.isPresent,
+                let activity = found.activity
+            else { continue }
             scheduleTrafficPoll(at: context.now.boot)
             checkRekey(with: member, &context)
             if let sent = activity.anySent, sent > activity.received ?? .zero {

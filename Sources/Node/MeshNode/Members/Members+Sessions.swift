@@ -15,11 +15,10 @@ extension Members {
     mutating func requestSession(withKey key: StaticPublicKey, _ context: inout StepContext) {
         guard let member = nodesByKey[key] else { return }
         context.emit(.dataQueued(for: member))
-        if known[member]?.sending == nil {
-            known[member]?.hasQueuedPackets = true
-            known[member]?.packetQueuedAt = context.now.boot
-            watchTunnel(to: member, silentSince: context.now.boot, context)
-        }
+        if known[member]?.sending == nil { known[member]?.hasQueuedPackets = true }
+        // Packets also wait for a session that exists, while its relay is unusable.
+        known[member]?.packetQueuedAt = context.now.boot
+        watchTunnel(to: member, silentSince: context.now.boot, context)
         requestSession(with: member, &context)
     }
 

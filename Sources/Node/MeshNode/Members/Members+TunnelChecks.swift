@@ -101,7 +101,9 @@ extension Members {
         // An idle session expires, but a failure counts until the tunnel works again.
         let hasFailed = tunnelChecks[member]?.failedAt != nil && found.isPresent
         guard use != nil || awaitsSession || hasFailed else { return .end }
-        let hasPackets = found.hasQueuedPackets || use?.packetSent != nil
+        let hasPackets =
+            found.hasQueuedPackets || use?.packetSent != nil
+            || found.wasSentPacket(within: Self.sendingLimit, at: now)
         let grace = swim.lag.grace + (isSmall || hasPackets ? .zero : Self.crowdGrace)
         let activity = TunnelCheck.Activity(
             sent: isSmall ? use?.anySent : nil, urgentSent: isSmall ? use?.sent : use?.packetSent,
