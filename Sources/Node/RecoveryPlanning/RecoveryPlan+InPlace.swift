@@ -15,9 +15,8 @@ extension RecoveryPlan {
             "this machine: stops its datastore, and starts a new history with "
                 + (snapshot.map { "the data of \($0)" } ?? "its present data")
         ]
-        if !others.isEmpty {
-            steps.append(
-                "\(state.labels(others)): stop their datastore, rename its data and join again")
+        steps += others.map {
+            "\(state.label($0)): stops its datastore, renames the data and joins again"
         }
         question = .onTerminal("Restore the cluster?")
         if snapshot != nil {

@@ -80,6 +80,11 @@ import Testing
                 try findingCodes(in: await node.ask(["doctor", "--json"]).output)
                     .contains("etcd-data-differs")
             }
+            let backup = ["backup", "save", node.directory + "/damaged.backup"]
+            for command in [["restore", "--yes"], ["snapshot", "save"], backup] {
+                let refusal = try await node.ask(["cluster"] + command)
+                #expect(refusal.status != 0 && refusal.output.contains("is damaged"), "\(refusal)")
+            }
             #expect(try await node.ask(["cluster", "rejoin"]).status == 0)
             #expect(
                 try await node.etcdctl(["get", "k"], at: [address]).output.contains("value-one"))

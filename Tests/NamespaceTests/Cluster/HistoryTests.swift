@@ -25,6 +25,8 @@ import Testing
 
             try await cluster.heal([nodes[2]])
             for node in nodes { try await node.waitForFinding("alarm") }
+            let rejoin = try await nodes[1].ask(["cluster", "rejoin", "--yes"])
+            #expect(rejoin.status == 3 && rejoin.output.contains("two histories"), "\(rejoin)")
             let founder = try #require(try await nodes[0].status()?.cluster.founder)
             let ambiguous = try await nodes[0].ask(["cluster", "keep", founder] + key)
             #expect(ambiguous.status == 3 && ambiguous.output.contains("several histories"))
@@ -37,7 +39,8 @@ import Testing
 
     @Test("An old server without a quorum keeps its data, and does not disturb the rebuilt cluster")
     func oldServerReturns() async throws {
-        try await withClusterLab(count: 3, policy: ["--nodes", "3", "--disk-losses", "0"]) { cluster in
+        try await withClusterLab(count: 3, policy: ["--nodes", "3", "--disk-losses", "0"]) {
+            cluster in
             let (old, new) = (Array(cluster.nodes[..<2]), cluster.nodes[2])
             let copy = "\(cluster.lab.directory)/copy.backup"
             try await cluster.start(old)

@@ -79,6 +79,15 @@ package enum DatastoreRequest: Codable, Sendable {
             true
         }
     }
+
+    /// Whether a snapshot, a backup or a new history would get this server's present data.
+    var copiesPresentData: Bool {
+        switch self {
+        case .takeSnapshot, .saveSnapshot, .saveUpgradeSnapshot, .appendBackupSection: true
+        case .checkRestore(let snapshot, _): snapshot == nil
+        default: false
+        }
+    }
 }
 
 extension HostCommand {

@@ -55,6 +55,7 @@ package struct DatastoreServer: Sendable {
     private func perform(_ request: DatastoreRequest) throws(HostFailure) -> any Encodable {
         let directory = executor.directory
         let maintenance = DatastoreMaintenance(k3s: k3s, directory: directory, store: store)
+        if request.copiesPresentData { try requireIntactData() }
         switch request {
         case .execute(let command): executor.execute(command)
         case .yieldLeadership: executor.yieldLeadership()
@@ -124,6 +125,14 @@ package struct DatastoreServer: Sendable {
         case .revertUpgrade(let version): try upgrade().revert(to: version)
         }
         return true
+    }
+
+    /// A copy of damaged data would later replace that of the intact servers.
+    private func requireIntactData() throws(HostFailure) {
+        guard executor.problems.contains(where: { $0.has(.etcdData) }) else { return }
+        throw HostFailure(
+            "the etcd data on this machine is damaged; use another server, or if none remains, restart this node first"
+        )
     }
 
     private var unmetPreconditions: [Diagnostic] {

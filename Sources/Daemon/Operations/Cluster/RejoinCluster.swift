@@ -22,6 +22,8 @@ package struct RejoinCluster: NodeOperation {
                 case .tokenNotLoaded: "restart K3s on each server in turn; nothing was changed"
                 case .wrongVersion:
                     "install the cluster's version, then run `edgevpn-swift reload`; nothing was changed"
+                case .splitBrain:
+                    "choose one first, as `edgevpn-swift doctor` shows; nothing was changed"
                 case .noQuorum: "start or repair the other servers first; nothing was changed"
                 }
             throw APIError(.refused, error.text, fix: fix)

@@ -48,7 +48,7 @@ struct HistoryAdvice {
             })
         else { return Remedy() }
         return servers.dropFirst().reduce(
-            Remedy(rejoin(on: first), "if you want that history and lack the key")
+            Remedy(rejoin(on: first), "if you want the history that has a quorum and lack the key")
         ) { $0.then(rejoin(on: $1)) }
     }
 

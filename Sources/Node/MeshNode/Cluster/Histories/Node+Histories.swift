@@ -143,6 +143,10 @@ extension Node {
 
     /// Starts to replace this machine's data with a copy from the servers that have a quorum.
     package mutating func rejoinCluster() throws(ClusterRejoinError) {
+        if let (own, rivals) = contestedClusters, own.hasQuorum, rivals.contains(where: \.hasQuorum)
+        {
+            throw .splitBrain
+        }
         guard mayFollowHeldOrder else { return try cluster.rejoin(&context) }
         context.log(
             .warning, "an operator ran `cluster rejoin`, so this server gives up its history")

@@ -8,6 +8,8 @@ package enum ClusterRejoinError: Error, Hashable, Sendable {
     case tokenNotLoaded
     /// The other servers would remove this one, which could then not join again.
     case wrongVersion
+    /// The other history would remove this server, and its own could lose the quorum.
+    case splitBrain
 
     package var text: String {
         switch self {
@@ -15,6 +17,7 @@ package enum ClusterRejoinError: Error, Hashable, Sendable {
         case .tokenNotLoaded:
             "the servers have not loaded the rotated server token, so no server can join"
         case .wrongVersion: "this machine's version of etcd cannot join the cluster"
+        case .splitBrain: "the cluster has two histories, and both have a quorum"
         case .noQuorum:
             "the other servers have no quorum, so the cluster may need the data on this machine"
         }
