@@ -55,7 +55,13 @@ extension Remedy {
 extension ClusterHealthState {
     /// For a cluster that has more servers than its target.
     var scalingRemedy: Remedy {
-        if case .waiting(let obstacle) = scalingStep { obstacle.remedy } else { .awaitingScaling }
+        guard case .waiting(let obstacle) = scalingStep else { return .awaitingScaling }
+        switch obstacle {
+        // These have their own findings.
+        case .notReady, .tokenNotLoaded:
+            return Remedy(waitingBecause: "the scaling continues when all servers work")
+        default: return obstacle.remedy
+        }
     }
 
     /// For a machine with `role: server` that finds no slot.
