@@ -49,6 +49,24 @@ struct RejoinTests {
         #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) }, "\(mesh.stateDescription)")
     }
 
+    @Test("A discarded restore does not count as maintenance", arguments: [false, true])
+    func discardedRestore(wasComplete: Bool) throws {
+        var mesh = SimulatedMesh.threeServers()
+        let restorer = mesh.node(0)
+        let cluster = try #require(mesh.nodes[1].coordinator.roleFacts[restorer]).cluster
+        for phase: ClusterRestoreRequest.Phase in [wasComplete ? .restored : .stop, .cancelled] {
+            let request = ClusterRestoreRequest(
+                cluster: cluster, number: 1, phase: phase, members: [], proof: cluster.caHash)
+            mesh.apply(1) { coordinator, now, random, actions in
+                coordinator.factChanged(
+                    owner: restorer, key: RestoreKey.order, value: request.encoded, at: now,
+                    random: &random, into: &actions)
+            }
+        }
+        let evidence = mesh.nodes[1].coordinator.evidence(presence: [:], at: mesh.now)
+        #expect(evidence.maintainer == (wasComplete ? nil : restorer))
+    }
+
     @Test("A server starts again with its data if the quorum is lost before its removal")
     func rejoinIsAbandonedWithoutAQuorum() {
         var mesh = SimulatedMesh.threeServers()

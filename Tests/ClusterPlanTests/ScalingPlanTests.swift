@@ -62,21 +62,26 @@ import Testing
     func demotionWaits() {
         let healthy = cluster(servers: ["a1", "a2", "a3"], agents: ["a4"], scalingTo: 1)
         #expect(healthy.scalingStep == .change(RoleChange(id("a3"), to: .agent)))
-        func expect(_ obstacle: ScalingObstacle, after change: (inout ClusterHealthState) -> Void) {
+        func expect(
+            _ obstacle: ScalingObstacle, remedy: Remedy? = nil,
+            after change: (inout ClusterHealthState) -> Void
+        ) {
             var state = healthy
             change(&state)
             #expect(state.scalingStep == .waiting(obstacle))
             #expect(state.placement.moves.isEmpty)
-            #expect(state.placement.findings.map(\.remedy) == [obstacle.remedy])
+            #expect(state.placement.findings.map(\.remedy) == [remedy ?? obstacle.remedy])
         }
         let (node, named) = (id("a2"), [machine("a2")])
-        expect(.notReady(named)) { $0.machines[node]?.presence = .silent }
-        expect(.notReady(named)) { $0.machines[node]?.isReady = false }
+        let wait = Remedy(
+            .wait(.seconds(180), because: "the scaling continues when all servers work"))
+        expect(.notReady(named), remedy: wait) { $0.machines[node]?.presence = .silent }
+        expect(.notReady(named), remedy: wait) { $0.machines[node]?.isReady = false }
         expect(.unconfirmed(named)) { $0.scalingFacts[node] = nil }
         expect(.unconfirmed(named)) { $0.scalingFacts[node]?.target.version = 2 }
         expect(.leaseVoters) { $0.scalingFacts[node]?.areLeaseVotersCurrent = false }
         expect(.changingRole([machine("a4")])) { $0.scalingFacts[id("a4")]?.isChangingRole = true }
-        expect(.tokenNotLoaded) { $0.machines[node]?.rejectsServerToken = true }
+        expect(.tokenNotLoaded, remedy: wait) { $0.machines[node]?.rejectsServerToken = true }
         expect(.maintenance) { $0.isUpgrading = true }
     }
 

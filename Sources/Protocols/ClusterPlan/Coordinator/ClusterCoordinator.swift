@@ -303,6 +303,16 @@ package struct ClusterCoordinator: Sendable {
             mesh.upgraders.remove(server)
             if let request, request.phase != .over { mesh.upgraders.insert(server) }
         }
+        if key == RestoreKey.order {
+            let phase = value.flatMap { try? ClusterRestoreRequest(decoding: $0) }?.phase
+            let wasComplete = mesh.restorers.remove(server) != nil
+            if phase == .restored { mesh.restorers.insert(server) }
+            // The operator has discarded the restored history, so no datastore restarts for it.
+            if wasComplete, phase == .cancelled {
+                if mesh.maintenance?.server == server { mesh.maintenance = nil }
+                return
+            }
+        }
         guard let value else { return }
         let role = key == ClusterFactKey.role ? try? RoleFact(decoding: value) : nil
         let isRestart = role.map { $0.rejectsServerToken && !$0.isReady } ?? false

@@ -88,8 +88,10 @@ extension AdminPlan {
 extension AdminPlan.Machine {
     fileprivate var change: String {
         guard before.status == after.status else {
-            return "\(before.status) -> \(after.status)"
-                + (after.status == .member ? "; \(after.text)" : "")
+            // A pending machine cannot write to the ledger, which would show that it has returned.
+            let status =
+                before.status == .pending && after.status == .forgotten ? .member : after.status
+            return "\(before.status) -> \(status)" + (status == .member ? "; \(after.text)" : "")
         }
         return [
             ("groups", before.groups, after.groups), ("allowed roles", before.roles, after.roles),

@@ -36,6 +36,8 @@ struct MeshView: Sendable {
     var maintenance: (server: NodeID, at: BootInstant)?
     /// The nodes that have published an upgrade that is not over; the ledger bounds the count.
     var upgraders: Set<NodeID> = []
+    /// The nodes whose last restore request is for a completed restore.
+    var restorers: Set<NodeID> = []
 
     /// The server whose maintenance has made progress recently.
     func maintainer(at now: BootInstant) -> NodeID? {
