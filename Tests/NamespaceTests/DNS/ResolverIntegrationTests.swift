@@ -258,10 +258,13 @@ extension MeshTests {
                 #expect([own.ipv4, own.ipv6].contains(found))
                 node.send(end)
                 try await node.end(within: waitLimit)
-                try await eventually("NetworkManager's file is up to date") {
-                    try await world.resolvConf.contains("nameserver 127.0.0.54")
+                // After SIGKILL, the file is restored and rewritten while this test continues.
+                try await eventually("NetworkManager's file is up to date, and lookups use it") {
+                    let text = try await world.resolvConf
+                    let found = try await world.lookUp("c.example.com")
+                    return text.contains("nameserver 127.0.0.54") && !text.contains("lab.internal")
+                        && found == "2001:db8::54"
                 }
-                #expect(try await world.lookUp("c.example.com") == "2001:db8::54")
             }
         }
 
