@@ -246,7 +246,7 @@ struct TrapTests {
                 Place("MeshBase/Time.swift", digits),
                 Place("MeshNode/EdgevpnToken.swift", "a split has at least one part"),
                 Place(
-                    "MeshNode/Members+PathMTU.swift",
+                    "MeshNode/PathMTUProber.swift",
                     "probes are longer than a frame's header"),
                 Place("NetAddress/IPAddress.swift", lesser),
                 Place("ProcessSupport/Terminal.swift", "the width is the longest cell's"),

@@ -79,7 +79,7 @@ extension Node {
             if isHeard { records.ledger.markSeenAlive(certificate.nodeID) }
         case .keyContested(let certificate, let holder):
             guard !reachability.paths.hasProvenKey(holder) else { return }
-            if let former = membership.addKeyClaimant(certificate) {
+            if let former = membership.keys.addClaimant(certificate) {
                 reachability.forget(former, &context)
             }
             // The claimant's messages can now be decrypted, if it really holds that key.
@@ -148,7 +148,7 @@ extension Node {
         case .pathBroke(let member):
             context.revisions.paths &+= 1
             membership.swim.probeSoon(member, at: context.now.boot)
-            membership.doubtTunnel(to: member, context)
+            membership.monitor.doubt(member, in: membership.known, at: context.now.boot)
         case .pathRecovered(let member):
             membership.resumeHandshake(with: member, at: context.now.boot)
         case .pathFiltered(let member, let address):

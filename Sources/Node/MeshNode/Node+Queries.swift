@@ -11,7 +11,9 @@ extension Node {
     /// All other nodes with a verified certificate.
     package var members: [NodeID: Member] { membership.known.all }
     /// The members with which this node keeps permanent sessions.
-    package var wantedSessions: Set<NodeID> { membership.wantedSessions }
+    package var wantedSessions: Set<NodeID> {
+        membership.neighborhood.wantedSessions(in: membership.known)
+    }
     package var ipv4: IPAddress? { records.address.ipv4 }
     package var ipv6: IPAddress { configuration.certificate.ipv6 }
     package var ipv4Range: IPPrefix { records.plans.current }

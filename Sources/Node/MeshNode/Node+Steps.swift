@@ -144,7 +144,7 @@ extension Node {
         { $0.runMaintenanceTimers() },
         { $0.membership.runPathMTUTimers(&$0.context) },
         { $0.membership.runSegmentationTimers(&$0.context) },
-        { $0.membership.expirePings(&$0.context) },
+        { $0.membership.pings.expire(at: $0.context.now.boot) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.runRouteTimer() },
         { $0.runGuestTimer() },

@@ -76,7 +76,7 @@ package struct Node {
         overhead = OverheadMeter(at: now.boot)
         derivedAt = DerivedState.allCases.map { _ in now }
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
-        membership.election = cluster.election(as: configuration.certificate)
+        membership.neighborhood.election = cluster.election(as: configuration.certificate)
         perform(at: now, into: &actions) { $0.start(restored) }
     }
 

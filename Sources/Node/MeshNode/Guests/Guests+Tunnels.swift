@@ -66,18 +66,18 @@ extension Guests {
 
 extension Members {
     func isMemberKey(_ key: StaticPublicKey) -> Bool {
-        nodesByKey[key] != nil || key == tunnels.publicKey
+        keys.holder(of: key) != nil || key == tunnels.publicKey
     }
 
     /// Starts accepting handshakes from a guest.
     mutating func acceptGuest(_ key: StaticPublicKey) {
-        guard nodesByKey[key] == nil else { return }
+        guard keys.holder(of: key) == nil else { return }
         tunnels.setPeer(TunnelPeerConfiguration(publicKey: key))
     }
 
     /// Closes a guest's sessions and rejects its handshakes.
     mutating func disconnectGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
-        guard nodesByKey[key] == nil else { return }
+        guard keys.holder(of: key) == nil else { return }
         var results: [TunnelAction] = []
         tunnels.removePeer(key, into: &results)
         apply(results, &context)
@@ -85,7 +85,7 @@ extension Members {
 
     /// Starts a handshake with a guest whose session expired while packets are queued for it.
     mutating func connectGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
-        guard nodesByKey[key] == nil, tunnels.contains(peer: key) else { return }
+        guard keys.holder(of: key) == nil, tunnels.contains(peer: key) else { return }
         var results: [TunnelAction] = []
         tunnels.connect(key, at: context.now, random: &context.random, into: &results)
         apply(results, &context)

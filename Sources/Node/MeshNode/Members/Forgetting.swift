@@ -42,7 +42,7 @@ struct Forgetting: Sendable {
         (deadline, sparesListedMachines) = (nil, false)
         for machine in records.retired.sorted() {
             if isListed(machine, records, cluster) {
-                pausedUntil = context.now.boot + Members.searchInterval
+                pausedUntil = context.now.boot + MemberSearchSchedule.interval
                 records.recall(machine, &context)
             } else if cause(for: machine, membership, records, log) == nil {
                 records.recall(machine, &context)
@@ -112,30 +112,7 @@ struct Forgetting: Sendable {
         // Outlasts a brief network failure.
         case (.ephemeral, .dead): .seconds(60)
         case (.ephemeral, _): Members.discoveryTimeout
-        case (.retired, _): mayReturn ? Members.searchInterval : .zero
-        }
-    }
-}
-
-extension Members {
-    /// Whether a permanent member is present that runs a release without the admin log.
-    var hasMemberWithoutAdminLog: Bool {
-        known.all.contains { machine, member in
-            member.isPresent && member.facts.release < .hasAdminLog && !ephemeral.contains(machine)
-        }
-    }
-
-    /// The capability bit of an ephemeral node. Its facts also report this, but it may stop before
-    /// they arrive.
-    static let isEphemeral: UInt32 = 1 << 12
-
-    /// Records what a member has declared, in its signed facts or its signed introduction.
-    mutating func setEphemeral(_ isEphemeral: Bool, _ member: NodeID, _ context: inout StepContext)
-    {
-        if isEphemeral, known[member] != nil {
-            if ephemeral.insert(member).inserted { announceEphemeral(member, &context) }
-        } else {
-            ephemeral.remove(member)
+        case (.retired, _): mayReturn ? MemberSearchSchedule.interval : .zero
         }
     }
 }

@@ -71,7 +71,7 @@ package struct Member: Sendable {
     /// Enough for a burst from every protocol. The protocols retransmit dropped frames.
     static let waitingLimit = 64
 
-    init(certificate: MembershipCertificate, at now: BootInstant) {
+    package init(certificate: MembershipCertificate, at now: BootInstant) {
         self.certificate = certificate
         lastPresent = now
     }

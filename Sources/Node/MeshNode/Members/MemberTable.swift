@@ -1,7 +1,8 @@
+import Membership
 import MeshBase
 
 /// All other nodes with a verified certificate. The table records which of them have changed.
-struct MemberTable: Sendable {
+package struct MemberTable: Sendable {
     private(set) var all: [NodeID: Member] = [:]
     /// An index of the members that are ``Member/isConnected``.
     private(set) var connected: Set<NodeID> = []
@@ -10,10 +11,14 @@ struct MemberTable: Sendable {
     /// Each modified member as it was at the last ``takeChanges()``.
     private var originals: [NodeID: Member?] = [:]
 
+    package init() {}
+
     var count: Int { all.count }
+    /// Whether the mesh is so small that all its members are neighbors.
+    var isFullMesh: Bool { count < SessionGraph.fullMeshLimit }
     var hasChanges: Bool { !originals.isEmpty }
 
-    subscript(id: NodeID) -> Member? {
+    package subscript(id: NodeID) -> Member? {
         get { all[id] }
         _modify {
             if originals.index(forKey: id) == nil { originals.updateValue(all[id], forKey: id) }

@@ -9,8 +9,6 @@ import WireGuard
 extension Members {
     /// Bounds memory use. A mesh hits other limits before it reaches this size.
     static let memberLimit = 4_096
-    /// Bounds the certificates awaiting proof of their tunnel key. Honest machines never share one.
-    private static let keyClaimantLimit = 64
 
     /// Adds the holder of a verified certificate. A known member keeps its sessions.
     ///
@@ -38,7 +36,7 @@ extension Members {
             if !isSmall { scheduleSearch(at: context.now.boot) }
             context.log(.debug, "learned of member \(member.short)")
         }
-        nodesByKey[certificate.staticKey] = member
+        keys.assign(certificate.staticKey, to: member)
         configureTunnel(with: member)
         return true
     }
@@ -63,10 +61,10 @@ extension Members {
         var unused: [TunnelAction] = []
         tunnels.removePeer(key, into: &unused)
         swim.expel(member)
-        nodesByKey[key] = nil
+        keys.assign(key, to: nil)
         known[member] = nil
         ephemeral.remove(member)
-        neighbors[member] = nil
+        neighborhood.forget(member)
     }
 
     /// Sets the pre-shared key and cipher suite of a member's tunnel.
@@ -78,21 +76,7 @@ extension Members {
 
     mutating func configureTunnel(with key: StaticPublicKey, supporting theirs: PacketSuites) {
         // Most pairs of members in a large mesh never have a session.
-        tunnels.setPeer(
-            TunnelPeerConfiguration(
-                publicKey: key, presharedKey: presharedKey(with: key),
-                suite: suites.chosen(with: theirs)), defersKeyAgreement: true)
-    }
-
-    /// psk = HKDF(admission secret, "psk" | mesh id | epoch | smaller key | larger key).
-    private func presharedKey(with peer: StaticPublicKey) -> SecretBytes {
-        let own = identity.staticKey.publicKey
-        var context = ByteWriter()
-        context.write(raw: token.meshID)
-        context.write(token.epoch)
-        context.write(min(own, peer).bytes)
-        context.write(max(own, peer).bytes)
-        return deriveKey(from: token.admissionSecret, label: "psk", context: context.bytes)
+        tunnels.setPeer(keys.peer(key, supporting: theirs), defersKeyAgreement: true)
     }
 
     /// Ends probation for the claims restored from a previous run, which predate any new claim.
@@ -102,31 +86,17 @@ extension Members {
 
     // MARK: - Tunnel keys
 
-    /// Whether another member has the tunnel key of `certificate`. A certificate does not prove
-    /// possession, so the first claimant keeps the key until another proves that it holds it.
+    /// Whether another node has the tunnel key of `certificate`.
     private func isKeyTaken(
         _ certificate: MembershipCertificate, _ context: inout StepContext
     ) -> Bool {
-        let key = certificate.staticKey
-        let holder = nodesByKey[key]
-        guard key == identity.staticKey.publicKey || holder != nil, holder != certificate.nodeID
-        else { return false }
+        let claim = keys.claim(of: certificate)
+        guard claim != .available else { return false }
         context.drop("tunnel key of another member")
-        if let holder, known[certificate.nodeID] == nil,
-            !keyClaimants.contains(where: { $0.nodeID == certificate.nodeID })
-        {
+        if case .contestable(let holder) = claim, known[certificate.nodeID] == nil {
             context.emit(.keyContested(certificate, holder: holder))
         }
         return true
-    }
-
-    /// Adds a certificate that contests a member's unproven tunnel key.
-    ///
-    /// - Returns: the claimant that was evicted to make room, if any.
-    mutating func addKeyClaimant(_ certificate: MembershipCertificate) -> NodeID? {
-        keyClaimants.append(certificate)
-        return keyClaimants.count > Members.keyClaimantLimit
-            ? keyClaimants.removeFirst().nodeID : nil
     }
 
     /// Handles a message from `rival` that was sealed under the key derived from both tunnel keys,
@@ -134,11 +104,8 @@ extension Members {
     mutating func keyProven(
         by rival: NodeID, at address: SocketAddress?, _ context: inout StepContext
     ) {
-        guard known[rival] == nil,
-            let index = keyClaimants.firstIndex(where: { $0.nodeID == rival })
-        else { return }
-        let certificate = keyClaimants.remove(at: index)
-        if let holder = nodesByKey[certificate.staticKey] {
+        guard known[rival] == nil, let certificate = keys.removeClaimant(rival) else { return }
+        if let holder = keys.holder(of: certificate.staticKey) {
             context.log(
                 .warning, "member \(label(of: holder)) presented the tunnel key of \(rival.short)")
             forget(holder)
@@ -146,6 +113,25 @@ extension Members {
         context.emit(.certificateFound(certificate, isHeard: true))
         if let address { context.emit(.path(.selected(rival, address))) }
         context.emit(.memberMissing(rival, isForced: true))
+    }
+
+    // MARK: - Ephemeral members
+
+    /// Whether a permanent member is present that runs a release without the admin log.
+    var hasMemberWithoutAdminLog: Bool {
+        known.all.contains { machine, member in
+            member.isPresent && member.facts.release < .hasAdminLog && !ephemeral.contains(machine)
+        }
+    }
+
+    /// Records what a member has declared, in its signed facts or its signed introduction.
+    mutating func setEphemeral(_ isEphemeral: Bool, _ member: NodeID, _ context: inout StepContext)
+    {
+        if isEphemeral, known[member] != nil {
+            if ephemeral.insert(member).inserted { announceEphemeral(member, &context) }
+        } else {
+            ephemeral.remove(member)
+        }
     }
 
     // MARK: - Revocation
@@ -165,7 +151,6 @@ extension Members {
             let address = found.endpoint.flatMap { $0.isVirtual ? nil : $0 }
             context.emit(.nodeRejected(found.certificate, at: address ?? found.candidates.first))
         }
-        defer { keyClaimants.removeAll { !rules.accepts($0) } }
-        return keyClaimants.filter { !rules.accepts($0) }.map(\.nodeID)
+        return keys.removeClaimants(rejectedBy: rules)
     }
 }

@@ -58,7 +58,7 @@ extension Members {
         _ payload: [UInt8], from key: StaticPublicKey, on path: SocketAddress?,
         _ context: inout StepContext
     ) {
-        guard let member = nodesByKey[key] else { return context.drop("malformed frame") }
+        guard let member = keys.holder(of: key) else { return context.drop("malformed frame") }
         let frame: ControlFrame
         do throws(DecodingFailure) {
             frame = try ControlFrame(decoding: payload)
@@ -75,19 +75,62 @@ extension Members {
 
     /// Probes a member through its tunnel.
     mutating func ping(_ member: NodeID, id: UInt32, _ context: inout StepContext) {
-        let now = context.now.boot
-        pings[id] = PendingPing(sentAt: now, deadline: now + .seconds(60))
+        pings.begin(id, at: context.now.boot)
         send(ControlFrame(kind: .ping, requestID: id, body: []), to: member, &context)
     }
 
     mutating func receivePong(_ id: UInt32, from member: NodeID, _ context: inout StepContext) {
-        if id == Self.checkPingID { tunnelChecks[member] = nil }
-        guard let ping = pings.removeValue(forKey: id) else { return }
-        context.act(.pong(id: id, roundTrip: context.now.boot - ping.sentAt))
+        monitor.receivePong(id, from: member)
+        guard let roundTrip = pings.finish(id, at: context.now.boot) else { return }
+        context.act(.pong(id: id, roundTrip: roundTrip))
     }
 
-    mutating func expirePings(_ context: inout StepContext) {
-        for (id, ping) in pings where ping.deadline <= context.now.boot { pings[id] = nil }
+    // MARK: - Path probes
+
+    mutating func searchPathMTU(of member: NodeID, _ context: inout StepContext) {
+        mtuProber.search(for: member, in: &known, load, &context)
+    }
+
+    /// Handles a report of bulk traffic to a member.
+    mutating func bulkSent(to key: StaticPublicKey, _ context: inout StepContext) {
+        guard let member = keys.holder(of: key) else { return }
+        segmentationProber.bulkSent(to: member, in: &known, &context)
+    }
+
+    mutating func receivePathAnswer(
+        _ number: UInt32, from member: NodeID, _ context: inout StepContext
+    ) {
+        mtuProber.receive(answerTo: number, from: member, in: &known, load, &context)
+        segmentationProber.receive(answerTo: number, from: member, in: &known, &context)
+    }
+
+    mutating func runPathMTUTimers(_ context: inout StepContext) {
+        mtuProber.runTimers(in: &known, load, &context)
+    }
+
+    mutating func runSegmentationTimers(_ context: inout StepContext) {
+        segmentationProber.runTimers(in: &known, &context)
+    }
+
+    /// Discards the GSO check results after the default route changed.
+    mutating func defaultRouteChanged() {
+        for member in known.all.keys { known[member]?.segmentation.pathChanged() }
+    }
+
+    /// Sends a probe of the smallest useful size inside the tunnel, on a path that is not in use.
+    mutating func probeTunnel(
+        to member: NodeID, at address: SocketAddress, id: UInt32, _ context: inout StepContext
+    ) {
+        guard let found = known[member], found.isPresent else { return }
+        // A path that drops only handshakes would pass, before the rekey has taken another.
+        let rekeyStart = tunnels.connectingSince(found.certificate.staticKey)
+        if let rekeyStart, rekeyStart < found.rekeyFailedAt { return }
+        let size = found.pathMTU?.minimum ?? PathMTUSearch.smallest
+        if let probe = known.pathProbe(to: member, size: size, number: id, &context) {
+            context.emit(.send(probe.datagram, to: address))
+        } else if found.endpoint == address, found.suites != nil {
+            requestSession(with: member, &context)
+        }
     }
 }
 
@@ -100,9 +143,4 @@ extension Member {
         guard payload.count <= room else { return sending?.sealFragments(of: payload, at: now) }
         return sending?.seal(payload, paddedTo: room, at: now).map { [$0] }
     }
-}
-
-struct PendingPing: Sendable {
-    var sentAt: BootInstant
-    var deadline: BootInstant
 }

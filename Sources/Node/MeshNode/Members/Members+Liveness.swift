@@ -1,9 +1,13 @@
 import Membership
 import MeshBase
 import PathDiscovery
+import WireGuard
 
-/// Tracks member liveness with SWIM.
+/// Tracks the liveness of members with SWIM, and that of their tunnels with ``TunnelMonitor``.
 extension Members {
+    /// Six initiations, and half of the time for which the old session still works.
+    private static let rekeyTime: Duration = .seconds(30)
+
     private mutating func apply(_ results: [SwimAction], _ context: inout StepContext) {
         for result in results {
             switch result {
@@ -49,8 +53,10 @@ extension Members {
     mutating func sessionBegan(with member: NodeID, _ context: inout StepContext) {
         var results: [SwimAction] = []
         swim.sessionBegan(with: member, at: context.now.boot, into: &results)
-        scheduleTrafficPoll(at: context.now.boot)
-        if known[member]?.isConnected == true { resumePathMTU(of: member, &context) }
+        monitor.schedulePoll(at: context.now.boot)
+        if known[member]?.isConnected == true {
+            mtuProber.resume(for: member, in: &known, load, &context)
+        }
         apply(results, &context)
         connect(member, &context)
     }
@@ -138,7 +144,7 @@ extension Members {
         context.log(.debug, "established a session with member \(label(of: member))")
         hasUnsavedPeers = true
         if isSmall || connected.count == 1 { savePeerCache(&context) }
-        scheduleTrafficPoll(at: context.now.boot)
+        monitor.schedulePoll(at: context.now.boot)
         searchPathMTU(of: member, &context)
     }
 
@@ -152,10 +158,73 @@ extension Members {
 
     /// Announces this node's departure.
     mutating func announceDeparture(_ context: inout StepContext) {
-        isLeaving = true
+        neighborhood.leave()
         context.act(.persist(.peerCache(peerCache)))
         var results: [SwimAction] = []
         swim.leave(at: context.now.boot, into: &results)
         apply(results, &context)
+    }
+
+    // MARK: - Tunnels
+
+    /// Notices the data that the packet threads have sent, once per second while a session exists.
+    mutating func pollTraffic(_ context: inout StepContext) {
+        guard monitor.beginPoll(at: context.now.boot) else { return }
+        for member in known.withSession.sorted() {
+            guard let found = known[member], found.isConnected || found.isPresent,
+                let activity = found.activity
+            else { continue }
+            monitor.schedulePoll(at: context.now.boot)
+            checkRekey(with: member, &context)
+            if let sent = activity.anySent, sent > activity.received ?? .zero {
+                monitor.watch(member, silentSince: sent, at: context.now.boot)
+            }
+            guard !isLeaving, let sent = activity.sent, sent != known[member]?.lastDataSeen else {
+                continue
+            }
+            known[member]?.lastDataSeen = sent
+            context.emit(.dataSent(to: member))
+            if known[member]?.isPathMeasured == false { searchPathMTU(of: member, &context) }
+        }
+        pollTunnelChecks(&context)
+    }
+
+    /// Leaves a path that drops only handshakes, before the session expires and the traffic stops.
+    private mutating func checkRekey(with member: NodeID, _ context: inout StepContext) {
+        guard let found = known[member], found.state == .alive,
+            let since = tunnels.connectingSince(found.certificate.staticKey),
+            context.now.boot - max(since, found.rekeyFailedAt) >= Self.rekeyTime + swim.lag.grace
+        else { return }
+        known[member]?.rekeyFailedAt = context.now.boot
+        context.emit(.tunnelFailed(member))
+    }
+
+    private mutating func pollTunnelChecks(_ context: inout StepContext) {
+        let now = context.now.boot
+        for member in monitor.watched {
+            guard !isLeaving, let found = known[member] else {
+                monitor.endCheck(of: member)
+                continue
+            }
+            let isNeighbor = wantsSession(with: member)
+            let isConnecting = tunnels.connectingSince(found.certificate.staticKey) != nil
+            switch monitor.poll(
+                found, isNeighbor: isNeighbor, isConnecting: isConnecting, load, at: now)
+            {
+            case .end: monitor.endCheck(of: member)
+            case .wait: break
+            case .ping(let count): ping(member, count: count, &context)
+            case .fail: context.emit(.tunnelFailed(member))
+            }
+            if !isNeighbor { monitor.dropUnusedFailure(of: member, in: known, at: now) }
+        }
+        monitor.endPoll(at: now)
+    }
+
+    private mutating func ping(_ member: NodeID, count: Int, _ context: inout StepContext) {
+        guard let found = known[member], found.endpoint != nil, found.suites != nil else { return }
+        guard found.sending != nil else { return requestSession(with: member, &context) }
+        let ping = ControlFrame(kind: .ping, requestID: TunnelMonitor.pingID, body: []).encode()
+        for _ in 0..<count { sendSealed(ping, to: member, &context) }
     }
 }

@@ -1,17 +1,15 @@
+import ClusterPlan
+import Consensus
 import Ledger
 import Membership
 import MeshBase
 import NetAddress
+import PathDiscovery
 
 /// Searches for the neighbors, and keeps their paths alive.
 extension Members {
-    /// Members arrive in bursts, which change the neighbors. A search waits for such a pause.
-    private static let settlingTime = Duration.seconds(2)
     /// After this long, a member that is not present counts as absent.
     private static let absenceTime: Duration = .seconds(40)
-    /// After this long, an absent neighbor is searched for less often, even on the LAN.
-    private static let longAbsence = Duration.seconds(600)
-    private static let longestSearchPause = Duration.seconds(600)
 
     /// Applies a member's machine record or facts.
     mutating func read(_ entry: LedgerEntry, _ context: inout StepContext) {
@@ -25,7 +23,7 @@ extension Members {
             let facts = MachineFacts(decoding: entry.value)
             known[member]?.facts = facts
             setEphemeral(facts.isEphemeral, member, &context)
-            if facts.isVoterCandidate, election.isCandidate, !isSmall {
+            if facts.isVoterCandidate, neighborhood.election.isCandidate, !isSmall {
                 scheduleSearch(at: context.now.boot)
             }
         }
@@ -44,40 +42,38 @@ extension Members {
         }
     }
 
-    /// Searches ahead of the regular interval, once the member table has stopped changing. On an
-    /// overloaded node, it changes slowly, and each search would open sessions with other neighbors.
     mutating func scheduleSearch(at now: BootInstant) {
-        earlySearch = now + Self.settlingTime + swim.lag.grace / 4
+        searches.searchSoon(grace: swim.lag.grace, at: now)
     }
 
-    /// Returns `true` every ``searchInterval``, and when a search was scheduled.
+    /// Returns `true` every ``MemberSearchSchedule/interval``, and when a search was scheduled.
     mutating func beginSearch(at now: BootInstant) -> Bool {
-        guard min(nextSearch, earlySearch ?? nextSearch) <= now else { return false }
-        (lastSearch, earlySearch) = (now, nil)
-        nextSearch = now + Members.searchInterval + swim.lag.grace / 8
-        return true
+        searches.begin(grace: swim.lag.grace, at: now)
     }
 
     /// Searches for the neighbors that are not connected, and keeps the other paths alive.
     mutating func searchMissingMembers(_ settings: NodeSettings, _ context: inout StepContext) {
         let now = context.now.boot
-        updateNeighbors(at: now)
+        neighborhood.select(in: known, at: now)
         for member in connected.sorted()
-        where known[member]?.sending == nil && neighbors[member] == nil {
+        where known[member]?.sending == nil && !neighborhood.isSelected(member) {
             disconnect(member)
         }
-        for member in neighbors.keys.sorted() {
+        for member in neighborhood.selected {
             guard let found = known[member], found.state != .left else { continue }
             if found.isConnected {
                 // A metered member keeps its own path alive.
-                guard homeRelay(of: found) == nil || !isLinkMetered(to: found) else { continue }
+                guard
+                    metering.homeRelay(of: found, in: known) == nil
+                        || !metering.isLinkMetered(to: found, in: known)
+                else { continue }
                 context.emit(.pathNeeded(to: member, candidates: found.record?.endpoints ?? []))
             } else if found.isPresent || found.nextSearch <= now {
                 let pause = searchPause(for: found, settings, at: now)
                 known[member]?.nextSearch = now + pause
                 context.emit(.memberMissing(member))
                 guard found.isPresent, found.endpoint != nil else { continue }
-                watchTunnel(to: member, silentSince: now, context)
+                monitor.watch(member, silentSince: now, at: context.now.boot)
                 if found.suites != nil { requestSession(with: member, &context) }
             }
         }
@@ -95,50 +91,66 @@ extension Members {
     private func searchPause(for member: Member, _ settings: NodeSettings, at now: BootInstant)
         -> Duration
     {
-        let absence = now - member.lastPresent
-        if isAbsent(member, settings, at: now), !links.local.contains(member.certificate.nodeID) {
-            return min(absence, Self.longestSearchPause)
+        MemberSearchSchedule.pause(
+            after: now - member.lastPresent,
+            isLeftToReturn: isAbsent(member, settings, at: now)
+                && !links.local.contains(member.certificate.nodeID))
+    }
+
+    mutating func updateLeadingCandidates(_ founding: Founding) {
+        neighborhood.updateLeadingCandidates(in: known, founding)
+    }
+
+    mutating func updateProbePlan(_ settings: NodeSettings, at now: BootInstant) {
+        swim.setProbePlan(neighborhood.probePlan(in: known, settings, at: now), at: now)
+    }
+
+    // MARK: - Metered links
+
+    mutating func updateLinks(
+        _ settings: NodeSettings, _ paths: PathFinder, _ coordinator: ClusterCoordinator
+    ) {
+        neighborhood.metering.updateLinks(in: known, settings, paths, coordinator)
+    }
+
+    mutating func selectHomeRelay(
+        _ settings: NodeSettings, _ reachability: Reachability, _ context: inout StepContext
+    ) {
+        guard !isLeaving,
+            neighborhood.metering.selectHomeRelay(
+                in: known, settings, neighborhood.election, reachability, at: context.now.boot)
+        else { return }
+        scheduleSearch(at: context.now.boot)
+        if let homeRelay { context.log(.info, "the home relay is \(label(of: homeRelay))") }
+    }
+
+    /// Replicates the ledger over a metered link only between neighbors, so that other sessions expire.
+    ///
+    /// - Returns: the members with which replication pauses or resumes.
+    mutating func pauseMeteredReplication() -> [NodeID] {
+        var changed: [NodeID] = []
+        for member in connected.sorted() {
+            guard let found = known[member] else { continue }
+            let isPaused =
+                metering.isLinkMetered(to: found, in: known) && !neighborhood.isSelected(member)
+            guard isPaused != found.isReplicationPaused else { continue }
+            known[member]?.isReplicationPaused = isPaused
+            changed.append(member)
         }
-        return absence < Self.longAbsence ? .zero : min(absence / 10, Self.longestSearchPause)
+        return changed
     }
 
-    /// Notices the data that the packet threads have sent, once per second while a session exists.
-    mutating func pollTraffic(_ context: inout StepContext) {
-        guard context.isDue(nextTrafficPoll) else { return }
-        nextTrafficPoll = nil
-        for member in known.withSession.sorted() {
-            guard let found = known[member], found.isConnected || found.isPresent,
-                let activity = found.activity
-            else { continue }
-            scheduleTrafficPoll(at: context.now.boot)
-            checkRekey(with: member, &context)
-            if let sent = activity.anySent, sent > activity.received ?? .zero {
-                watchTunnel(to: member, silentSince: sent, context)
-            }
-            guard !isLeaving, let sent = activity.sent, sent != known[member]?.lastDataSeen else {
-                continue
-            }
-            known[member]?.lastDataSeen = sent
-            context.emit(.dataSent(to: member))
-            if known[member]?.isPathMeasured == false { searchPathMTU(of: member, &context) }
-        }
-        pollTunnelChecks(&context)
+    /// A metered member that sends ledger frames has made this node its home relay, and has no other
+    /// way to publish that.
+    ///
+    /// - Returns: whether replication resumes.
+    mutating func resumeReplication(for member: NodeID) -> Bool {
+        guard homeRelay == nil, known[member]?.isReplicationPaused == true else { return false }
+        known[member]?.isReplicationPaused = false
+        return true
     }
 
-    mutating func scheduleTrafficPoll(at now: BootInstant) {
-        nextTrafficPoll = nextTrafficPoll ?? now.nextMultiple(of: .seconds(1))
-    }
-
-    /// Whether to keep querying the LAN. Queries back off to one per hour, but a node that is alone
-    /// or is missing bootstrap voters may have started inside a partition, and must not wait an
-    /// hour after it heals.
-    var isMissingPeers: Bool {
-        if isLeaving { return false }
-        guard !connected.isEmpty else { return true }
-        guard let policy = token.policy, !election.isProven else { return false }
-        let others = known.all.values.count { $0.certificate.roles.contains(.voter) }
-        return others + 1 < policy.voterLimit
-    }
+    // MARK: - The peer cache
 
     /// Saves ``peerCache`` if there is a new connection. Each save syncs a file, so a node with many
     /// connections waits for the next search.

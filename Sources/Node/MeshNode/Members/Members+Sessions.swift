@@ -6,19 +6,19 @@ import PathDiscovery
 import WireGuard
 
 // The session lifecycle:
-//     1. Packets or frames are queued, or the node wants a neighbor (Members+Neighbors).
+//     1. Packets or frames are queued, or the node wants a neighbor (Neighborhood).
 //     2. Without a path, the node searches for the member. With one, it starts a handshake.
 //     3. The handshake results update the packet threads' sessions, one at a time.
 //     4. A usable session connects the member for the ledger and bootstrap (Members+Liveness).
 extension Members {
     /// Requests a session for queued packets.
     mutating func requestSession(withKey key: StaticPublicKey, _ context: inout StepContext) {
-        guard let member = nodesByKey[key] else { return }
+        guard let member = keys.holder(of: key) else { return }
         context.emit(.dataQueued(for: member))
         if known[member]?.sending == nil { known[member]?.hasQueuedPackets = true }
         // Packets also wait for a session that exists, while its relay is unusable.
         known[member]?.packetQueuedAt = context.now.boot
-        watchTunnel(to: member, silentSince: context.now.boot, context)
+        monitor.watch(member, silentSince: context.now.boot, at: context.now.boot)
         requestSession(with: member, &context)
     }
 
@@ -37,10 +37,12 @@ extension Members {
         with member: NodeID, isPathConfirmed: Bool, _ context: inout StepContext
     ) {
         guard let found = known[member] else { return }
-        if found.sending == nil { watchTunnel(to: member, silentSince: context.now.boot, context) }
+        if found.sending == nil {
+            monitor.watch(member, silentSince: context.now.boot, at: context.now.boot)
+        }
         // Peers on a crowded link may all be starting. An early retransmission would invalidate the
         // response that a busy peer is about to send.
-        let isUrgent = !isLinkCrowded || found.hasQueuedTraffic
+        let isUrgent = !neighborhood.isLinkCrowded || found.hasQueuedTraffic
         var results: [TunnelAction] = []
         tunnels.connect(
             found.certificate.staticKey, isPathVerified: isPathConfirmed && isUrgent,
@@ -130,11 +132,11 @@ extension Members {
     mutating func tunnelChanged(_ change: TunnelAction, _ context: inout StepContext) {
         switch change {
         case .installSession(let key, let session):
-            guard let member = nodesByKey[key] else { return }
+            guard let member = keys.holder(of: key) else { return }
             known[member]?.sessions.append(session)
         case .useSession(let key, let session):
-            guard let member = nodesByKey[key] else { return }
-            if known[member]?.sending == nil { tunnelChecks[member]?.restart(at: context.now.boot) }
+            guard let member = keys.holder(of: key) else { return }
+            if known[member]?.sending == nil { monitor.restart(member, at: context.now.boot) }
             known[member]?.sending = session
             while let payload = known[member]?.waiting.popFirst() {
                 sendSealed(payload, to: member, &context)
@@ -142,7 +144,7 @@ extension Members {
             sessionBegan(with: member, &context)
             known[member]?.hasQueuedPackets = false
         case .removeSession(let key, let index):
-            guard let member = nodesByKey[key] else { return }
+            guard let member = keys.holder(of: key) else { return }
             known[member]?.retire(sessionWithIndex: index)
             if known[member]?.sending?.localIndex == index {
                 known[member]?.sending = nil
@@ -152,7 +154,7 @@ extension Members {
         case .endpointChanged(let key, let address):
             tunnelPacketReceived(key, from: address, &context)
         case .unreachable(let key):
-            guard let member = nodesByKey[key] else { return }
+            guard let member = keys.holder(of: key) else { return }
             known[member]?.waiting.removeAll()
             known[member]?.hasQueuedPackets = false
             context.log(.info, "member \(label(of: member)) does not respond to handshakes")
@@ -195,7 +197,7 @@ extension Members {
     func tunnelPacketReceived(
         _ key: StaticPublicKey, from address: SocketAddress, _ context: inout StepContext
     ) {
-        guard let member = nodesByKey[key] else { return }
+        guard let member = keys.holder(of: key) else { return }
         context.emit(.tunnelPacketReceived(member, from: address))
     }
 
@@ -243,8 +245,8 @@ extension Members {
         guard known[member]?.endpoint != address else { return }
         known[member]?.endpoint = address
         known[member]?.segmentation.pathChanged()
-        tunnelChecks[member]?.restart(at: context.now.boot)
-        doubtTunnel(to: member, context)
+        monitor.restart(member, at: context.now.boot)
+        monitor.doubt(member, in: known, at: context.now.boot)
         searchPathMTU(of: member, &context)
     }
 
@@ -263,7 +265,9 @@ extension Members {
             pathSelected(path, for: member, &context)
         }
         guard introduction.isProven else { return }
-        if known[member]?.hasQueuedTraffic == true || wantsSession(withIntroduced: member) {
+        if known[member]?.hasQueuedTraffic == true
+            || neighborhood.wantsSession(withIntroduced: member, in: known, grace: swim.lag.grace)
+        {
             requestSession(with: member, &context)
         }
     }
@@ -317,6 +321,9 @@ extension Members {
     /// The capability bit of a node that supports pod routes. Its facts also report this, but the
     /// bootstrap may be decided before they arrive.
     static let routesPods: UInt32 = 32
+    /// The capability bit of an ephemeral node. Its facts also report this, but it may stop before
+    /// they arrive.
+    static let isEphemeral: UInt32 = 1 << 12
     /// The capability bit of a node that reads SWIM summaries, and requests the ledger owners that a
     /// peer lists.
     static let pullsMissingState: UInt32 = 1 << 14

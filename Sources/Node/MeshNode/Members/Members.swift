@@ -5,98 +5,80 @@ import WireGuard
 
 /// The node component that tracks members, their liveness and their sessions.
 ///
-///     certificates     ->  members and their keys                Members+Admission
-///     SWIM messages    ->  liveness                              Members+Liveness
-///          |
-///     neighbors to stay connected to, and the search for them    Members+Neighbors, +Search
+///     certificates -> members and keys    Members+Admission  MemberTable, TunnelKeys
+///     neighbors, and the search for them  Members+Search     Neighborhood, MemberSearchSchedule
 ///          |  paths that Reachability selects
-///     handshakes       ->  sessions for the packet threads       Members+Sessions
+///     handshakes -> sessions              Members+Sessions   TunnelDevice
 ///          |
-///     control frames for all components, in both directions      Members+Frames
-///     path MTU and UDP GSO checks                                Members+PathMTU, +Segmentation
-///     tunnels whose packets get no response                      Members+TunnelChecks
+///     control frames, pings, path probes  Members+Frames     PendingPings, the two probers
+///     liveness of members and tunnels     Members+Liveness   SwimInstance, TunnelMonitor
+///
+/// The extensions in the middle connect the types on the right, which own the state.
 struct Members: Sendable {
     let node: NodeID
-    let token: NetworkToken
-    let identity: NodeIdentity
-    let suites: PacketSuites
-    var known = MemberTable()
+    var known: MemberTable = MemberTable()
     /// The members that have declared themselves ephemeral.
     var ephemeral: Set<NodeID> = []
-    var nodesByKey: [StaticPublicKey: NodeID] = [:]
-    /// Certificates that contest a member's unproven tunnel key, oldest first.
-    var keyClaimants: [MembershipCertificate] = []
+    var keys: TunnelKeys
+    var neighborhood: Neighborhood
+    var searches: MemberSearchSchedule
     var tunnels: TunnelDevice
+    var pings: PendingPings = PendingPings()
+    var mtuProber: PathMTUProber
+    var segmentationProber: SegmentationProber
     var swim: SwimInstance
-    var election = ElectionState()
-    /// The candidates that are first in line to become voters, as of the last search.
-    var leadingCandidates: Set<NodeID> = []
-    var pings: [UInt32: PendingPing] = [:]
-    var tunnelChecks: [NodeID: TunnelCheck] = [:]
-    /// When to search again for members without a path.
-    var nextSearch: BootInstant
-    var lastSearch: BootInstant = .zero
-    var earlySearch: BootInstant?
-    var nextTrafficPoll: BootInstant?
-    /// The neighbors as of the last search, and since when each has been one.
-    var neighbors: [NodeID: BootInstant] = [:]
-    var hasUnsavedPeers = false
-    /// Whether local discovery has found a large mesh, which the ledger may not list yet.
-    var isLinkCrowded = false
-    /// A metered node's neighbor across its uplink; see Members+HomeRelay.
-    var homeRelay: NodeID?
-    var links: MemberLinks = MemberLinks()
-    /// A lower bound on the deadlines of the members' path MTU searches.
-    var pathMTUDeadline: BootInstant?
-    /// A lower bound on the deadlines of the members' GSO checks.
-    var segmentationDeadline: BootInstant?
-    var isLeaving = false
+    var monitor: TunnelMonitor = TunnelMonitor()
+    var hasUnsavedPeers: Bool = false
 
-    /// The interval between searches for members without a path. Long enough to be cheap, and short
-    /// enough to heal a partition before users notice.
-    static let searchInterval = Duration.seconds(20)
     /// Every running member is discovered within this time. The ledger also lists machines that
     /// were wiped long ago.
-    static let discoveryTimeout = searchInterval * 15
+    static let discoveryTimeout: Duration = MemberSearchSchedule.interval * 15
 
-    init(
-        _ configuration: NodeParameters, restored: RestoredState,
-        at now: BootInstant
-    ) {
+    init(_ configuration: NodeParameters, restored: RestoredState, at now: BootInstant) {
+        let token = configuration.token
+        let staticKey = configuration.identity.staticKey
         node = configuration.identity.node
-        token = configuration.token
-        identity = configuration.identity
-        suites = configuration.suites
-        tunnels = TunnelDevice(
-            privateKey: identity.staticKey, lastTimestamp: restored.timestamp)
+        keys = TunnelKeys(own: staticKey.publicKey, token: token, suites: configuration.suites)
+        neighborhood = Neighborhood(node: node, voterLimit: token.policy?.voterLimit)
+        searches = MemberSearchSchedule(at: now)
+        tunnels = TunnelDevice(privateKey: staticKey, lastTimestamp: restored.timestamp)
+        mtuProber = PathMTUProber(mtu: Int(token.mtu))
+        segmentationProber = SegmentationProber(mtu: Int(token.mtu))
         swim = SwimInstance(local: node, at: now)
-        nextSearch = now + Self.searchInterval
+    }
+
+    var deadline: BootInstant? {
+        var result = earlier(searches.deadline, earlier(tunnels.deadline, swim.deadline))
+        result = earlier(result, earlier(mtuProber.deadline, segmentationProber.deadline))
+        return earlier(result, earlier(monitor.deadline, pings.deadline))
     }
 
     var connected: Set<NodeID> { known.connected }
+    var isFullMesh: Bool { known.isFullMesh }
+    var isSmall: Bool { neighborhood.isSmall(known) }
+    var isLeaving: Bool { neighborhood.isLeaving }
+    var isMissingPeers: Bool { neighborhood.isMissingPeers(in: known) }
+    var metering: Metering { neighborhood.metering }
+    var homeRelay: NodeID? { neighborhood.metering.homeRelay }
+    var links: MemberLinks { neighborhood.metering.links }
+    var load: MeshLoad { MeshLoad(isSmall: isSmall, grace: swim.lag.grace) }
 
-    var deadline: BootInstant? {
-        var result = earlier(
-            earlier(nextSearch, earlySearch), earlier(tunnels.deadline, swim.deadline))
-        result = earlier(result, earlier(pathMTUDeadline, segmentationDeadline))
-        return earlier(earlier(result, nextTrafficPoll), pings.values.map(\.deadline).min())
+    func wantsSession(with member: NodeID) -> Bool {
+        neighborhood.wantsSession(with: member, in: known)
     }
 
     /// Returns a member's name for log messages.
     func label(of member: NodeID) -> String { known.all.label(of: member) }
 
     func member(ofSession localIndex: UInt32) -> NodeID? {
-        tunnels.peer(ofIndex: localIndex).flatMap { nodesByKey[$0] }
+        tunnels.peer(ofIndex: localIndex).flatMap { keys.holder(of: $0) }
     }
 }
 
-/// The bootstrap state that determines which sessions to keep.
-struct ElectionState: Hashable, Sendable {
-    /// Voters no longer need sessions for the election.
-    var isOver = false
-    /// A certificate proves that the cluster exists.
-    var isProven = false
-    /// This machine is eligible to vote but is not a voter yet.
-    var isCandidate = false
-    var isVoter = false
+/// How much probing and how much delay the mesh's size and this node's load allow for.
+struct MeshLoad: Sendable {
+    /// See ``Neighborhood/isSmall(_:)``.
+    let isSmall: Bool
+    /// The extra time for responses; zero unless this node is overloaded.
+    let grace: Duration
 }

@@ -163,7 +163,8 @@ extension Reachability {
     /// Keeps the paths to the configured peers alive, because they may be the only relays that all
     /// members share. Contact stops instead if either end is metered.
     mutating func maintainConfiguredPaths(_ membership: Members, at now: BootInstant) {
-        meteredPeers = configured.peers.intersection(membership.meteredEndpoints(paths, at: now))
+        meteredPeers = configured.peers.intersection(
+            membership.metering.meteredEndpoints(in: membership.known, paths, at: now))
         for address in configured.peers.sorted() {
             if isPaused(address) {
                 paths.pauseConfigured(address)

@@ -67,7 +67,7 @@ struct DerivationInputs: Sendable {
     /// - Parameter node: not modified. Passing it by value would copy it.
     init(_ node: inout Node) {
         revisions = node.context.revisions
-        nextSearch = node.membership.nextSearch
+        nextSearch = node.membership.searches.next
         ipv4 = node.records.address.ipv4
         lacksIPv6 = node.records.lacksIPv6
         range = node.records.plans.index

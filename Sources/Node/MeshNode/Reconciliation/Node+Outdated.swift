@@ -43,13 +43,13 @@ extension Node {
         case .homeRelay:
             guard let relay = membership.homeRelay, !membership.isLeaving else { return true }
             return settings.isMetered && membership.connected.contains(relay)
-        case .neighbors: return context.now.boot >= membership.lastSearch
+        case .neighbors: return context.now.boot >= membership.searches.last
         case .probePlan: return keeps(state) { $0.connectedProbePlan }
         case .discovery:
             return keeps(state) {
                 [
                     $0.reachability.isIsolated, $0.reachability.isFullMesh,
-                    $0.membership.isLinkCrowded,
+                    $0.membership.neighborhood.isLinkCrowded,
                 ]
             } && hasNoEffects
         case .clusterPeers:
@@ -68,7 +68,8 @@ extension Node {
                 || cluster.founding.reachable == membership.connected.sorted()
         case .bootstrapResult:
             let summary = cluster.summary
-            return keeps(state) { $0.membership.election } && cluster.summary == summary
+            return keeps(state) { $0.membership.neighborhood.election }
+                && cluster.summary == summary
                 && hasNoEffects
         case .datastoreResult:
             let (priority, servers) = (records.address.priority, cluster.api.servers)

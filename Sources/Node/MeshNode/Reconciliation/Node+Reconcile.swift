@@ -133,7 +133,7 @@ extension Node {
             reachability.maintainConfiguredPaths(membership, at: now)
         case .probePlan: membership.updateProbePlan(settings, at: now)
         case .discovery:
-            membership.isLinkCrowded = reachability.isLinkCrowded
+            membership.neighborhood.isLinkCrowded = reachability.isLinkCrowded
             reachability.adaptDiscovery(to: membership, trust.log, &context)
             reachability.updateDHTDuty(membership, settings, at: now)
         case .clusterPeers:
@@ -148,7 +148,7 @@ extension Node {
                 cluster.stepCoordinator(.founding(summary), &context)
                 context.revisions.summary &+= 1
             }
-            membership.election = cluster.election(as: configuration.certificate)
+            membership.neighborhood.election = cluster.election(as: configuration.certificate)
             cluster.beginLeases(&context)
             access.setAppointedFounder(cluster.founding.appointment?.node, &context)
         case .datastoreResult:

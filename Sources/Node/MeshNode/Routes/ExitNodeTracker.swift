@@ -97,7 +97,7 @@ struct ExitNodeTracker: Sendable {
         }
         let selected = machines.member(named: name)
         let isUnseen = selected.flatMap { machines.members[$0]?.state } == .unknown
-        let end = selected == machine ? provisionalUntil : now + Members.searchInterval
+        let end = selected == machine ? provisionalUntil : now + MemberSearchSchedule.interval
         (machine, provisionalUntil) = (selected, isUnseen ? end : nil)
     }
 

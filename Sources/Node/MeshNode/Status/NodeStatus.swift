@@ -121,7 +121,8 @@ extension Members {
             isVoter: member.certificate.roles.contains(.voter),
             refusesJoined: !member.segmentation.isUsable, offeredExit: member.facts.offeredExit,
             path: path,
-            tunnel: path?.isFiltered == true ? .failed : tunnelCondition(of: node, at: now),
+            tunnel: path?.isFiltered == true
+                ? .failed : monitor.condition(of: node, in: known, at: now),
             isVisitor: member.facts.isVisitor)
     }
 }

@@ -3,21 +3,32 @@ import NetAddress
 import WireGuard
 
 /// Discovers the path MTU to each member with probes inside the tunnel.
-extension Members {
+struct PathMTUProber: Sendable {
+    /// The size of a datagram that carries a packet of the mesh's MTU.
+    private let full: Int
+    /// A lower bound on the deadlines of the members' searches.
+    private(set) var deadline: BootInstant?
+
+    init(mtu: Int) {
+        full = mtu + SessionHandle.overhead
+    }
+
     /// Restarts the search for a new or changed path. In a large mesh, most sessions carry only
     /// control frames, which fit any path, so the search waits for data.
-    mutating func searchPathMTU(of member: NodeID, _ context: inout StepContext) {
+    mutating func search(
+        for member: NodeID, in known: inout MemberTable, _ load: MeshLoad,
+        _ context: inout StepContext
+    ) {
         known[member]?.isPathMeasured = false
         guard let found = known[member], found.sending != nil, found.reassemblesFragments else {
             return
         }
-        let full = Int(token.mtu) + SessionHandle.overhead
         // Larger probes do not fit the packet threads' ring buffer, so such a mesh trusts its
         // links.
         guard full - SessionHandle.overhead <= ControlFrame.probeBodyLimit else { return }
         let now = context.now.boot
-        let hasData = found.activity?.sent.map { now - $0 < Self.searchInterval } ?? false
-        guard isSmall || hasData || found.hasQueuedPackets else {
+        let hasData = found.activity?.sent.map { now - $0 < MemberSearchSchedule.interval } ?? false
+        guard load.isSmall || hasData || found.hasQueuedPackets else {
             known[member]?.pathMTU?.end()
             return
         }
@@ -25,57 +36,62 @@ extension Members {
         known[member]?.isPathMeasured = true
         var results: [PathMTUAction] = []
         known[member]?.pathMTU?.begin(at: context.now.boot, into: &results)
-        apply(results, to: member, &context)
+        apply(results, to: member, in: &known, load, &context)
     }
 
     /// Continues the search that ended with a neighbor's previous session.
-    mutating func resumePathMTU(of member: NodeID, _ context: inout StepContext) {
+    mutating func resume(
+        for member: NodeID, in known: inout MemberTable, _ load: MeshLoad,
+        _ context: inout StepContext
+    ) {
         guard let found = known[member], found.pathMTU?.deadline == nil else { return }
-        guard found.isPathMeasured else { return searchPathMTU(of: member, &context) }
+        guard found.isPathMeasured else { return search(for: member, in: &known, load, &context) }
         known[member]?.pathMTU?.resume(at: context.now.boot)
-        pathMTUDeadline = earlier(pathMTUDeadline, known[member]?.pathMTU?.deadline)
+        deadline = earlier(deadline, known[member]?.pathMTU?.deadline)
     }
 
-    /// Handles the response to a path MTU probe or a Members+Segmentation probe.
-    mutating func receivePathAnswer(
-        _ number: UInt32, from member: NodeID, _ context: inout StepContext
+    mutating func receive(
+        answerTo number: UInt32, from member: NodeID, in known: inout MemberTable, _ load: MeshLoad,
+        _ context: inout StepContext
     ) {
         var results: [PathMTUAction] = []
         known[member]?.pathMTU?.receive(
             answerTo: number, at: context.now.boot, into: &results)
-        apply(results, to: member, &context)
-        receiveSegmentationAnswer(number, from: member, &context)
+        apply(results, to: member, in: &known, load, &context)
     }
 
-    mutating func runPathMTUTimers(_ context: inout StepContext) {
+    mutating func runTimers(
+        in known: inout MemberTable, _ load: MeshLoad, _ context: inout StepContext
+    ) {
         let now = context.now.boot
-        guard let due = pathMTUDeadline, due <= now else { return }
-        pathMTUDeadline = nil
-        for member in connected.sorted() {
+        guard let due = deadline, due <= now else { return }
+        deadline = nil
+        for member in known.connected.sorted() {
             guard let found = known[member], let due = found.pathMTU?.deadline else { continue }
             guard due <= now else {
-                pathMTUDeadline = earlier(pathMTUDeadline, due)
+                deadline = earlier(deadline, due)
                 continue
             }
             var results: [PathMTUAction] = []
             known[member]?.pathMTU?.timeout(
                 at: now, bytesSent: found.traffic.sent, into: &results)
-            apply(results, to: member, &context)
+            apply(results, to: member, in: &known, load, &context)
         }
     }
 
     private mutating func apply(
-        _ results: [PathMTUAction], to member: NodeID, _ context: inout StepContext
+        _ results: [PathMTUAction], to member: NodeID, in known: inout MemberTable,
+        _ load: MeshLoad, _ context: inout StepContext
     ) {
         for result in results {
             switch result {
             case .probe(let size, let number):
-                guard let probe = pathProbe(to: member, size: size, number: number, &context)
+                guard let probe = known.pathProbe(to: member, size: size, number: number, &context)
                 else { continue }
                 context.emit(.sendUnfragmented(probe.datagram, to: probe.endpoint))
             case .unusable:
                 // A relay at its rate limit drops the large datagrams first.
-                guard known[member]?.endpoint?.isDirect == true, swim.lag.grace == .zero else {
+                guard known[member]?.endpoint?.isDirect == true, load.grace == .zero else {
                     continue
                 }
                 context.emit(.tunnelFailed(member))
@@ -84,18 +100,20 @@ extension Members {
                 let isAlive = known[member]?.state == .alive
                 context.log(
                     isAlive ? .info : .debug,
-                    "path MTU to member \(label(of: member)) is \(limit) bytes")
+                    "path MTU to member \(known.all.label(of: member)) is \(limit) bytes")
             }
         }
-        pathMTUDeadline = earlier(pathMTUDeadline, known[member]?.pathMTU?.deadline)
+        deadline = earlier(deadline, known[member]?.pathMTU?.deadline)
     }
+}
 
+extension MemberTable {
     /// Builds a probe of `size` bytes with request ID `number`. Returns it with its destination.
     mutating func pathProbe(
         to member: NodeID, size: Int, number: UInt32, _ context: inout StepContext
     ) -> (datagram: [UInt8], endpoint: SocketAddress)? {
-        guard let found = known[member], let endpoint = found.endpoint else { return nil }
-        known[member]?.noteFrame(isBackground: true, at: context.now.boot)
+        guard let found = self[member], let endpoint = found.endpoint else { return nil }
+        self[member]?.noteFrame(isBackground: true, at: context.now.boot)
         let plaintext = size - SessionHandle.overhead
         let body = [UInt8](repeating: 0, count: plaintext - ControlFrame.headerCount)
         let payload = ControlFrame(kind: .pathProbe, requestID: number, body: body).encode()
