@@ -1,4 +1,5 @@
 import Configuration
+import MeshBase
 import MeshNode
 import NetAddress
 import Synchronization
@@ -13,8 +14,7 @@ extension NodeService {
             addresses, unresolved in
             await runtime.resolved(
                 addresses, unresolved: unresolved.map { "\($0.host):\($0.port)" })
-            // Retry failures sooner, so that a corrected DNS record takes effect quickly.
-            return .seconds(unresolved.isEmpty ? 60 : 10)
+            return unresolved.isEmpty ? PeerLookupTiming.interval : PeerLookupTiming.retryInterval
         }
     }
 

@@ -18,8 +18,9 @@ struct SimulatedDisk {
     var certificate: MembershipCertificate?
     /// Everything that a node restores, except for the admin log.
     var state = RestoredState()
-    /// The number of entries after the last compaction.
-    private var rewrittenCount = 0
+    /// The bytes of the ledger entries, now and after the last compaction.
+    private var ledgerSize: Int = 0
+    private var compactedSize: Int = 0
     var adminLog: [UInt8] = []
     var discoverySecret: SecretBytes?
     var datastore = LocalDatastore.none
@@ -56,12 +57,15 @@ struct SimulatedDisk {
         case .certificate(let bytes):
             certificate = try? MembershipCertificate(decoding: bytes)
         case .ledgerEntry(let bytes):
-            let added = state.ledgerEntries.count - rewrittenCount
-            if added > max(rewrittenCount, Self.rewriteCount), let node = node() {
+            if LedgerCompaction.isDue(size: ledgerSize, compactedSize: compactedSize),
+                let node = node()
+            {
                 state.ledgerEntries = Array(node.records.ledger.encodedEntries)
-                rewrittenCount = state.ledgerEntries.count
+                compactedSize = state.ledgerEntries.reduce(0) { $0 + $1.count }
+                ledgerSize = compactedSize
             }
             state.ledgerEntries.append(bytes)
+            ledgerSize += bytes.count
         case .ledgerShrank: break
         case .adminLog(let bytes, let isAppended): adminLog = (isAppended ? adminLog : []) + bytes
         case .discoverySecret(let secret): discoverySecret = secret
@@ -85,13 +89,10 @@ struct SimulatedDisk {
         case .contacts: state.firstContacts = nil
         case .timestamp: state.timestamp = nil
         case .voters: state.leaseVoters = nil
-        case .ledger: (state.ledgerEntries, rewrittenCount) = ([], 0)
+        case .ledger: (state.ledgerEntries, ledgerSize, compactedSize) = ([], 0, 0)
         case .discoverySecret: discoverySecret = nil
         }
     }
-
-    /// The ledger file is compacted periodically, as on a real machine.
-    private static let rewriteCount = 400
 
     func restored(_ configuration: AdminLogConfiguration) -> RestoredState {
         var state = state

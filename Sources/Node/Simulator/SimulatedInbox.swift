@@ -6,15 +6,13 @@ import NetAddress
 struct SimulatedInbox {
     private typealias Entry = (bytes: [UInt8], source: SocketAddress, arrival: BootInstant)
 
-    private static let capacity = 512
-
-    private var entries = BoundedDeque<Entry>(capacity: SimulatedInbox.capacity)
+    private var entries = BoundedDeque<Entry>(capacity: EventRingLimits.capacity)
     private var limit = SojournLimit()
     /// Whether the machine is busy, and will check the inbox when it is done.
     var isServing = false
 
     mutating func put(_ bytes: [UInt8], from source: SocketAddress, at now: BootInstant) {
-        guard entries.count < Self.capacity else { return }
+        guard entries.count < EventRingLimits.capacity else { return }
         entries.append((bytes, source, now))
     }
 

@@ -213,7 +213,7 @@ final class SimulatedMachine {
     func openPacket(_ bytes: [UInt8], from source: SocketAddress, at now: BootInstant)
         -> [NodeInput]
     {
-        guard bytes.count >= 32 else { return [] }
+        guard bytes.count >= SessionHandle.overhead else { return [] }
         let localIndex = loadLittleEndian32(bytes, at: 4)
         guard let peer = route(ofSession: localIndex),
             let session = peer.receiving.first(where: { $0.localIndex == localIndex }),

@@ -198,7 +198,7 @@ extension Simulation {
     ) {
         sender.traffic.count(bytes, kind: 0)
         var source = sender.address
-        source.port = 5_353
+        source.port = MulticastDNS.port
         let input = NodeInput.multicast(bytes, from: source, interface: 1, toGroup: true)
         for receiver in machines where receiver !== sender && receiver.site == sender.site {
             if case .unicast(let address, _) = target, address.ip != receiver.address.ip {

@@ -17,9 +17,6 @@ struct SimulatedStreams {
     /// When each stream that has received nothing yet was opened.
     var silentSince: [SocketAddress: BootInstant] = [:]
 
-    /// The runtime closes a stream that receives nothing in this time after its opening.
-    static let timeout = Duration.seconds(11)
-
     mutating func reserve() -> SocketAddress {
         defer { nextPort += 1 }
         return SocketAddress(ip: .streamHost, port: nextPort)
@@ -67,7 +64,7 @@ extension Simulation {
         guard let peer = machine.streams.peers[virtual] else { return }
         guard exchangesSegments(machine.index, peer.machine) else {
             let since = machine.streams.silentSince[virtual] ?? now
-            if now - since >= SimulatedStreams.timeout { disconnect(virtual, of: machine) }
+            if now - since >= StreamTiming.firstResponse { disconnect(virtual, of: machine) }
             return
         }
         let other = machines[peer.machine]

@@ -21,7 +21,7 @@ package struct SimulationOptions: Sendable {
     /// never vote or bootstrap.
     package var growth = 0
     /// The mesh's address range. A small range causes address conflicts.
-    package var ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 16)
+    package var ipv4Range = TokenRequest().ipv4Range
     /// Without local discovery, every machine is given the address of the first one.
     package var usesLocalDiscovery = true
     /// Whether machines discover each other through the private DHT, with the first machine as its
@@ -59,7 +59,7 @@ package struct SimulationOptions: Sendable {
     package var exits: Set<Int> = []
     /// The exit node that each machine selects.
     package var exitNodes: [Int: String] = [:]
-    package var exitFallback = ExitFallback.block
+    package var exitFallback: ExitFallback = NodeSettings(hostname: "").exitFallback
     /// The time to process one datagram, during which others queue.
     package var serviceTime: Duration = .zero
     package var faults = FaultPlan()

@@ -33,7 +33,8 @@ package struct DataPlaneConfiguration: Sendable {
 
     package init(
         devices: [TunDevice], sockets: [UDPSocket], mtu: Int = 1420,
-        workerName: String = "packets", ringCapacity: Int = 512, peerCapacity: Int = 4096,
+        workerName: String = "packets", ringCapacity: Int = EventRingLimits.capacity,
+        peerCapacity: Int = 4096,
         roamsEndpoints: Bool = true
     ) {
         self.devices = devices
@@ -49,7 +50,8 @@ package struct DataPlaneConfiguration: Sendable {
     /// Creates a configuration with one worker.
     package init(
         device: TunDevice?, socket: UDPSocket, mtu: Int = 1420, workerName: String = "packets",
-        ringCapacity: Int = 512, peerCapacity: Int = 4096, roamsEndpoints: Bool = true
+        ringCapacity: Int = EventRingLimits.capacity, peerCapacity: Int = 4096,
+        roamsEndpoints: Bool = true
     ) {
         self.init(
             devices: device.map { [$0] } ?? [], sockets: [socket], mtu: mtu,

@@ -36,8 +36,6 @@ package final class LedgerFile {
     package static let sizeLimit = 4 << 20
     private static let headerSize = 24
     private static let recordOverhead = 12
-    /// The minimum growth that justifies a compaction.
-    private static let minimumGrowth = 1 << 18
     /// Headroom for the records of one input, so that an append never fails before the next
     /// compaction. A full ledger is 3.3 MiB with record headers, which leaves about 500 KiB between
     /// compactions.
@@ -46,7 +44,7 @@ package final class LedgerFile {
     /// Whether the file should be compacted to its live records. Write amplification is at most two
     /// while the ledger leaves half of the file free.
     package var wantsCompaction: Bool {
-        size - compactedSize > max(compactedSize, LedgerFile.minimumGrowth)
+        LedgerCompaction.isDue(size: size, compactedSize: compactedSize)
             || size > LedgerFile.sizeLimit - LedgerFile.reserve
     }
 

@@ -26,12 +26,6 @@ final class BridgedStream {
     /// The send queue limit. Further datagrams are dropped, as a router would.
     private static let outputLimit = 256 << 10
     private static let chunk = 65_536
-    /// The time allowed to connect, and for an inbound peer to authenticate.
-    static let openingTimeout = Duration.seconds(5)
-    /// For the response to the first hello. After that, the node closes a stream whose path breaks.
-    private static let answerTimeout = Duration.seconds(6)
-    /// Idle paths are probed every 25 s.
-    private static let idleTimeout = Duration.seconds(120)
 
     init(
         _ socket: StreamSocket, loopback: LoopbackSocket, remote: SocketAddress,
@@ -55,9 +49,9 @@ final class BridgedStream {
     /// Whether the stream has failed, ended or timed out.
     func isOver(at now: BootInstant) -> Bool {
         if connection.hasFailed || connection.hasEnded { return true }
-        if !isConnected || !isProven { return now - openedAt >= Self.openingTimeout }
-        if !hasReceived { return now - openedAt >= Self.openingTimeout + Self.answerTimeout }
-        return now - lastUse >= Self.idleTimeout
+        if !isConnected || !isProven { return now - openedAt >= StreamTiming.opening }
+        if !hasReceived { return now - openedAt >= StreamTiming.firstResponse }
+        return now - lastUse >= StreamTiming.idle
     }
 
     /// Continues the connection attempt when the socket becomes ready.

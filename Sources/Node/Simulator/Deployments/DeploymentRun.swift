@@ -71,8 +71,7 @@ package final class DeploymentRun {
     static let tick = Duration.milliseconds(500)
     private static let bootFaultSeconds = 60
 
-    /// The runtime resolves the configured peers again at this interval.
-    private static let lookupTicks = 120
+    private static let lookupTicks: Int = Int((PeerLookupTiming.interval / tick).rounded())
 
     /// - Parameter configure: turns on logs or hashes.
     package init(

@@ -110,16 +110,17 @@ package struct LeaseSimulation {
         add(.heal, at: faultDuration)
     }
 
-    /// One fifth of the real timeouts, which gives the same behavior in less simulated time.
+    /// A lease and an inquiry take one fifth of their real time. The other timers are chosen for this
+    /// simulation's message delays and its one minute of faults.
     static var timing: LeaseTiming {
         var timing = LeaseTiming()
-        timing.hold = .seconds(2)
-        timing.renewal = .milliseconds(500)
+        timing.hold /= 5
+        timing.renewal /= 5
         timing.resend = .milliseconds(150)
         timing.attempt = .milliseconds(900)
         timing.queryInterval = .milliseconds(300)
         timing.absence = .seconds(6)
-        timing.inquiry = .seconds(6)
+        timing.inquiry /= 5
         return timing
     }
 
