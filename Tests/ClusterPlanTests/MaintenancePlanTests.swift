@@ -94,7 +94,8 @@ import Testing
             SnapshotRetention.File(name: name, size: size, number: number)
         }
         let small = (1...7).map { file("s\($0)", 1_000, UInt64($0)) }
-        #expect(Set(SnapshotRetention.surplus(small.shuffled())) == ["s1", "s2"])
+        let unordered = [4, 0, 6, 2, 5, 1, 3].map { small[$0] }
+        #expect(Set(SnapshotRetention.surplus(unordered)) == ["s1", "s2"])
         let large = (1...3).map { file("l\($0)", 600 << 20, UInt64($0)) }
         #expect(SnapshotRetention.surplus(large) == ["l2", "l1"])
         #expect(SnapshotRetention.surplus([file("huge", .max, 1)]) == [])

@@ -127,7 +127,7 @@ struct ProcessSecretTests {
     /// Opens the pipe's write end, which succeeds once the program has opened the read end and is
     /// blocked on it.
     private func writingEnd(of pipe: String) throws -> FileHandle {
-        for _ in 0..<1_000 {
+        for _ in 0..<6_000 {
             let descriptor = open(pipe, O_WRONLY | O_NONBLOCK | O_CLOEXEC)
             if descriptor >= 0 { return FileHandle(fileDescriptor: descriptor) }
             usleep(10_000)

@@ -1,12 +1,13 @@
 import EdgeVPN
 import Foundation
+import MeshBase
 import MeshNode
 import Testing
 
 private func newToken() throws -> String {
     var request = TokenRequest()
     request.dht = .off
-    var random = SystemRandomNumberGenerator()
+    var random = SeededGenerator(seed: 1)
     return try NetworkToken.make(request, random: &random).token.text
 }
 

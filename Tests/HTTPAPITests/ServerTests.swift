@@ -7,7 +7,7 @@ import Testing
 /// Runs `body` with a temporary directory for a socket.
 private func withDirectory(_ body: (String) async throws -> Void) async throws {
     let name =
-        "/tmp/api-test-\(ProcessInfo.processInfo.processIdentifier)-\(UInt32.random(in: 0 ... .max))"
+        "/tmp/api-test-\(ProcessInfo.processInfo.processIdentifier)-\(UUID().uuidString.prefix(8))"
     try FileManager.default.createDirectory(atPath: name, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: name) }
     try await body(name)

@@ -1,6 +1,7 @@
 import Configuration
 import Foundation
 import Installer
+import MeshBase
 import MeshNode
 import ProcessSupport
 import Testing
@@ -14,8 +15,8 @@ import Testing
 
     deinit { try? FileManager.default.removeItem(atPath: root) }
 
-    private func newToken() throws -> String {
-        var random = SystemRandomNumberGenerator()
+    private func newToken(seed: UInt64 = 1) throws -> String {
+        var random = SeededGenerator(seed: seed)
         return try NetworkToken.make(TokenRequest(), random: &random).token.text
     }
 
@@ -34,7 +35,9 @@ import Testing
         let token = try newToken()
         try install([.token: [token], .hostname: ["alpha"]])
         #expect(try read("/usr/local/share/man/page") == "text")
-        for flags: [NodeOption: [String]] in [[.token: [try newToken()]], [.hostname: ["beta"]]] {
+        for flags: [NodeOption: [String]] in [
+            [.token: [try newToken(seed: 2)]], [.hostname: ["beta"]],
+        ] {
             let failure = #expect(throws: CommandFailure.self) { try install(flags) }
             #expect(failure?.code == .refusedForSafety)
         }
@@ -61,7 +64,7 @@ import Testing
 
     @Test("install rejects an edgevpn token that lost its end")
     func truncatedToken() throws {
-        var random = SystemRandomNumberGenerator()
+        var random = SeededGenerator(seed: 1)
         let token = Data(EdgevpnToken.newFile(random: &random).utf8).base64EncodedString()
         let failure = #expect(throws: CommandFailure.self) {
             try Installation(root: root, layout: .local)

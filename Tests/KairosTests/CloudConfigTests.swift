@@ -148,7 +148,7 @@ struct CloudConfigTests {
     func nativeTokenKeepsPolicy() throws {
         var request = TokenRequest()
         request.policy = GenesisPolicy(voterLimit: 5)
-        var random = SystemRandomNumberGenerator()
+        var random = SeededGenerator(seed: 1)
         let own = try NetworkToken.make(request, random: &random).token
         let settings = try settings(
             "p2p:\n  network_token: \(own.text)\n  minimum_nodes: 3\n  network_id: x\n")

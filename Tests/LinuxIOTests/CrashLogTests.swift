@@ -72,7 +72,8 @@ struct CrashLogTests {
         let result = await #expect(
             processExitsWith: .signal(SIGSEGV), observing: [\.standardErrorContent]
         ) {
-            try crashOnWorkerThread { callFunction(at: Int.random(in: 1...9) * 16) }
+            // The compiler must not know the address, which is always 16.
+            try crashOnWorkerThread { callFunction(at: Int(getpid().signum()) * 16) }
         }
         let log = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
         #expect(try symbolize(log).output.contains("callFunction"), "\(log)")

@@ -48,7 +48,7 @@ struct PortExposureTests {
     private func eventually<Value>(_ what: String, _ body: () throws -> Value?) async throws
         -> Value
     {
-        for _ in 0..<2_000 {
+        for _ in 0..<6_000 {
             if let value = try body() { return value }
             try await Task.sleep(for: .milliseconds(5))
         }

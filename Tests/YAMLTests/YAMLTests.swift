@@ -104,7 +104,7 @@ struct YAMLTests {
     /// Any input must yield a value or an error.
     @Test("Random input never crashes the parser")
     func yamlParserSurvivesRandomInput() {
-        var random = SystemRandomNumberGenerator()
+        var random = SeededGenerator(seed: 1)
         let words = [
             "a", ":", ": ", "\n", "  ", "- ", "[", "]", "{", "}", "'", "\"", "|", ">", "#", ",",
             "\\",

@@ -94,7 +94,7 @@ final class FuzzedTunnel {
 
     /// Waits up to 5 s for `packet`, since loopback delivery can be asynchronous.
     func delivers(_ packet: [UInt8]) -> Bool {
-        for _ in 0..<5_000 {
+        for _ in 0..<20_000 {
             if run().contains(packet) { return true }
             usleep(1_000)
         }

@@ -102,7 +102,7 @@ struct FaultyFirstBoot {
         guard let node = cluster.nodes.randomElement(using: &random) else { return }
         events.append("kill the daemon of \(node.name)")
         node.daemon?.send(SIGKILL)
-        try await node.daemon?.end(within: .seconds(5))
+        try await node.daemon?.end(within: waitLimit)
         try await pause(upTo: 3_000)
         try start(node)
     }
@@ -111,7 +111,7 @@ struct FaultyFirstBoot {
         guard let node = cluster.nodes.randomElement(using: &random) else { return }
         events.append("kill \(node.name)")
         node.killAllProcesses()
-        try await node.daemon?.end(within: .seconds(5))
+        try await node.daemon?.end(within: waitLimit)
         try await pause(upTo: 3_000)
         try start(node)
     }

@@ -85,7 +85,7 @@ final class ClusterLab {
     func clear() async throws {
         for node in nodes { node.killAllProcesses() }
         for node in nodes {
-            try await eventually("the processes of \(node.name) end", within: .seconds(10)) {
+            try await eventually("the processes of \(node.name) end") {
                 node.processes().isEmpty
             }
         }
@@ -95,7 +95,7 @@ final class ClusterLab {
     func start(_ order: [ClusterNode]) async throws {
         for node in order {
             try node.start()
-            try await Task.sleep(for: .milliseconds(Int.random(in: 0...600)))
+            try await Task.sleep(for: .milliseconds(lab.randomNumber(in: 0...600)))
         }
     }
 
@@ -361,7 +361,8 @@ final class ClusterNode {
     // MARK: - The datastore
 
     /// Runs etcdctl with this machine's own certificate.
-    func etcdctl(_ words: [String], at endpoints: [String], within limit: Int = 5) async throws
+    func etcdctl(_ words: [String], at endpoints: [String], within limit: Int = replyLimit)
+        async throws
         -> (status: Int32, output: String)
     {
         try await host.attempt(
@@ -369,7 +370,7 @@ final class ClusterNode {
                 "env", "ETCDCTL_API=3", "etcdctl", "--endpoints",
                 endpoints.map { "https://\($0):2379" }.joined(separator: ","), "--cacert",
                 "\(files)/ca.crt", "--cert", "\(files)/node.crt", "--key", "\(files)/node.key",
-                "--command-timeout", "\(limit)s",
+                "--dial-timeout", "\(limit)s", "--command-timeout", "\(limit)s",
             ] + words)
     }
 

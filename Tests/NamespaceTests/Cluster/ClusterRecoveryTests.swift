@@ -12,7 +12,7 @@ import Testing
     func threeNodeClusterRecoversFromFaults() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
             let nodes = cluster.nodes
-            try await cluster.start(nodes.shuffled())
+            try await cluster.start(cluster.lab.inRandomOrder(nodes))
             let founder = try await cluster.firstFounder()
             try await cluster.machineDiesAfterReady(founder)
             let joiner = try await cluster.machineDiesWhileJoining(
@@ -47,7 +47,7 @@ extension ClusterLab {
             try await founder.status()?.cluster.phase == "ready"
         }
         founder.killAllProcesses()
-        try await founder.daemon?.end(within: .seconds(5))
+        try await founder.daemon?.end(within: waitLimit)
         for node in nodes where node !== founder {
             #expect(try await node.status()?.cluster.phase != "refused")
         }
@@ -65,7 +65,7 @@ extension ClusterLab {
         }
         let found = try #require(joiner)
         found.killAllProcesses()
-        try await found.daemon?.end(within: .seconds(5))
+        try await found.daemon?.end(within: waitLimit)
         try found.start()
         return found
     }
@@ -89,7 +89,7 @@ extension ClusterLab {
     /// The datastore dies while the daemon is down, and the daemon restarts it at its next start.
     fileprivate func daemonAndDatastoreDieInTurn(on node: ClusterNode) async throws {
         node.daemon?.send(SIGKILL)
-        try await node.daemon?.end(within: .seconds(5))
+        try await node.daemon?.end(within: waitLimit)
         kill(try #require(node.datastore()), SIGKILL)
         try await eventually("nothing is left") { node.processes().isEmpty }
         try node.start()
@@ -123,7 +123,7 @@ extension ClusterLab {
         let begin = ContinuousClock.now
         try await eventually("the other two go on", within: .seconds(60)) {
             try await other.etcdctl(
-                ["put", "cable", "pulled"], at: [try await address(other)], within: 1
+                ["put", "cable", "pulled"], at: [try await address(other)], within: 3
             ).status == 0
         }
         measured("writable without the leader's cable", since: begin)
@@ -131,7 +131,7 @@ extension ClusterLab {
         let back = ContinuousClock.now
         try await eventually("the third reads what it missed", within: .seconds(60)) {
             try await cut.etcdctl(
-                ["get", "cable", "--print-value-only"], at: [try await address(cut)], within: 1
+                ["get", "cable", "--print-value-only"], at: [try await address(cut)], within: 3
             ).output.contains("pulled")
         }
         measured("the leader's machine caught up", since: back)
@@ -185,7 +185,7 @@ extension ClusterLab {
             }
         }
         for node in dead { node.killAllProcesses() }
-        for node in dead { try await node.daemon?.end(within: .seconds(5)) }
+        for node in dead { try await node.daemon?.end(within: waitLimit) }
         try await expectOutageReported(on: last, about: dead)
         try await promtool.expect(
             ["EdgeVPNQuorumLost"], from: try await metrics(of: last, responding: 1))

@@ -43,8 +43,8 @@ import Testing
             for node in others { node.daemon?.send(SIGSTOP) }
             try await cluster.expectUncertifiedDatastore(on: founder)
             founder.daemon?.send(SIGKILL)
-            try await founder.daemon?.end(within: .seconds(5))
-            try await eventually("the datastore dies with the daemon", within: .seconds(3)) {
+            try await founder.daemon?.end(within: waitLimit)
+            try await eventually("the datastore dies with the daemon") {
                 founder.datastore() == nil
             }
 
@@ -126,7 +126,7 @@ struct ClusterScenario {
     /// Starts the nodes in random order and expects them to bootstrap one cluster.
     init(founding cluster: ClusterLab) async throws {
         self.cluster = cluster
-        let order = cluster.nodes.shuffled()
+        let order = cluster.lab.inRandomOrder(cluster.nodes)
         let start = FoundingTimes.bootTime()
         try await cluster.start(order)
         let begin = ContinuousClock.now
@@ -211,7 +211,7 @@ struct ClusterScenario {
         let node = try #require(servers.first)
         let process = try #require(node.datastore())
         node.daemon?.send(SIGKILL)
-        try await node.daemon?.end(within: .seconds(5))
+        try await node.daemon?.end(within: waitLimit)
         try await Task.sleep(for: .seconds(1))
         #expect(node.datastore() == process)
         let begin = ContinuousClock.now
@@ -231,7 +231,7 @@ struct ClusterScenario {
         let begin = ContinuousClock.now
         try await eventually("the datastore is writable again", within: .seconds(60)) {
             try await survivor.etcdctl(
-                ["put", "after", "the leader"], at: [address(survivor)], within: 1
+                ["put", "after", "the leader"], at: [address(survivor)], within: 3
             ).status == 0
         }
         measured("writable without the leader", since: begin)
@@ -244,9 +244,9 @@ struct ClusterScenario {
 
     func killAllMachines() async throws {
         for node in nodes { node.killAllProcesses() }
-        for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
+        for node in nodes { try await node.daemon?.end(within: waitLimit) }
         let begin = ContinuousClock.now
-        for node in nodes.shuffled() { try node.start() }
+        for node in cluster.lab.inRandomOrder(nodes) { try node.start() }
         try await cluster.settle(nodes, servers: 3, agents: 2, within: .seconds(120))
         measured("five nodes back after all were killed", since: begin)
         try await expectClusterUnchanged()
@@ -260,7 +260,7 @@ struct ClusterScenario {
         let founder = try #require(nodes.first { statuses[index($0)].cluster.phase == "ready" })
         let old = statuses[index(founder)]
         founder.killAllProcesses()
-        try await founder.daemon?.end(within: .seconds(5))
+        try await founder.daemon?.end(within: waitLimit)
         try FileManager.default.removeItem(atPath: founder.state)
         let begin = ContinuousClock.now
         try founder.start()

@@ -30,7 +30,7 @@ func datastoreStandIn(_ name: String) -> String {
             let machine = [
                 "unshare", "-m", "sh", "-c", "mount -t tmpfs run /run && exec \"$@\"", "sh",
             ]
-            for node in nodes.shuffled() { try node.start(wrapper: machine) }
+            for node in cluster.lab.inRandomOrder(nodes) { try node.start(wrapper: machine) }
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 1, within: .seconds(240))
             #expect(Set(before.map(\.cluster.founder)).count == 1)
@@ -49,8 +49,8 @@ func datastoreStandIn(_ name: String) -> String {
 
             // Simulate a site-wide power cut.
             for node in nodes { node.killAllProcesses() }
-            for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
-            for node in nodes.shuffled() { try node.start(wrapper: machine) }
+            for node in nodes { try await node.daemon?.end(within: waitLimit) }
+            for node in cluster.lab.inRandomOrder(nodes) { try node.start(wrapper: machine) }
             let after = try await cluster.settle(
                 nodes, servers: 3, agents: 1, within: .seconds(150))
             #expect(after.map(\.node.ipv4) == before.map(\.node.ipv4))
@@ -60,7 +60,7 @@ func datastoreStandIn(_ name: String) -> String {
             let founder = try #require(
                 nodes.indices.first { before[$0].node.id == before[0].cluster.founder })
             nodes[founder].killAllProcesses()
-            try await nodes[founder].daemon?.end(within: .seconds(5))
+            try await nodes[founder].daemon?.end(within: waitLimit)
             try FileManager.default.removeItem(atPath: "\(nodes[founder].directory)/\(data)")
             try nodes[founder].start(wrapper: machine)
             try await eventually("it holds data again", within: .seconds(200)) {

@@ -11,13 +11,12 @@ import Testing
 /// Each job repeatedly appends its fencing number and hostname to one file. If the numbers never
 /// decrease and none has two hostnames, then no two jobs overlapped.
 ///
-/// `ELECTION_KILLS` sets the number of holders to kill and `ELECTION_SEED` the random seed.
+/// `ELECTION_KILLS` sets the number of holders to kill.
 @Suite("Leader election and locks", .serialized, .needsLab) struct ElectionTests {
     @Test("Fencing numbers never decrease when holders are killed or partitioned")
     func fencingNumbersNeverDecrease() async throws {
         try await withClusterLab(count: 5, policy: ["--nodes", "5", "--servers", "3"]) { cluster in
-            var campaign = try ElectionFaultRun(
-                cluster: cluster, seed: UInt64(setting("ELECTION_SEED", default: 1)))
+            var campaign = try ElectionFaultRun(cluster: cluster, seed: Lab.seed)
             try await campaign.begin()
             do {
                 for _ in 0..<setting("ELECTION_KILLS", default: 5) {
@@ -185,19 +184,19 @@ private struct ElectionFaultRun {
         case 0:
             events.append("kill elect on \(node.name)")
             candidates[node.name]?.send(SIGKILL)
-            try await candidates[node.name]?.end(within: .seconds(5))
+            try await candidates[node.name]?.end(within: waitLimit)
         case 1:
             // Without its daemon, the command stops its job before the lease expires, unless a
             // restarted daemon regains the lease first.
             mayGoOn = true
             events.append("kill the daemon of \(node.name)")
             node.daemon?.send(SIGKILL)
-            try await node.daemon?.end(within: .seconds(5))
+            try await node.daemon?.end(within: waitLimit)
         default:
             events.append("kill \(node.name)")
             node.killAllProcesses()
-            try await node.daemon?.end(within: .seconds(5))
-            try await candidates[node.name]?.end(within: .seconds(5))
+            try await node.daemon?.end(within: waitLimit)
+            try await candidates[node.name]?.end(within: waitLimit)
         }
         kills += 1
         // Some partitions last long enough for one side to elect a new holder.

@@ -8,7 +8,7 @@ import Testing
         try await withServers { cluster, address in
             for node in cluster.nodes {
                 node.killAllProcesses()
-                try await node.daemon?.end(within: .seconds(5))
+                try await node.daemon?.end(within: waitLimit)
                 let file = URL(filePath: "\(node.files)/etcd.yaml")
                 try (Data(contentsOf: file) + Data("\nquota-backend-bytes: 4194304\n".utf8)).write(
                     to: file)
@@ -69,7 +69,7 @@ import Testing
             // A snapshot request makes etcd write its database.
             _ = try await node.etcdctl(["snapshot", "save", node.directory + "/db"], at: [address])
             node.killAllProcesses()
-            try await node.daemon?.end(within: .seconds(5))
+            try await node.daemon?.end(within: waitLimit)
             let file = URL(filePath: "\(node.files)/etcd/member/snap/db")
             try Data(contentsOf: file).replacing(
                 Data("value-one".utf8), with: Data("value-two".utf8)
@@ -121,7 +121,7 @@ import Testing
             }
             let node = cluster.nodes[0]
             node.killAllProcesses()
-            try await node.daemon?.end(within: .seconds(5))
+            try await node.daemon?.end(within: waitLimit)
             try await cluster.start([node])
             try await eventually("etcd takes writes", within: .seconds(60), every: .seconds(1)) {
                 try await node.canUse([address], key: "small")

@@ -72,7 +72,7 @@ extension TroubleshootingAdviceTests {
             try await cluster.waitForLeaseVoters(3)
             let machine = cluster.nodes[2]
             machine.killAllProcesses()
-            try await machine.daemon?.end(within: .seconds(5))
+            try await machine.daemon?.end(within: waitLimit)
             try machine.wipe()
             try machine.start(Self.options)
             try await removeLost("n3-", by: operators[0])
@@ -87,7 +87,7 @@ extension TroubleshootingAdviceTests {
             try await cluster.waitForLeaseVoters(3)
             let machine = cluster.nodes[2]
             machine.daemon?.send(SIGKILL)
-            try await machine.daemon?.end(within: .seconds(5))
+            try await machine.daemon?.end(within: waitLimit)
             try machine.wipe()
             #expect(machine.datastore() != nil)
             try machine.start(Self.options)

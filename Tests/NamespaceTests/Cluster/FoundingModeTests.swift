@@ -27,7 +27,7 @@ import Testing
                 let id = try #require(try await node.status()).node.id
                 token = try await cluster.named(voter: id, in: token)
                 node.daemon?.send(SIGTERM)
-                try await node.daemon?.end(within: .seconds(10))
+                try await node.daemon?.end(within: waitLimit)
             }
             _ = try cluster.lab.file("token", token)
             try await cluster.start(cluster.nodes)
@@ -73,7 +73,7 @@ import Testing
             }
             for node in cluster.nodes {
                 node.daemon?.send(SIGTERM)
-                try await node.daemon?.end(within: .seconds(10))
+                try await node.daemon?.end(within: waitLimit)
             }
             _ = try cluster.lab.file("token", token)
             let early = [named[0], named[1], stranger]

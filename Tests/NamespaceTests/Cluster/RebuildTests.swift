@@ -56,7 +56,7 @@ import Testing
             #expect(old.datastore() != nil)
 
             old.killAllProcesses()
-            try await old.daemon?.end(within: .seconds(5))
+            try await old.daemon?.end(within: waitLimit)
             try new.start(["--role", "server"])
             try await eventually("the new machine knows the mesh", within: waitLimit) {
                 try await new.status()?.cluster.founder != nil
@@ -72,7 +72,7 @@ import Testing
             }
             new.killAllProcesses()
             try await command.end(within: waitLimit)
-            try await new.daemon?.end(within: .seconds(5))
+            try await new.daemon?.end(within: waitLimit)
             try new.start(["--role", "server"])
             let after = try await cluster.settle(
                 [new, agent], servers: 1, agents: 1, within: .seconds(120))
@@ -151,9 +151,11 @@ import Testing
 
             let keep = ["cluster", "keep", nodes[sides[kept]].name] + key
             let line = [try Lab.binary()] + keep + ["--api", "unix:\(production.directory)/api"]
+            // The command discards what is typed before its question.
+            let typist = #"until grep -qs continue: "$1"; do sleep 0.1; done; echo no"#
             let declined = try await production.host.attempt([
-                "sh", "-c", #"(sleep 3; echo no) | script -qec "$0" /dev/null"#,
-                line.joined(separator: " "),
+                "sh", "-c", #"(\#(typist)) | script -qefc "$0" "$1""#,
+                line.joined(separator: " "), "\(production.directory)/typescript",
             ])
             #expect(declined.status == 3 && declined.output.contains("Plan:"), "\(declined)")
             try await production.succeed(keep)

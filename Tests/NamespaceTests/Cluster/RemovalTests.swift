@@ -16,7 +16,7 @@ import Testing
             count: 4, policy: ["--nodes", "4", "--servers", "3"], kind: kind
         ) { cluster in
             let nodes = cluster.nodes
-            try await cluster.start(nodes.shuffled())
+            try await cluster.start(cluster.lab.inRandomOrder(nodes))
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 1, within: .seconds(240))
             let servers = nodes.indices.filter { before[$0].cluster.role == "server" }
@@ -39,7 +39,7 @@ import Testing
             #expect(try await asked.ask(["cluster", "remove", dead.name, "--dry-run"]).status == 3)
 
             dead.killAllProcesses()
-            try await dead.daemon?.end(within: .seconds(5))
+            try await dead.daemon?.end(within: waitLimit)
             try await eventually("its death is known", within: .seconds(60)) {
                 let answer = try await asked.remove(dead.name)
                 #expect([0, 3].contains(answer.status), "\(answer.output)")
@@ -107,7 +107,7 @@ import Testing
             try await cluster.start(former)
             try await cluster.settle(former, servers: 3, agents: 0, within: .seconds(240))
             returning.killAllProcesses()
-            try await returning.daemon?.end(within: .seconds(5))
+            try await returning.daemon?.end(within: waitLimit)
             try await eventually("the dead server is removed", within: .seconds(90)) {
                 try await former[0].remove(returning.name).status == 0
             }
@@ -135,7 +135,7 @@ extension ClusterLab {
         let copy = agent.agentToken
         #expect(try await server.answer(to: copy) == "200")
         agent.killAllProcesses()
-        try await agent.daemon?.end(within: .seconds(5))
+        try await agent.daemon?.end(within: waitLimit)
         try await eventually("it is taken out", within: .seconds(60)) {
             try await server.remove(agent.name).status == 0
         }

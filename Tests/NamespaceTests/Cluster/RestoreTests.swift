@@ -40,7 +40,7 @@ import Testing
             }
             #expect(nodes.allSatisfy { $0 === nodes[0] || $0.k3s() == nil })
             nodes[0].killAllProcesses()
-            try await nodes[0].daemon?.end(within: .seconds(5))
+            try await nodes[0].daemon?.end(within: waitLimit)
             #expect(try await broken.end(within: waitLimit) != 0)
             try nodes[0].start()
             for node in nodes { try await node.holds(["early"]) }
@@ -82,9 +82,15 @@ import Testing
             try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(240))
             try await nodes[0].keep("last")
             // etcd saves its database after 100 ms, but its commit index only with the next write.
+            let database = "\(nodes[0].k3sData)/server/db/etcd/member/snap/db"
+            try await eventually("etcd saves the write", every: .milliseconds(50)) {
+                FileManager.default.contents(atPath: database)?
+                    .range(of: Data("kept-last".utf8)) != nil
+            }
+            // The page that completes the transaction is written after the data.
             try await Task.sleep(for: .milliseconds(200))
             for node in nodes { node.killAllProcesses() }
-            try await nodes[0].daemon?.end(within: .seconds(5))
+            try await nodes[0].daemon?.end(within: waitLimit)
             try nodes[0].start()
             try await eventually("the restore succeeds", within: .seconds(120)) {
                 try await nodes[0].restore(["--without", "n2", "--without", "n3"]).status == 0

@@ -26,7 +26,7 @@ import Testing
             let nodes = cluster.nodes
             let away = Array(nodes.suffix(2))
             try await cluster.split(away)
-            try await cluster.start(nodes.shuffled())
+            try await cluster.start(cluster.lab.inRandomOrder(nodes))
             let end = ContinuousClock.now + .seconds(setting("SPLIT_SECONDS", default: 25))
             // Each half sees two voters and reports what it is waiting for.
             for half in [Array(nodes.prefix(2)), away] {

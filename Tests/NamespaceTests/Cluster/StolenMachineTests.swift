@@ -29,13 +29,13 @@ import Testing
             #expect(
                 try await admin.doctorCodes().isSuperset(of: ["token-open", "owner-key-on-member"]))
             absent.killAllProcesses()
-            try await absent.daemon?.end(within: .seconds(5))
+            try await absent.daemon?.end(within: waitLimit)
             let writer = try client.startWriting(to: endpoints)
 
             // Without a terminal or the list of members that stay, nothing happens.
             #expect(try await admin.operate(["revoke", stolen.name]).status == 3)
             #expect(try await admin.operate(["revoke", stolen.name, "--yes"]).status == 2)
-            #expect(try await stolen.host.pings(endpoints[0]))
+            #expect(try await stolen.host.pings(endpoints[0], within: replyLimit))
 
             let start = ContinuousClock.now
             let revoke = try admin.host.start(
@@ -62,7 +62,7 @@ import Testing
 
             // The copy returns with its state, then with only the token, again and again.
             stolen.killAllProcesses()
-            try await stolen.daemon?.end(within: .seconds(5))
+            try await stolen.daemon?.end(within: waitLimit)
             try stolen.wipe()
             try FileManager.default.moveItem(atPath: disk, toPath: stolen.state)
             let target = ["--peer", try await admin.underlayEndpoint()]

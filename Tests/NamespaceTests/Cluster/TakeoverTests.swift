@@ -20,7 +20,7 @@ import Testing
             try site.start(cluster.nodes)
             let founder = try await cluster.firstFounder()
             founder.killAllProcesses()
-            try await founder.daemon?.end(within: .seconds(5))
+            try await founder.daemon?.end(within: waitLimit)
             let others = cluster.nodes.filter { $0 !== founder }
             #expect(!founder.log.contains("outcome of generation 1"), "it was ready already")
 

@@ -279,7 +279,7 @@ private func sha(_ byte: UInt8) -> Bytes32 { Bytes32(Array(repeating: byte, coun
 private func awaitServer(_ socketAddress: SocketAddress) throws {
     var query = DNSMessage(id: 7, flags: .recursionDesired)
     query.questions = [DNSQuestion(DNSName("node-1.\(zone)") ?? .root, .a)]
-    for _ in 0..<100 {
+    for _ in 0..<600 {
         if let reply = try DNSExchange.udp(query.encoded(), to: socketAddress, timeout: 100),
             reply.count > 12
         {

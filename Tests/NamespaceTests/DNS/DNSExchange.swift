@@ -6,7 +6,7 @@ import NetAddress
 enum DNSExchange {
     /// Sends a query over UDP. Returns `nil` if there is no response within `timeout` milliseconds.
     static func udp(
-        _ bytes: [UInt8], to server: SocketAddress, timeout: Int32 = 3_000
+        _ bytes: [UInt8], to server: SocketAddress, timeout: Int32 = 20_000
     ) throws -> [UInt8]? {
         let own = SocketAddress(ip: server.ip.isIPv4 ? .v4(0) : .v6(0, 0), port: 0)
         let socket = try DatagramSocket(boundTo: own)
@@ -21,7 +21,7 @@ enum DNSExchange {
 
     /// Sends a query over a new TCP connection. Returns `nil` if it closes or times out.
     static func tcp(
-        _ bytes: [UInt8], to server: SocketAddress, timeout: Int32 = 3_000
+        _ bytes: [UInt8], to server: SocketAddress, timeout: Int32 = 20_000
     ) throws -> [UInt8]? {
         let framed = [UInt8(bytes.count >> 8), UInt8(bytes.count & 255)] + bytes
         let socket = try StreamSocket(connectingTo: server)

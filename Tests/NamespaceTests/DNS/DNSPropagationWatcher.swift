@@ -8,6 +8,7 @@ import Testing
 /// Polls every machine's DNS server through a socket in its namespace. Polling is cheap enough not
 /// to distort the measurement.
 struct DNSPropagationWatcher: Sendable {
+    private let lab: Lab
     private let servers: [(machine: String, socket: DatagramSocket)]
 
     init(_ machines: [MeshMachine]) async throws {
@@ -23,11 +24,13 @@ struct DNSPropagationWatcher: Sendable {
             servers.append((machine.name, socket))
         }
         self.servers = servers
+        lab = try #require(machines.first).host.lab
     }
 
     /// Waits until every server resolves `name`, or until every server returns NXDOMAIN.
     func all(answer name: String, _ isThere: Bool, within limit: Duration) async throws {
-        var query = DNSMessage(id: UInt16.random(in: 1 ... .max), flags: .recursionDesired)
+        let id = UInt16(lab.randomNumber(in: 1...65_535))
+        var query = DNSMessage(id: id, flags: .recursionDesired)
         query.questions = [DNSQuestion(try #require(DNSName("\(name).lab.internal")), .aaaa)]
         let bytes = query.encoded()
         var open = servers

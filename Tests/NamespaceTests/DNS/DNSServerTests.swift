@@ -306,7 +306,8 @@ private func meshTable(extra: String? = nil) throws -> NameTable {
 
 private func runDig(_ arguments: [String], server: String = "127.0.0.1") throws -> ProgramResult {
     try runProgram(
-        ["dig", "@\(server)", "-p", "5300", "+time=3", "+tries=1", "+nocookie"] + arguments)
+        ["dig", "@\(server)", "-p", "5300", "+time=\(replyLimit)", "+tries=1", "+nocookie"]
+            + arguments)
 }
 
 extension ProgramResult {

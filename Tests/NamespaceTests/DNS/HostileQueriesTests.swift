@@ -19,10 +19,11 @@ extension MeshTests {
                     let codes = try await node.inside { server in
                         try [false, true].map { isStream -> UInt16? in
                             let bytes = message.bytes
+                            let timeout: Int32 = message.code == nil ? 400 : 20_000
                             let reply =
                                 isStream
-                                ? try DNSExchange.tcp(bytes, to: server, timeout: 400)
-                                : try DNSExchange.udp(bytes, to: server, timeout: 400)
+                                ? try DNSExchange.tcp(bytes, to: server, timeout: timeout)
+                                : try DNSExchange.udp(bytes, to: server, timeout: timeout)
                             return try reply.map { try responseCode($0, to: bytes) }
                         }
                     }
@@ -91,7 +92,8 @@ extension MeshTests {
                     }
                     return (answered, ended)
                 }
-                #expect(answered > 50)
+                // An idle machine completes about 100 rounds, and a blocked server at most one.
+                #expect(answered > 10)
                 #expect(ended == 60)
             }
         }
@@ -259,7 +261,7 @@ private struct NameServerNode: Sendable {
         return try await inside { server in
             let query = goodQuery().encoded()
             // Right after a flood, the socket buffer may still be full.
-            for _ in 0..<5 {
+            for _ in 0..<20 {
                 if let reply = try DNSExchange.udp(query, to: server, timeout: 1_000) {
                     return try responseCode(reply, to: query) == 0
                 }

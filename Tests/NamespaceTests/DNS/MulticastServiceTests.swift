@@ -35,12 +35,12 @@ import Testing
             let node = try DiscoveryNode(texts: ["v=1"])
             node.run(for: .milliseconds(1500)) { _ in false }
             let dig = try startProgram([
-                "dig", "@192.168.77.1", "-p", "5353", "+time=3", "+tries=1", "+noedns",
+                "dig", "@192.168.77.1", "-p", "5353", "+time=\(replyLimit)", "+tries=1", "+noedns",
                 "_edgevpn._udp.local", "PTR",
             ])
             var output = ""
             var hasEnded = false
-            node.run(for: .seconds(4)) { _ in
+            node.run(for: waitLimit) { _ in
                 if let text = dig.read() { output += text } else { hasEnded = true }
                 return hasEnded
             }
@@ -57,9 +57,9 @@ import Testing
             try makeLink()
             let first = try DiscoveryNode(texts: ["n=1"])
             first.run(for: .seconds(3)) { _ in false }
-            let second = try DiscoveryNode(texts: ["n=2"])
+            let second = try DiscoveryNode(texts: ["n=2"], number: 1)
             let started = SystemClock.boot()
-            while SystemClock.boot() - started < .seconds(5),
+            while SystemClock.boot() - started < .seconds(15),
                 !second.hasFound("192.168.77.1:4000")
             {
                 first.run(for: .milliseconds(2)) { _ in true }
@@ -95,13 +95,14 @@ private struct ScenarioResult: Sendable {
         label = node.label
         var output = ""
         let read = { if let text = avahi.read() { output += text } }
-        node.run(for: .seconds(30)) { node in
+        node.run(for: waitLimit) { node in
             read()
             return output.contains("phase-1") && node.hasFound("\(theirAddress):4711")
         }
         found = node.found
         avahi.goOn()
-        node.run(for: .seconds(10)) { node in
+        // Without a goodbye, the records would last for at least 120 s.
+        node.run(for: .seconds(30)) { node in
             read()
             return output.contains("phase-2") && !node.lost.isEmpty
         }
@@ -109,7 +110,7 @@ private struct ScenarioResult: Sendable {
         node.shutDown()
         node.run(for: .milliseconds(1500)) { _ in false }
         avahi.goOn()
-        node.run(for: .seconds(10)) { _ in
+        node.run(for: waitLimit) { _ in
             read()
             return output.contains("phase-3")
         }
@@ -141,13 +142,15 @@ private struct ScenarioResult: Sendable {
 private final class DiscoveryNode {
     private let service: MulticastService
     private var discovery: LocalDiscovery
-    private var random = SystemRandom.generator()
+    private var random: SeededGenerator
     private let poller: ReadinessPoller
     private(set) var found: [LocalService] = []
     private(set) var lost: [DNSName] = []
 
-    init(texts: [String]) throws {
-        var random = SystemRandom.generator()
+    /// - Parameter number: distinguishes the nodes of one test, which need different labels.
+    init(texts: [String], number: UInt64 = 0) throws {
+        var random = SeededGenerator(seed: Lab.seed &+ number)
+        self.random = SeededGenerator(seed: random.next() as UInt64)
         service = try MulticastService()
         poller = try ReadinessPoller()
         discovery = LocalDiscovery(
@@ -257,24 +260,24 @@ private let avahiScript = """
     publish-workstation=no
     END
     tries=0
-    until ip link show "$1" > /dev/null 2>&1 || [ $tries -ge 50 ]
+    until ip link show "$1" > /dev/null 2>&1 || [ $tries -ge 600 ]
     do tries=$((tries + 1)); sleep 0.1; done
     ip link set lo up
     [ "$1" = v1 ] && ip addr add 192.168.77.2/24 dev v1
     ip link set "$1" up
     dbus-daemon --config-file=/run/dbus/bus.conf --nofork --nopidfile 2> /dev/null &
     tries=0
-    until [ -S /run/dbus/system_bus_socket ] || [ $tries -ge 50 ]
+    until [ -S /run/dbus/system_bus_socket ] || [ $tries -ge 600 ]
     do tries=$((tries + 1)); sleep 0.1; done
     avahi-daemon -f /run/avahi-daemon/avahi.conf --no-drop-root --no-chroot --no-rlimits \
       --no-proc-title 2> /dev/null &
     tries=0
-    until [ -S /run/avahi-daemon/socket ] || [ $tries -ge 50 ]
+    until [ -S /run/avahi-daemon/socket ] || [ $tries -ge 600 ]
     do tries=$((tries + 1)); sleep 0.1; done
     avahi-publish -s Foreign _edgevpn._udp 4711 a=b 2> /dev/null &
     publisher=$!
     tries=0
-    while [ $tries -lt 12 ]
+    while [ $tries -lt 40 ]
     do seen=$(avahi-browse -rtp _edgevpn._udp 2> /dev/null)
        case "$seen" in *"=;$1;IPv4;"*n=1*) break ;; esac
        tries=$((tries + 1)); sleep 1
@@ -285,6 +288,10 @@ private let avahiScript = """
     kill $publisher
     echo phase-2
     read -r go
-    avahi-browse -rtp _edgevpn._udp 2> /dev/null
+    end=$(($(date +%s) + 20))
+    while seen=$(avahi-browse -rtp _edgevpn._udp 2> /dev/null)
+        [ -n "$seen" ] && [ "$(date +%s)" -lt $end ]
+    do sleep 0.2; done
+    echo "$seen"
     echo phase-3
     """

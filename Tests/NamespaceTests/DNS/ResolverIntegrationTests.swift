@@ -206,7 +206,7 @@ extension MeshTests {
                 try await world.machine.answers(node)
                 let server = try #require(try await world.machine.status().node.ipv6)
                 try await eventually("the failure is logged") {
-                    _ = try await world.machine.resolve("a.example.com", "A", at: server)
+                    _ = try await world.machine.resolve("a.example.com", "A", at: server, tries: 1)
                     return node.output.contains("the TLS handshake with 192.0.2.53:853 failed")
                 }
                 try await eventually("doctor reports it") {

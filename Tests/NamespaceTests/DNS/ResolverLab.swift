@@ -53,7 +53,7 @@ struct ResolverLab: Sendable {
     func rebooted() async throws -> ResolverLab {
         for process in others.reversed() + [root] {
             process.send(SIGKILL)
-            try await process.end(within: .seconds(5))
+            try await process.end(within: waitLimit)
         }
         return try await ResolverLab(booting: manager, machine)
     }
@@ -124,7 +124,7 @@ struct ResolverLab: Sendable {
                 throw LabFailure("a service ended\n\(ended.output)")
             }
             let test = try start(["test", "-s", "/etc/resolv.conf"])
-            return try await test.end(within: .seconds(5)) == 0
+            return try await test.end(within: waitLimit) == 0
         }
         self.others = others
     }
@@ -236,7 +236,7 @@ struct ResolverLab: Sendable {
         let bus = try start(["dbus-daemon", "--config-file=\(policy)", "--nofork", "--nopidfile"])
         try await eventually("the bus listens") {
             let test = try start(["test", "-S", "/run/dbus/system_bus_socket"])
-            return try await test.end(within: .seconds(5)) == 0
+            return try await test.end(within: waitLimit) == 0
         }
         return bus
     }

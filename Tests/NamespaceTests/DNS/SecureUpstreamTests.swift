@@ -87,7 +87,7 @@ private func withSecureUpstream<Value: Sendable>(
         for attempt in 0... {
             let listening = try runProgram(["ss", "-Htln", "sport", "= :853"])
             if listening.output.contains("127.0.0.2") { break }
-            guard attempt < 200 else {
+            guard attempt < 1_200 else {
                 throw SystemCallError("ask \(socketAddress)", code: ETIMEDOUT)
             }
             usleep(50_000)

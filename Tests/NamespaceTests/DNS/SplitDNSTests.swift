@@ -41,7 +41,7 @@ extension MeshTests {
                 // If the suffix's server is down, queries fail and do not leak to the default
                 // upstream.
                 cluster.send(SIGKILL)
-                try await cluster.end(within: .seconds(5))
+                try await cluster.end(within: waitLimit)
                 #expect(try await ask("secret.cluster.local").code == "SERVFAIL")
                 #expect(try await ask("www.example").data == ["192.0.2.7"])
                 // Forwarded names have randomized case.

@@ -44,13 +44,15 @@ extension MeshTests {
                     try await anna.resolve("9.7.168.192.in-addr.arpa", "PTR", at: address).data
                         == ["printer.home.lan."])
                 #expect(
-                    try await anna.resolve("www.corp.example", "A", at: address).code != "NOERROR")
+                    try await anna.resolve("www.corp.example", "A", at: address, tries: 1).code
+                        != "NOERROR")
                 #expect(
                     try await anna.resolve("nobody.lab.internal", "A", at: address).code
                         == "NXDOMAIN")
                 let other = try #require(try await bert.status().node.ipv4)
                 #expect(
-                    try await bert.resolve("printer.home.lan", "A", at: other).code != "NOERROR")
+                    try await bert.resolve("printer.home.lan", "A", at: other, tries: 1).code
+                        != "NOERROR")
 
                 // A mesh record can also point into the subnet.
                 #expect(try await rita.ask(["dns", "add", "printer", "192.168.7.9"]).status == 0)

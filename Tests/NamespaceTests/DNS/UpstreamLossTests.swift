@@ -45,7 +45,7 @@ struct UpstreamLossTests {
                 let first = try ask("n\(number).example", at: own, timeout: 2_500)
                 if first?.answers.isEmpty ?? true {
                     observed.retried += 1
-                    let second = try ask("n\(number).example", at: own, timeout: 5_000)
+                    let second = try ask("n\(number).example", at: own, timeout: 20_000)
                     if second?.answers.isEmpty ?? true { observed.lost += 1 }
                 }
             }
@@ -98,7 +98,7 @@ struct UpstreamLossTests {
                     if number % 20_000 == 0 {
                         let huge = (0..<65_000).map { _ in UInt8(truncatingIfNeeded: random.next())
                         }
-                        _ = try DNSExchange.tcp(huge, to: own)
+                        _ = try DNSExchange.tcp(huge, to: own, timeout: 3_000)
                     }
                 }
             }
@@ -120,7 +120,7 @@ struct UpstreamLossTests {
                     case .moved, .wouldBlock: false
                     }
             }
-            let alive = try ask("a.mesh.internal", at: own, timeout: 5_000)
+            let alive = try ask("a.mesh.internal", at: own, timeout: 20_000)
             return (alive?.answers.count == 1, growth, isClosed)
         }
         #expect(isAlive)
@@ -148,7 +148,7 @@ private func ask(_ name: String, at socketAddress: SocketAddress, timeout: Int32
 }
 
 private func awaitAnswer(_ socketAddress: SocketAddress) throws {
-    for _ in 0..<100 {
+    for _ in 0..<600 {
         if try ask("ready.example", at: socketAddress, timeout: 100)?.answers.count == 1 { return }
         usleep(50_000)
     }

@@ -59,6 +59,10 @@ struct KRPCProbe {
     let target: SocketAddress
     var random = SeededGenerator(seed: 7)
     let id: KademliaID
+    /// How long a query waits for its response.
+    var patience: Duration = .seconds(replyLimit)
+    /// The transactions whose response did not arrive in time, and may still arrive.
+    private var abandoned: Set<[UInt8]> = []
 
     init(_ host: LabHost, _ target: String) async throws {
         socket = try await host.datagrams()
@@ -70,10 +74,11 @@ struct KRPCProbe {
     mutating func exchange(_ bytes: [UInt8]) async throws -> Bencode? {
         socket.send(bytes, to: target)
         // Skip the remote node's own queries.
-        let end = ContinuousClock.now + .seconds(2)
+        let end = ContinuousClock.now + patience
         while ContinuousClock.now < end {
-            guard let (bytes, _) = try await socket.next(within: .seconds(2)) else { return nil }
+            guard let (bytes, _) = try await socket.next(within: patience) else { return nil }
             guard let answer = try? Bencode(decoding: bytes) else { continue }
+            if let late = answer["t"]?.bytesValue, abandoned.contains(late) { continue }
             if answer["y"]?.bytesValue != Array("q".utf8) { return answer }
         }
         return nil
@@ -88,13 +93,20 @@ struct KRPCProbe {
             body: .query(KRPCQuery(sender: id, method: method, want: want)),
             isReadOnly: isReadOnly)
         let answer = try await exchange(message.encoded)
-        if let answer { #expect(answer["t"]?.bytesValue == transaction) }
+        if let answer {
+            #expect(answer["t"]?.bytesValue == transaction)
+        } else {
+            abandoned.insert(transaction)
+        }
         return answer
     }
 
     /// Retries the query until it gets a response, to tolerate packet loss.
     mutating func queryWithRetries(_ method: KRPCQuery.Method) async throws -> Bencode {
-        for _ in 0..<10 {
+        let usual = patience
+        patience = .seconds(2)
+        defer { patience = usual }
+        for _ in 0..<30 {
             if let answer = try await ask(method) { return answer }
         }
         throw LabFailure("\(target) does not answer")

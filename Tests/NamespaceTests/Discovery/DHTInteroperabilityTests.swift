@@ -97,7 +97,7 @@ extension MeshTests {
                     return false
                 }
                 first.send(SIGKILL)
-                try await first.end(within: .seconds(10))
+                try await first.end(within: waitLimit)
                 let target = KademliaID(hashing: Bencode.text("stays").encoded)
                 let second = try crowd.start(
                     2...2, knowing: ours,

@@ -170,7 +170,8 @@ extension MeshMachine {
 }
 
 /// Runs a private D-Bus and Avahi. Browses until a service appears, waits for the file `$1`, and
-/// browses again. Everything is destroyed with the namespaces.
+/// browses until the service is gone, for much less than the TTL of its records.
+/// Everything is destroyed with the namespaces.
 private let avahiBrowseScript = """
     set -u
     mount --make-rprivate /
@@ -199,7 +200,10 @@ private let avahiBrowseScript = """
     echo "$seen"
     echo first view ends
     until [ -e "$1" ]; do sleep 0.1; done
-    sleep 1.5
-    avahi-browse -rtp _edgevpn._udp 2> /dev/null
+    end=$(($(date +%s) + 20))
+    while seen=$(avahi-browse -rtp _edgevpn._udp 2> /dev/null)
+        [ -n "$seen" ] && [ "$(date +%s)" -lt $end ]
+    do sleep 0.2; done
+    echo "$seen"
     echo second view ends
     """

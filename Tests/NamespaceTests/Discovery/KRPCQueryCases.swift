@@ -23,6 +23,8 @@ struct KRPCQueryCase {
     }
 
     func outcome(_ probe: inout KRPCProbe) async throws -> String {
+        let maySkipResponse = [expectedOfLibtorrent, expected].contains("silence")
+        probe.patience = .seconds(maySkipResponse ? 2 : replyLimit)
         guard let answer = try await ask(&probe) else { return "silence" }
         if let failure = answer["e"]?.listValue {
             return "error \(failure.first?.integerValue ?? 0)"

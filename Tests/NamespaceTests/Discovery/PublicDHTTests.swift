@@ -196,7 +196,7 @@ extension NATLab {
 /// Sends queries of every kind, some malformed, from 198 addresses in one network. Prints the
 /// seconds elapsed, the bytes sent and the bytes received.
 private let krpcFlood = """
-    import os, random, socket, sys, time
+    import random, socket, sys, time
 
     host, port, count = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
     random.seed(1)
@@ -240,7 +240,7 @@ private let krpcFlood = """
             data = bytearray(query(b"ping", b""))
             data[random.randrange(len(data))] ^= 1 << random.randrange(8)
         else:
-            data = b"d" + os.urandom(random.randrange(1, 1400)) + b"e"
+            data = b"d" + random.randbytes(random.randrange(1, 1400)) + b"e"
         try:
             sent += sockets[index % len(sockets)].sendto(bytes(data), (host, port))
         except BlockingIOError:

@@ -36,9 +36,17 @@ struct MaliciousNode {
     ) throws {
         self.victims = victims
         socket = try DatagramSocket(boundTo: address)
+        let labSeed = getenv("LAB_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1
+        // Attackers in one lab need different identities.
+        let name = "\(hostname) \(address)"
+        var random = SeededGenerator(seed: name.utf8.reduce(labSeed) { $0 &* 31 &+ UInt64($1) })
+        func secret() -> Bytes32 {
+            Bytes32(
+                word0: random.next(), word1: random.next(), word2: random.next(),
+                word3: random.next())
+        }
         let identity = NodeIdentity(
-            signingSeed: SecretBytes(SystemRandom.bytes32()),
-            staticSecret: SecretBytes(SystemRandom.bytes32()))
+            signingSeed: SecretBytes(secret()), staticSecret: SecretBytes(secret()))
         guard let issuer = token.issuer(for: .member) else { throw CertificateProblem.issuer }
         let certificate = try MembershipCertificate.issue(
             nodeID: identity.node, staticKey: identity.staticKey.publicKey, roles: .member,
@@ -49,7 +57,7 @@ struct MaliciousNode {
             listenPort: address.port)
         configuration.usesLocalDiscovery = false
         let now = SystemClock.now()
-        let seed = SystemRandom.bytes32().prefix64
+        let seed = secret().prefix64
         if let count = getenv("PRETENDERS").flatMap({ Int(String(cString: $0)) }) {
             pretenders = SybilAttacker(
                 token: token, count: count, publishes: getenv("PUBLISHING") != nil, seed: seed)
@@ -57,7 +65,7 @@ struct MaliciousNode {
             saboteur = try MaliciousMember(configuration, seed: seed, at: now.boot)
         }
         node = Node(
-            configuration: configuration, restored: RestoredState(), seed: SystemRandom.bytes32(),
+            configuration: configuration, restored: RestoredState(), seed: secret(),
             at: now, into: &first)
     }
 

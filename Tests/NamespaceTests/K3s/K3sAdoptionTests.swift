@@ -30,13 +30,13 @@ import Testing
                 FileManager.default.fileExists(atPath: "\(data)/db/etcd/member/wal")
             }
             server.killAllProcesses()
-            try await server.daemon?.end(within: .seconds(5))
+            try await server.daemon?.end(within: waitLimit)
 
             try server.start()
             try new.start(["--role", "agent"])
             try await cluster.settle([server, new], servers: 1, agents: 1, within: .seconds(120))
             server.killAllProcesses()
-            try await server.daemon?.end(within: .seconds(5))
+            try await server.daemon?.end(within: waitLimit)
             try server.start()
             try await server.waitForK3sAPI()
             let names = try await server.kubernetesNodes().keys

@@ -67,7 +67,7 @@ import Testing
 
             // After an edit to the founder's file, K3s does not start until the edit is undone.
             founder.killAllProcesses()
-            try await founder.daemon?.end(within: .seconds(5))
+            try await founder.daemon?.end(within: waitLimit)
             try founder.configure("config.yaml", Self.founders + "cluster-domain: other.local\n")
             let gate = try await founder.mayStart()
             #expect(gate.status == 3 && gate.output.contains("`cluster-domain`"), "\(gate.output)")

@@ -26,7 +26,7 @@ import Testing
                 try node.configure("config.yaml.d/95-pods.yaml", "flannel-backend: host-gw\n")
                 // Simulate a reboot.
                 node.killAllProcesses()
-                try await node.daemon?.end(within: .seconds(5))
+                try await node.daemon?.end(within: waitLimit)
                 try await node.host.ip("link delete flannel.1")
             }
             try await cluster.start(cluster.nodes)
@@ -35,7 +35,7 @@ import Testing
                 let route = try await podRoute(from: node, to: other)
                 // A restarted daemon adopts K3s' route.
                 node.daemon?.send(SIGKILL)
-                try await node.daemon?.end(within: .seconds(5))
+                try await node.daemon?.end(within: waitLimit)
                 try node.start()
                 #expect(try await podRoute(from: node, to: other) == route)
                 #expect(try await !node.host.ip("link").contains("flannel.1"))

@@ -13,7 +13,7 @@ struct K3sScenario {
         self.cluster = cluster
         let begin = ContinuousClock.now
         let start = FoundingTimes.bootTime()
-        try await cluster.start(cluster.nodes.shuffled())
+        try await cluster.start(cluster.lab.inRandomOrder(cluster.nodes))
         statuses = try await cluster.settle(
             cluster.nodes, servers: 3, agents: 2, within: .seconds(240))
         measured("five machines, three servers of K3s, two agents", since: begin)
@@ -120,7 +120,7 @@ struct K3sScenario {
         }
         let dead = try #require(servers.first)
         dead.killAllProcesses()
-        try await dead.daemon?.end(within: .seconds(5))
+        try await dead.daemon?.end(within: waitLimit)
         let begin = ContinuousClock.now
         for node in nodes where node !== dead {
             try await node.expectAPI(at: K3sScenario.serviceAddress, authority: authorityFile)
@@ -139,7 +139,7 @@ struct K3sScenario {
             if role(node) == "server" { try await node.waitForK3sAPI() }
             let process = try #require(node.k3s())
             node.daemon?.send(SIGKILL)
-            try await node.daemon?.end(within: .seconds(5))
+            try await node.daemon?.end(within: waitLimit)
             // `may-start` reads the disk, so it works without the daemon.
             let unit = role(node) == "server" ? [] : ["--agent"]
             #expect(try await node.mayStart(unit).status == 0)
@@ -151,9 +151,9 @@ struct K3sScenario {
 
     func killAllMachines() async throws {
         for node in nodes { node.killAllProcesses() }
-        for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
+        for node in nodes { try await node.daemon?.end(within: waitLimit) }
         let begin = ContinuousClock.now
-        for node in nodes.shuffled() { try node.start() }
+        for node in cluster.lab.inRandomOrder(nodes) { try node.start() }
         try await expectClusterUnchanged(within: .seconds(150))
         measured("five machines with K3s back after all were killed", since: begin)
     }
@@ -165,7 +165,7 @@ struct K3sScenario {
         var dead = try #require(target(of: agent))
         for node in [agent, dead] {
             node.killAllProcesses()
-            try await node.daemon?.end(within: .seconds(5))
+            try await node.daemon?.end(within: waitLimit)
         }
         try await others(than: dead, see: [(agent, false), (dead, false)])
         // The agent's configuration lists only the dead server.
@@ -178,7 +178,7 @@ struct K3sScenario {
 
         dead = try #require(target(of: agent))
         dead.killAllProcesses()
-        try await dead.daemon?.end(within: .seconds(5))
+        try await dead.daemon?.end(within: waitLimit)
         // By the time the dead server is NotReady, any Ready Node has reported since the failure.
         try await others(than: dead, see: [(agent, true), (dead, false)])
         try await eventually("its configuration names a living server", within: .seconds(60)) {
@@ -206,7 +206,7 @@ struct K3sScenario {
     func wipeFounderClusterData() async throws {
         let founder = try #require(self.founder)
         founder.killAllProcesses()
-        try await founder.daemon?.end(within: .seconds(5))
+        try await founder.daemon?.end(within: waitLimit)
         try FileManager.default.removeItem(atPath: founder.k3sData)
         let gate = try await founder.mayStart()
         #expect(gate.status == 3 && gate.output.contains("data is missing"), "\(gate.output)")
@@ -241,7 +241,7 @@ extension ClusterLab {
     /// Wipes the machine and restarts it with its old hostname.
     func reimage(_ node: ClusterNode) async throws {
         node.killAllProcesses()
-        try await node.daemon?.end(within: .seconds(5))
+        try await node.daemon?.end(within: waitLimit)
         try node.wipe()
         try node.start()
     }
@@ -267,7 +267,7 @@ extension ClusterLab {
     /// Manually bootstraps a second cluster on a mesh machine and expects an alarm.
     func expectForeignClusterAlarm(on node: ClusterNode) async throws {
         node.killAllProcesses()
-        try await node.daemon?.end(within: .seconds(5))
+        try await node.daemon?.end(within: waitLimit)
         try node.wipe()
         let configuration = "\(node.k3sConfiguration)/config.yaml"
         try FileManager.default.createDirectory(

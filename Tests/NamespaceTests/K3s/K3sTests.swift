@@ -41,7 +41,7 @@ import Testing
             }
             for node in pair where node !== founder {
                 node.killAllProcesses()
-                try await node.daemon?.end(within: .seconds(5))
+                try await node.daemon?.end(within: waitLimit)
                 try node.wipe()
             }
             try await cluster.settle([founder], servers: 1, agents: 0, within: .seconds(60))
@@ -81,7 +81,7 @@ import Testing
     @Test("A reimaged server rejoins under its old hostname with a new identity")
     func reimagedServerRejoinsWithSameHostname() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
-            try await cluster.start(cluster.nodes.shuffled())
+            try await cluster.start(cluster.lab.inRandomOrder(cluster.nodes))
             let before = try await cluster.settle(
                 cluster.nodes, servers: 3, agents: 0, within: .seconds(240))
             let machine = cluster.nodes[2]
@@ -105,7 +105,7 @@ import Testing
     func operatorRestoresASnapshot() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             let nodes = cluster.nodes
-            try await cluster.start(nodes.shuffled())
+            try await cluster.start(cluster.lab.inRandomOrder(nodes))
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 0, within: .seconds(240))
             let authority = nodes[0].text(of: "\(nodes[0].k3sData)/server/tls/server-ca.crt")
@@ -114,7 +114,7 @@ import Testing
             try await nodes[1].keep("late")
 
             for node in nodes { node.killAllProcesses() }
-            for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
+            for node in nodes { try await node.daemon?.end(within: waitLimit) }
             let files = FileManager.default
             try files.removeItem(atPath: nodes[1].k3sData)
             try files.moveItem(

@@ -66,7 +66,7 @@ extension MeshTests {
                 let before = try await links(of: host)
 
                 first.send(SIGTERM)
-                #expect(try await first.end(within: .seconds(10)) == 0)
+                #expect(try await first.end(within: waitLimit) == 0)
                 let between = try await links(of: host)
                 #expect(between["flannel.1"] == before["flannel.1"])
                 #expect(between["edgevpn0"] == nil, "older versions refuse to start then")
@@ -80,7 +80,7 @@ extension MeshTests {
                 #expect(try await host.ip("address show edgevpn0").contains("\(address)/16"))
                 #expect(!(try await host.ip("address show edgevpn0").contains("\(address)/32")))
                 second.send(SIGKILL)
-                _ = try await second.end(within: .seconds(10))
+                _ = try await second.end(within: waitLimit)
                 let third = try await machine.up(["--shards", "2"])
                 #expect(try await links(of: host) == before)
                 #expect(try await host.ip("route").contains("172.31.0.0/16"))
@@ -90,7 +90,7 @@ extension MeshTests {
                 try await host.ip("link delete flannel.1")
                 try await host.ip("route delete 172.31.0.0/16")
                 third.send(SIGTERM)
-                #expect(try await third.end(within: .seconds(10)) == 0)
+                #expect(try await third.end(within: waitLimit) == 0)
                 #expect(try await links(of: host).keys.sorted() == ["lo"])
             }
         }
@@ -122,7 +122,7 @@ extension MeshTests {
                 // The routes survive any kind of exit without being added again.
                 for signal in [SIGTERM, SIGKILL] {
                     nodes[0].send(signal)
-                    _ = try await nodes[0].end(within: .seconds(10))
+                    _ = try await nodes[0].end(within: waitLimit)
                     nodes[0] = try await startWithPods(machines[0], 1)
                     try await reach(pods, machines, nodes)
                 }
@@ -136,7 +136,7 @@ extension MeshTests {
                     _ = try? await machine.host.ip("route flush root 10.42.0.0/16")
                 }
                 for node in nodes { node.send(SIGTERM) }
-                for node in nodes { #expect(try await node.end(within: .seconds(10)) == 0) }
+                for node in nodes { #expect(try await node.end(within: waitLimit) == 0) }
             }
         }
 

@@ -268,8 +268,10 @@ private final class StandInMachine {
     func read(_ path: String) -> String { Lab.contents(of: "\(data)/\(path)") ?? "" }
 
     func curl(_ path: String) async throws -> String {
-        try await host.attempt(["curl", "-sk", "--max-time", "4", "https://\(address):6443\(path)"])
-            .output
+        try await host.attempt([
+            "curl", "-sk", "--max-time", "\(replyLimit)", "https://\(address):6443\(path)",
+        ])
+        .output
     }
 
     func sha256(_ text: String) async throws -> String {

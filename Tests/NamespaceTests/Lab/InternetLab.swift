@@ -67,8 +67,9 @@ extension LabHost {
     func shell(_ script: String) async throws -> String { try await run(["sh", "-ec", script]) }
 
     /// Whether every address answers an echo request.
-    func pings(all addresses: [String]) async throws -> Bool {
-        let pings = try addresses.map { try start(["ping", "-n", "-c1", "-W0.5", $0]) }
+    func pings(all addresses: [String], within seconds: Int? = nil) async throws -> Bool {
+        let limit: String = seconds.map { "-W\($0)" } ?? "-W0.5"
+        let pings = try addresses.map { try start(["ping", "-n", "-c1", limit, $0]) }
         var statuses: [Int32] = []
         for ping in pings { statuses.append(try await ping.end(within: waitLimit)) }
         return statuses.allSatisfy { $0 == 0 }

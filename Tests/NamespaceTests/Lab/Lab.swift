@@ -6,6 +6,7 @@
 
 import Foundation
 import Glibc
+import Synchronization
 import Testing
 
 /// A missing prerequisite or an unmet condition, with full diagnostics.
@@ -24,13 +25,19 @@ final class Lab: Sendable {
     let logs: LabLogs
     private let prefix: String
     private let serial: Int
+    private let generator: Mutex<SplitMixGenerator>
 
+    /// Decides every random choice of the tests. A failure prints it, and LAB_SEED sets it.
+    static let seed = UInt64(truncatingIfNeeded: setting("LAB_SEED", default: 1))
     static let namespaceDirectory = "/run/netns"
 
-    fileprivate init(serial: Int) throws {
+    fileprivate init(serial: Int, test: String) throws {
         guard geteuid() == 0 else { throw LabFailure("network namespaces need root") }
         try Lab.requireTool("ip", package: "iproute2")
         self.serial = serial
+        // Tests make different choices, which do not depend on the order in which the labs start.
+        let state = test.utf8.reduce(Lab.seed) { $0 &* 31 &+ UInt64($1) }
+        generator = Mutex(SplitMixGenerator(state: state))
         prefix = "\(try Lab.prefix(of: getpid()))-\(serial)"
         directory = "/tmp/\(prefix)"
         logs = LabLogs(directory: directory)
@@ -38,6 +45,17 @@ final class Lab: Sendable {
             throw LabFailure("cannot make \(directory): \(String(cString: strerror(errno)))")
         }
         if serial == 1 { try Lab.removeLabs(afterExitOf: getpid(), loggingIn: directory) }
+    }
+
+    /// Returns the elements in an order that ``seed`` decides.
+    func inRandomOrder<Element>(_ elements: [Element]) -> [Element] {
+        var random = SplitMixGenerator(state: generator.withLock { $0.next() })
+        return elements.shuffled(using: &random)
+    }
+
+    /// Returns a number that ``seed`` decides.
+    func randomNumber(in range: ClosedRange<Int>) -> Int {
+        generator.withLock { Int.random(in: range, using: &$0) }
     }
 
     /// Creates a machine: a namespace with loopback up.
@@ -174,9 +192,10 @@ struct LabHost: Sendable {
         try await ip("link add \(name) up type veth peer name \(peer) netns \(other.namespace)")
     }
 
-    /// Whether one echo request to `address` is answered within a second.
-    func pings(_ address: String) async throws -> Bool {
-        try await attempt(["ping", "-n", "-c", "1", "-W", "1", address]).status == 0
+    /// Whether one echo request to `address` is answered within `seconds`. The default suits a poll
+    /// and a request that must fail. Pass ``replyLimit`` if this one request must succeed.
+    func pings(_ address: String, within seconds: Int = 1) async throws -> Bool {
+        try await attempt(["ping", "-n", "-c", "1", "-W", "\(seconds)", address]).status == 0
     }
 }
 
@@ -190,9 +209,9 @@ func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async
     let admitted: ContinuousClock.Instant = .now
     var failure: (any Error)?
     do {
-        let lab = try Lab(serial: LabNumbers.next())
+        let lab = try Lab(serial: LabNumbers.next(), test: test.joined(separator: "/"))
         let write: @Sendable (String) -> Void = {
-            print("Logs of \(test.joined(separator: "/")):\n\($0)")
+            print("Logs of \(test.joined(separator: "/")) with LAB_SEED=\(Lab.seed):\n\($0)")
             fflush(nil)
         }
         do {
@@ -214,6 +233,10 @@ func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async
 /// The default timeout. It is generous even for a machine running many labs, because these tests
 /// check behavior rather than timing.
 let waitLimit: Duration = .seconds(60)
+
+/// The seconds that a program waits for a response that must arrive. They fit into the default
+/// limit of a command.
+let replyLimit: Int = 20
 
 /// Polls until `condition` holds. Fails the test with `what` after `limit`.
 ///

@@ -15,6 +15,7 @@ final class LabLogs: Sendable {
     private let sources = Mutex<[Source]>([])
     /// How many lines each log had at the last report, by title.
     private let reported = Mutex<[String: Int]>([:])
+    private let hasReported = Atomic<Bool>(false)
 
     /// Keeps the report of a five-machine cluster readable.
     private static let lineLimit = 60
@@ -57,7 +58,9 @@ final class LabLogs: Sendable {
             report.append("--- \(title) (last \(new.count) of \(lines.count) lines)")
             report += new.map { "    \($0)" }
         }
-        if !report.isEmpty { write(report.joined(separator: "\n")) }
+        // The first report is written even without logs, because its title has the seed.
+        let isFirst = !hasReported.exchange(true, ordering: .relaxed)
+        if isFirst || !report.isEmpty { write(report.joined(separator: "\n")) }
     }
 
     /// Leaves out commands that have succeeded, because a test may poll with hundreds of them.

@@ -47,6 +47,7 @@ final class LabProcess: Sendable {
             &attributes, Int16(POSIX_SPAWN_SETSIGMASK) | Int16(POSIX_SPAWN_SETSIGDEF))
         // XDG_CONFIG_HOME keeps `token new` from leaving admin keys in root's home directory.
         var environment = ["PATH=\(path)", "HOME=/root", "LC_ALL=C", "XDG_CONFIG_HOME=/dev/null"]
+        environment.append("LAB_SEED=\(Lab.seed)")
         if let libraries = getenv("LD_LIBRARY_PATH") {
             environment.append("LD_LIBRARY_PATH=\(String(cString: libraries))")
         }

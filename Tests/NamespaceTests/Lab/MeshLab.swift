@@ -142,12 +142,13 @@ struct MeshMachine: Sendable {
     }
 
     /// Queries the DNS server at the mesh address `server`. Returns the response code and the
-    /// record data.
-    func resolve(_ name: String, _ type: String, at server: String) async throws
+    /// record data. Lower `tries`, which take two seconds each, if no response is expected.
+    func resolve(_ name: String, _ type: String, at server: String, tries: Int = 10) async throws
         -> (code: String, data: [String])
     {
         let answer = try await host.attempt([
-            "dig", "+time=1", "+tries=2", "+noall", "+comments", "+answer", "@\(server)", name,
+            "dig", "+time=2", "+tries=\(tries)", "+noall", "+comments", "+answer", "@\(server)",
+            name,
             type,
         ])
         let words = answer.output.split(whereSeparator: { " ,\n".contains($0) }).map(String.init)

@@ -57,13 +57,15 @@ extension MeshTests {
                     #expect(try await outside[0].next(within: .milliseconds(500)) == nil)
                     return
                 }
-                let seen = try #require(try await outside[0].next(within: .seconds(5)))
+                let seen = try #require(try await outside[0].next(within: waitLimit))
                 // Send unsolicited datagrams to the mapping.
                 outside[1].send([2], to: seen.source)
                 outside[2].send([3], to: seen.source)
                 outside[0].send([4], to: seen.source)
                 var heard: Set<UInt8> = []
-                while let datagram = try await inner.next(within: .milliseconds(500)) {
+                while let datagram = try await inner.next(
+                    within: heard.contains(4) ? .milliseconds(500) : waitLimit)
+                {
                     heard.insert(datagram.bytes[0])
                 }
                 #expect(heard.contains(4), "the one that was spoken to gets through")
@@ -73,8 +75,8 @@ extension MeshTests {
                 let fresh = try await site.machine.host.datagrams()
                 fresh.send([5], to: targets[0])
                 fresh.send([6], to: targets[1])
-                let first = try #require(try await outside[0].next(within: .seconds(5)))
-                let second = try #require(try await outside[2].next(within: .seconds(5)))
+                let first = try #require(try await outside[0].next(within: waitLimit))
+                let second = try #require(try await outside[2].next(within: waitLimit))
                 #expect((first.source == second.source) == isIndependent)
             }
         }

@@ -37,7 +37,8 @@ extension MeshTests {
                     #expect(said.contains("remove that route"), "\(said)")
                 }
                 try await anna.host.ip("route delete 10.1.7.0/24")
-                try await eventually("anna has an IPv4 address", within: .seconds(5)) {
+                // A node that missed the kernel's notification would need its poll, every 30 s.
+                try await eventually("anna has an IPv4 address", within: .seconds(12)) {
                     try await anna.status().node.ipv4 != nil
                 }
                 try await bert.reaches(anna)

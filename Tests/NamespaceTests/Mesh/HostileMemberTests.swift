@@ -25,7 +25,7 @@ import Testing
             let liar = try cluster.nodes[count].host.start(
                 [try Lab.helper("HostileMember"), theirs, "liar", "172.31.78.\(count + 1):41641"]
                     + (1...count).map { "172.31.78.\($0):41641" })
-            for node in honest.shuffled() { try node.start(["--listen", "41641"]) }
+            for node in cluster.lab.inRandomOrder(honest) { try node.start(["--listen", "41641"]) }
             let before = try await cluster.settle(
                 honest, servers: 3, agents: count - 3, within: .seconds(120))
             #expect(Set(before.map(\.cluster.founder)).count == 1)
@@ -76,8 +76,8 @@ import Testing
 
             // The site still recovers from a power cut.
             for node in honest { node.killAllProcesses() }
-            for node in honest { try await node.daemon?.end(within: .seconds(5)) }
-            for node in honest.shuffled() { try node.start(["--listen", "41641"]) }
+            for node in honest { try await node.daemon?.end(within: waitLimit) }
+            for node in cluster.lab.inRandomOrder(honest) { try node.start(["--listen", "41641"]) }
             let after = try await cluster.settle(
                 honest, servers: 3, agents: count - 3, within: .seconds(120))
             #expect(after.map(\.cluster.role) == before.map(\.cluster.role))

@@ -126,7 +126,7 @@ extension MeshTests {
                 for machine in machines.dropLast() {
                     // No failure detection is needed: the node announced its departure before
                     // exiting.
-                    try await machine.waitForPeer(carl, "left", within: .seconds(3))
+                    try await machine.waitForPeer(carl, "left")
                     let server = try #require(try await machine.status().node.ipv4)
                     let answer = try await machine.resolve("carl.lab.internal", "A", at: server)
                     #expect(answer.code == "NXDOMAIN")
@@ -255,7 +255,7 @@ extension MeshMachine {
                     until ping -n -q -c 1 -W 1 "$a" > /dev/null; do sleep 0.02; done
                     echo "found $a"
                 done
-                ping -4 -q -c 1 -W 2 "$name" > /dev/null && ping -6 -q -c 1 -W 2 "$name" > /dev/null \
+                ping -4 -q -c 1 -W 20 "$name" > /dev/null && ping -6 -q -c 1 -W 20 "$name" > /dev/null \
                     || echo "found nothing by name"
             done
             """

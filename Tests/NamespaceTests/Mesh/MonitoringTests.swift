@@ -64,11 +64,13 @@ extension MeshTests {
                     toFile: "\(bert.state)/api-token-read-only", atomically: true, encoding: .utf8)
                 let address = "\(try #require(gone.ipv4)):8080"
                 let second = try bert.start(["--api", address])
-                let curl = ["curl", "-s", "-m", "2", "-H", "Authorization: Bearer \(token)"]
+                let curl = ["curl", "-s", "-H", "Authorization: Bearer \(token)"]
                 var metrics = ""
                 try await eventually("anna scrapes bert\n\(second.output)") {
-                    metrics = try await anna.host.attempt(curl + ["http://\(address)/metrics"])
-                        .output
+                    metrics = try await anna.host.attempt(
+                        curl + ["-m", "2", "http://\(address)/metrics"]
+                    )
+                    .output
                     return metrics.contains(#"edgevpn_peer_rtt_seconds{peer="anna"}"#)
                 }
                 try await Promtool(lab: mesh.lab).expect([], from: metrics)

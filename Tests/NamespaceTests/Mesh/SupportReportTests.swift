@@ -127,7 +127,8 @@ extension MeshTests {
                 return String(try #require(match.output.last?.substring))
             }
             // Only a node with a TCP address creates this file.
-            try (0..<64).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
+            try (0..<64).map { _ in String(machine.host.lab.randomNumber(in: 0...15), radix: 16) }
+                .joined()
                 .write(toFile: "\(machine.state)/api-token", atomically: true, encoding: .utf8)
             let hash = String(repeating: "5f3a", count: 16)
             let texts = [

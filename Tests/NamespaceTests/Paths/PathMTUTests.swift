@@ -63,7 +63,7 @@ struct LowMTUPath {
         let server = try right.host.start(["iperf3", "-s", "-1", "--forceflush"])
         try await server.waitForOutput("Server listening")
         let text = try await left.host.run(
-            ["iperf3", "-c", target, "-n", "4M", "--connect-timeout", "5000"],
+            ["iperf3", "-c", target, "-n", "4M", "--connect-timeout", "20000"],
             within: .seconds(60))
         #expect(text.contains("receiver"), "\(text)")
         server.send(SIGKILL)

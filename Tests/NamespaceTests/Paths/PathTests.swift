@@ -86,7 +86,7 @@ extension MeshTests {
                     let server = try trio.bert.host.start(["iperf3", "-s", "-1", "--forceflush"])
                     try await server.waitForOutput("Server listening")
                     let text = try await trio.anna.host.run(
-                        ["iperf3", "-c", target, "-n", "2M", "--connect-timeout", "5000"] + way,
+                        ["iperf3", "-c", target, "-n", "2M", "--connect-timeout", "20000"] + way,
                         within: .seconds(90))
                     #expect(text.contains("receiver"), "\(text)")
                     // For UDP, iperf3 reports loss as "12/1500 (0.8%)".

@@ -17,20 +17,22 @@ extension MeshTests {
             try await withMesh { mesh in
                 let trio = try await mesh.startNATTrio(.portRestricted, .portRestricted)
                 let target = try #require(try await trio.bert.status().node.ipv4)
-                let echoes = try trio.anna.host.start([
-                    "ping", "-n", "-i", "0.02", "-c", "200", "-W", "2", target,
-                ])
+                // With a count, ping would wait only two round trips for the last reply.
+                let echoes = try trio.anna.host.start(["ping", "-n", "-i", "0.02", target])
                 try await trio.anna.waitForDirectPath(to: "bert")
                 try await trio.bert.waitForDirectPath(to: "anna")
-                let pings = try await echoes.succeed(within: .seconds(60))
-                let numbers = pings.split(separator: "\n").compactMap { line in
-                    line.split(separator: " ").first { $0.hasPrefix("icmp_seq=") }
-                        .flatMap { Int($0.dropFirst(9)) }
+                var numbers: [Int] = []
+                try await eventually("200 requests are sent and the last is answered") {
+                    numbers = echoes.output.matches(of: /bytes from \S+ icmp_seq=(\d+)\s/)
+                        .compactMap { Int($0.1) }
+                    return numbers.contains { $0 >= 200 }
                 }
+                echoes.send(SIGKILL)
                 // Earlier pings were queued for the session and may have overflowed the queue.
                 let first = try #require(numbers.first)
-                let lost = Set(first...200).subtracting(numbers)
-                #expect(lost.isEmpty, "lost: \(lost.sorted()) \(pings.suffix(300))")
+                let lost = Set(first...(numbers.max() ?? first)).subtracting(numbers)
+                #expect(first <= 200, "no early request was answered")
+                #expect(lost.isEmpty, "lost: \(lost.sorted()) \(echoes.output.suffix(300))")
             }
         }
 

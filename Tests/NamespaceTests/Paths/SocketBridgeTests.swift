@@ -35,14 +35,14 @@ struct SocketBridgeTests {
         #expect(!idle.isClosed && idle.events.count == 1)
     }
 
-    /// Connects and waits up to 3 s for a close or, if `takesEvents` is set, an event.
+    /// Connects and waits up to a minute for a close or, if `takesEvents` is set, an event.
     private static func connect(
         to node: SocketAddress, _ bridge: SocketBridge, takesEvents: Bool
     ) throws -> Answer {
         let socket = try StreamSocket(connectingTo: node)
         var answer = Answer()
         var bytes: [UInt8] = []
-        for _ in 0..<300 where !answer.isClosed && answer.events.isEmpty {
+        for _ in 0..<6_000 where !answer.isClosed && answer.events.isEmpty {
             usleep(10_000)
             switch socket.receive(into: &bytes, limit: 1) {
             case .ended, .failed: answer.isClosed = true

@@ -144,7 +144,7 @@ extension MeshTests {
                 #expect(try await scene.reaches(Self.printers))
                 #expect(
                     try await anna.host.attempt(
-                        ["ping", "-c", "1", "-W", "2", "-s", "4000", Self.world[0]]
+                        ["ping", "-c", "1", "-W", "\(replyLimit)", "-s", "4000", Self.world[0]]
                     ).status == 0)
                 // DNS queries to the router are redirected through rita.
                 _ = try await anna.host.attempt([
@@ -163,7 +163,7 @@ extension MeshTests {
                     try await anna.ask(["status"]).output.contains("through rita, IPv4 only")
                 }
                 #expect(try await !anna.host.pings(Self.world[1]))
-                #expect(try await anna.host.pings(Self.world[0]))
+                #expect(try await anna.host.pings(Self.world[0], within: replyLimit))
                 try await rita.host.ip("-6 route add default via 2001:db8:1::9")
 
                 exit.send(SIGKILL)

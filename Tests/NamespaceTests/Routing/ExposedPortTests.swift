@@ -33,7 +33,7 @@ extension MeshTests {
                 }
                 let address = try #require(own.ipv4)
                 try await nina.host.ip("route add \(address) via 192.168.60.1")
-                #expect(try await nina.host.pings(address))
+                #expect(try await nina.host.pings(address, within: replyLimit))
                 for transport in ["+tcp", "+notcp"] {
                     #expect(try await nina.program(at: address, transport) != "192.0.2.7")
                 }
@@ -47,9 +47,11 @@ extension MeshTests {
 
                 #expect(try await anna.ask(["expose", "rm", "tcp/7000"]).status == 0)
                 #expect(try await bert.program(at: address, "+tcp") != "192.0.2.7")
-                #expect(try await bert.program(at: address, "+notcp") == "192.0.2.7")
+                try await eventually("UDP is still forwarded") {
+                    try await bert.program(at: address, "+notcp") == "192.0.2.7"
+                }
                 program.send(SIGTERM)
-                try await program.end(within: .seconds(5))
+                try await program.end(within: waitLimit)
                 #expect(try await anna.ask(["expose", "list"]).output.contains("idle"))
             }
         }

@@ -95,7 +95,8 @@ extension MeshTests {
                     ("bert", try await party.addresses(bert)[0]), ("phone", own[0]),
                 ] {
                     let said = try await phone.attempt([
-                        "dig", "+short", "+time=2", "@\(server)", "\(question).lab.internal",
+                        "dig", "+short", "+time=2", "+tries=10", "@\(server)",
+                        "\(question).lab.internal",
                     ])
                     #expect(said.output.contains(answer), "\(question): \(said.output)")
                 }
@@ -178,7 +179,7 @@ extension MeshTests {
                 // A full-size packet.
                 let address = try await party.addresses(party.bert)[0]
                 try await phone.run([
-                    "ping", "-c", "1", "-W", "5", "-M", "do", "-s", "1252", address,
+                    "ping", "-c", "1", "-W", "\(replyLimit)", "-M", "do", "-s", "1252", address,
                 ])
                 #expect(try await party.bert.ask(["guest", "rm", "laptop"]).status == 0)
                 try await eventually("the laptop is out") { try await !phone.pings(address) }

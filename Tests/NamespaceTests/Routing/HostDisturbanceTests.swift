@@ -4,7 +4,7 @@
 //                         +--- world --+
 //                                      +=== rolf --- printer 192.168.7.9, fd07::9
 //
-// DISTURBANCE_SEED selects the order, and DISTURBANCES the count; 30 covers every pair of machine and
+// LAB_SEED selects the order, and DISTURBANCES the count; 30 covers every pair of machine and
 // disturbance. RECOVERY_SECONDS is the time allowed for each. Its default leaves room for a loaded
 // machine, but is shorter than the reconciler's poll.
 
@@ -64,7 +64,7 @@ extension MeshTests {
                     try await anna.host.pings(all: Self.targets)
                 }
 
-                var rng = SplitMixGenerator(state: UInt64(setting("DISTURBANCE_SEED", default: 1)))
+                var rng = SplitMixGenerator(state: Lab.seed)
                 let pairs = sites.indices.flatMap { index in
                     Disturbance.allCases.map { (index, $0) }
                 }
@@ -97,7 +97,7 @@ extension MeshTests {
                         try await Self.state(of: site.machine.host) == state, "\(site.machine.name)"
                     )
                 }
-                #expect(try await anna.host.pings(all: InternetLab.servers))
+                #expect(try await anna.host.pings(all: InternetLab.servers, within: replyLimit))
                 #expect(try await !Self.leaked(lab).contains("packets 0 "))
                 for sender in senders { sender.send(SIGKILL) }
             }

@@ -45,7 +45,7 @@ extension MeshTests {
                 #expect(try await delivered() == [false, false])
                 #expect(try await anna.ask(["unset", "trusted-network"]).status == 0)
                 for address in own { #expect(try await !stranger.pings(all: [address])) }
-                #expect(try await anna.host.pings(all: own))
+                #expect(try await anna.host.pings(all: own, within: replyLimit))
 
                 // The rules outlive a crash, but not a stop.
                 node.send(SIGKILL)

@@ -146,12 +146,15 @@ extension MeshTests {
             for name in ["router", "unknown", "rita"] {
                 try await anna.change("set --exit-node \(name)")
                 let isExit = name != "unknown"
-                #expect(try await scene.anna.host.pings(Self.world[0]) == isExit, "\(name)")
+                let limit: Int = isExit ? replyLimit : 1
+                #expect(
+                    try await scene.anna.host.pings(Self.world[0], within: limit) == isExit,
+                    "\(name)")
                 let status = try await scene.anna.ask(["status"]).output
                 #expect(status.contains("through \(name)") == isExit, "\(status)")
             }
             traffic.send(SIGINT)
-            try await traffic.end(within: .seconds(5))
+            try await traffic.end(within: waitLimit)
             #expect(try await scene.count("leaked") == 0)
 
             // The crash guard runs only without the kill switch, and removes nothing when it stops.

@@ -27,7 +27,7 @@ extension MeshTests {
                     let reverse = try await anna.resolve(
                         "9.\(site).201.10.in-addr.arpa", "PTR", at: server)
                     #expect(reverse.data == ["\(name)."])
-                    #expect(try await anna.host.pings(address))
+                    #expect(try await anna.host.pings(address, within: replyLimit))
                 }
                 for machine in [anna, machines[1]] {
                     let status = try await machine.ask(["status"]).output

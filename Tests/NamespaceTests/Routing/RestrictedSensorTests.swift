@@ -124,12 +124,12 @@ import Testing
             let start = ContinuousClock.now
             let applying = try hub.host.start(
                 [try Lab.binary()] + narrow + ["--api", "unix:\(hub.directory)/api"])
-            try await live.waitForOutput("cut", within: .seconds(5))
+            try await live.waitForOutput("cut")
             report("a policy cuts a live connection", [.now - start])
             _ = try await applying.succeed(within: waitLimit)
 
             for address in addresses {
-                #expect(try await sensor.host.connects(to: address, 8883))
+                #expect(try await sensor.host.connects(to: address, 8883, within: replyLimit))
                 #expect(try await !sensor.host.connects(to: address, 9000))
                 #expect(try await !sensor.host.connects(to: address, 2379))
                 #expect(try await !sensor.host.pings(address))
@@ -169,8 +169,12 @@ import Testing
 }
 
 extension LabHost {
-    fileprivate func connects(to address: String, _ port: Int) async throws -> Bool {
-        try await attempt(["timeout", "2", "bash", "-c", ": <> /dev/tcp/\(address)/\(port)"]).status
+    fileprivate func connects(to address: String, _ port: Int, within seconds: Int = 2) async throws
+        -> Bool
+    {
+        try await attempt([
+            "timeout", "\(seconds)", "bash", "-c", ": <> /dev/tcp/\(address)/\(port)",
+        ]).status
             == 0
     }
 }

@@ -94,7 +94,9 @@ extension MeshTests {
             _ client: MeshMachine, _ node: LabProcess, _ cause: String
         ) async throws {
             let began = ContinuousClock.now
-            try await eventually("\(cause)\n\(node.output)", within: .seconds(5)) {
+            // RouteSimulationTests checks the documented five seconds. This limit shows that the
+            // failover waits for neither the hold-down nor the reconciler's poll, which take 30 s.
+            try await eventually("\(cause)\n\(node.output)", within: .seconds(12)) {
                 try await client.host.pings(printers[0])
             }
             report("\(cause), and another one carries", [ContinuousClock.now - began])

@@ -81,7 +81,7 @@ extension ClusterLab {
     /// Wipes the machine's disk.
     fileprivate func reinstall(_ node: ClusterNode) async throws {
         node.killAllProcesses()
-        try await eventually("\(node.name) is off", within: .seconds(10)) {
+        try await eventually("\(node.name) is off") {
             node.processes().isEmpty
         }
         try FileManager.default.removeItem(atPath: node.directory)

@@ -20,9 +20,9 @@ extension MeshTests {
                     "table inet seen { chain input { type filter hook input priority 0; "
                     + "iifname edgevpn0 ip ecn ce counter; }; }"
                 try await path.right.host.run(["nft", seen])
-                func pings(_ field: String) async throws -> Bool {
+                func pings(_ field: String, within seconds: Int = replyLimit) async throws -> Bool {
                     try await path.left.host.attempt([
-                        "ping", "-n", "-c", "1", "-W", "1", "-Q", field, target,
+                        "ping", "-n", "-c", "1", "-W", "\(seconds)", "-Q", field, target,
                     ]).status == 0
                 }
 
@@ -44,7 +44,7 @@ extension MeshTests {
 
                 // A marked packet that is not ECN-capable is dropped.
                 try await path.mark("ip ecn not-ect")
-                let isLost = try await !pings("0")
+                let isLost = try await !pings("0", within: 1)
                 #expect(isLost)
                 let status = try await path.right.ask(["status", "--json"]).output
                 #expect(status.contains("packet congested"))

@@ -31,6 +31,10 @@ extension MeshTests {
                     "192.168.60.1", "and", "dst", "host", "192.168.60.3",
                 ])
                 try await capture.waitForOutput("listening on")
+                try await eventually("the stream flows") {
+                    try await anna.received(from: bert) > 1_000_000
+                }
+                // The baseline must include the buffers that the stream fills.
                 try await Task.sleep(for: .seconds(2))
 
                 let memory = try residentKiB(node)

@@ -56,6 +56,22 @@ final class TunnelLab {
         }
     }
 
+    /// Returns the number of packets that the kernel has dropped between the two machines.
+    func linkDrops() async throws -> Int {
+        var drops = 0
+        for end in [left, right] {
+            let table = try await end.host.run(["cat", "/proc/net/dev"])
+            let row = table.split(separator: "\n").map { $0.split(separator: " ") }
+                .first { $0.first == "e0:" }
+            // A veth counts a packet that its peer could not queue as a transmit drop.
+            guard let row, row.count > 12, let count = Int(row[12]) else {
+                throw LabFailure("no counters of e0:\n\(table)")
+            }
+            drops += count
+        }
+        return drops
+    }
+
     private var stateDescription: String {
         [left, right].map { "\($0.host.name): \($0.process?.output ?? "")" }.joined(separator: "\n")
     }
@@ -91,7 +107,7 @@ final class TunnelLab {
     func restart(_ side: TunnelSide) async throws {
         let process = try #require(self[side].process)
         process.send(SIGKILL)
-        try await process.end(within: .seconds(10))
+        try await process.end(within: waitLimit)
         let end = self[side]
         if end.program == .wireguardGo { unlink("\(Lab.wireguardDirectory)/\(end.interface).sock") }
         try await eventually("the dead program's interface is gone") {

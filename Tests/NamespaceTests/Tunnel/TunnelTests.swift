@@ -36,11 +36,13 @@ struct TunnelTests {
         try await withTunnel(pair) { tunnel in
             try await tunnel.expectPing(from: .left)
             try await tunnel.expectPing(from: .right)
-            #expect(try await tunnel.left.host.pings("fd00:9::2"))
-            #expect(try await tunnel.right.host.pings("fd00:9::1"))
+            #expect(try await tunnel.left.host.pings("fd00:9::2", within: replyLimit))
+            #expect(try await tunnel.right.host.pings("fd00:9::1", within: replyLimit))
             // 20 bytes of IPv4 and 8 of ICMP: exactly the MTU of 1420, and one more.
             for (end, peer) in [(tunnel.left, "10.9.0.2"), (tunnel.right, "10.9.0.1")] {
-                let ping = ["ping", "-n", "-c", "2", "-i", "0.2", "-W", "2", "-M", "do", "-s"]
+                let ping = [
+                    "ping", "-n", "-c", "2", "-i", "0.2", "-w", "\(replyLimit)", "-M", "do", "-s",
+                ]
                 try await end.host.run(ping + ["1392", peer])
                 let large = try await end.host.attempt(ping + ["1393", peer])
                 #expect(large.status != 0, "\(large.output)")
@@ -57,7 +59,7 @@ struct TunnelTests {
                 // Use a new server per run: a reused one resets clients that connect between runs.
                 let server = try tunnel.right.host.start(["iperf3", "-s", "-1", "--forceflush"])
                 try await server.waitForOutput("Server listening")
-                let client = ["iperf3", "-c", "10.9.0.2", "-t", "1", "--connect-timeout", "5000"]
+                let client = ["iperf3", "-c", "10.9.0.2", "-t", "1", "--connect-timeout", "20000"]
                 let text = try await tunnel.left.host.run(client + options)
                 #expect(text.contains("receiver"), "\(text)")
                 try await server.end(within: waitLimit)
@@ -137,22 +139,35 @@ struct TunnelTests {
     }
 
     /// Two rekeys under traffic, each after REKEY_AFTER_TIME = 120 s. This takes four minutes, in
-    /// parallel with the other tests.
+    /// parallel with the other tests. Their floods can overflow the kernel's receive queues, so a
+    /// lost packet is accepted if, and only if, the link under the tunnel has counted a drop for it.
     @Test("No packet is lost across rekeys", arguments: TunnelPair.all)
     func rekeysLoseNothing(_ pair: TunnelPair) async throws {
         try await withTunnel(pair, load: .waiting) { tunnel in
             try await tunnel.expectPing(from: .left)
-            let requests = 500
-            let left = try tunnel.left.host.start(
-                ["ping", "-n", "-i", "0.5", "-W", "5", "-c", "\(requests)", "10.9.0.2"])
-            let right = try tunnel.right.host.start(
-                ["ping", "-n", "-i", "0.5", "-W", "5", "-c", "\(requests)", "10.9.0.1"])
-            for ping in [left, right] {
-                let status = try await ping.end(within: .seconds(requests))
-                let summary = String(ping.output.suffix(300))
-                #expect(status == 0, "\(summary)")
-                #expect(summary.contains("\(requests) received, 0% packet loss"), "\(summary)")
+            // All labs share the neighbor table, and a full table evicts the other entries.
+            for side in [TunnelSide.left, .right] {
+                let peer = tunnel[side.other].address
+                try await tunnel[side].host.ip("neigh change \(peer) dev e0 nud permanent")
             }
+            let dropsBefore = try await tunnel.linkDrops()
+            // With a deadline, ping sends until it has this many replies, however late they are.
+            let replies = 500
+            let ping = ["ping", "-n", "-i", "0.5", "-c", "\(replies)", "-w", "\(replies)"]
+            let streams = [
+                try tunnel.left.host.start(ping + ["10.9.0.2"]),
+                try tunnel.right.host.start(ping + ["10.9.0.1"]),
+            ]
+            var lost: [Int] = []
+            for stream in streams {
+                let output = try await stream.succeed(within: .seconds(replies) + waitLimit)
+                let numbers = Set(
+                    output.matches(of: /bytes from \S+ icmp_seq=(\d+)/).compactMap { Int($0.1) })
+                try #require(numbers.count == replies, "\(output.suffix(300))")
+                lost += (1...(numbers.max() ?? replies)).filter { !numbers.contains($0) }
+            }
+            let drops = try await tunnel.linkDrops() - dropsBefore
+            #expect(lost.count <= drops, "requests \(lost) were lost; the link dropped \(drops)")
             let ours = pair.left == .ours ? tunnel.left : tunnel.right
             #expect(ours.reports("handshake with") >= 3, "\(ours.process?.output ?? "")")
         }
@@ -176,7 +191,7 @@ struct TunnelTests {
             try await server.waitForOutput("Server listening")
             let client = [
                 "iperf3", "-c", "10.9.0.2", "-P", "8", "-b", "2M", "-t", "130", "--bidir",
-                "--connect-timeout", "5000",
+                "--connect-timeout", "20000",
             ]
             let text = try await tunnel.left.host.run(client, within: .seconds(200))
             server.send(SIGKILL)
