@@ -64,7 +64,11 @@ struct TidyTests {
             let limit = TidyTests.longFiles[path] ?? usual
             #expect(
                 count <= limit,
-                "\(path) has \(count) lines, at most \(limit): split it as Type+Aspect.swift")
+                """
+                \(path) has \(count) lines, at most \(limit): move a group of properties and their \
+                methods into a type that owns that state. Do not add a Type+Aspect.swift file, \
+                because `private` cannot cross files.
+                """)
         }
     }
 
