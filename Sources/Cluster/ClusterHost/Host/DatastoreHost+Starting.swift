@@ -148,6 +148,8 @@ extension DatastoreHost {
         var deadline = deadline
         var problem = "no response"
         var progress = StartProgress(self)
+        // In milliseconds. etcd is ready within a second or two, and Kubernetes much later.
+        var pause: Int32 = 100
         while true {
             for renewed in mailbox.takeDeadlines() {
                 service.extend(to: renewed)
@@ -165,7 +167,8 @@ extension DatastoreHost {
                 problem = error.description
             }
             progress.note(problem)
-            if mailbox.isInterrupted(within: 500) { throw HostFailure("interrupted") }
+            if mailbox.isInterrupted(within: pause) { throw HostFailure("interrupted") }
+            pause = min(pause + 25, 500)
         }
     }
 

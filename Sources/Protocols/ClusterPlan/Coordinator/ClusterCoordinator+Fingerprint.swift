@@ -164,6 +164,7 @@ extension Stage {
         for node in attempt.tried { print.mix(node) }
         print.mix(attempt.nonce)
         print.mix(attempt.replaces)
+        print.mix(UInt64(attempt.quickRetries))
         print.mix(attempt.sendAt)
         print.mix(attempt.giveUpAt)
         print.mix(UInt64(attempt.role?.rawValue ?? 0))

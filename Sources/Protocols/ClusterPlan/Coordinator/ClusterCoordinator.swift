@@ -124,10 +124,7 @@ package struct ClusterCoordinator: Sendable {
             return
         }
         if key == ClusterFactKey.members { mesh.owners = members.assignOwners() }
-        // Until the next probe, a promoted agent would be reported as having the wrong role.
-        if key == ClusterFactKey.role, mesh.roleFacts[owner]?.role == .server,
-            lifecycle.observed.last?.agents.contains(where: { $0.node == owner }) == true
-        {
+        if key == ClusterFactKey.role, members.isProbeOutdated(byRoleOf: owner) {
             lifecycle.observed.noteChange(at: now.boot)
         }
         // An earlier run may have published a conflict that has been resolved since.

@@ -8,8 +8,13 @@ enum ClusterTiming {
     static let requestInterval = Duration.seconds(2)
     /// How long to wait for a server's response before trying the next server.
     static let joinResponseTimeout = Duration.seconds(10)
-    /// The datastore rejects a second membership change for about five seconds after the first.
+    /// Spreads the retries of machines that were powered on together.
     static let retryRange = Duration.seconds(1)...Duration.seconds(5)
+    /// The datastore rejects a second membership change for about five seconds after the first, and
+    /// does not report when that time ends.
+    static let quickRetryRange = Duration.milliseconds(400)...Duration.milliseconds(800)
+    /// About ten seconds, which covers one other join. A longer wait has another cause.
+    static let quickRetryLimit = 16
     /// Waiting for a server slot is not urgent.
     static let fullRetryRange = Duration.seconds(20)...Duration.seconds(40)
     /// Applies while the membership is changing.

@@ -16,6 +16,7 @@ struct JoinAttempt: Hashable, Sendable {
     var role: DatastoreRole?
     var parts: [[UInt8]?] = []
     var answer = Answer.none
+    private(set) var quickRetries: Int = 0
 
     /// The last server's response, or why no request was sent.
     enum Answer: Hashable, Sendable {
@@ -41,6 +42,20 @@ struct JoinAttempt: Hashable, Sendable {
         let known = parts.compactMap { $0 }
         guard !known.isEmpty, known.count == parts.count else { return nil }
         return known.flatMap { $0 }
+    }
+
+    /// Counts a postponed request, and returns the range of the pause before the next one.
+    mutating func nextRetryRange(after reason: PostponeReason) -> ClosedRange<Duration> {
+        switch reason {
+        case .full: return ClusterTiming.fullRetryRange
+        case .anotherJoining, .unhealthy:
+            guard quickRetries < ClusterTiming.quickRetryLimit else {
+                return ClusterTiming.retryRange
+            }
+            quickRetries += 1
+            return ClusterTiming.quickRetryRange
+        case .busy, .notServing, .addressUnsettled, .other: return ClusterTiming.retryRange
+        }
     }
 
     /// Sets when to send the next request, and from then the time limit for a response.

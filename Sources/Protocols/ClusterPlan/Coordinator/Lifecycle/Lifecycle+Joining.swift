@@ -123,7 +123,7 @@ extension Lifecycle {
     ) -> ClusterDropReason? {
         guard var attempt = attempt(nonce, sender) else { return .unexpected }
         attempt.answer = .wait(reason)
-        let range = reason == .full ? ClusterTiming.fullRetryRange : ClusterTiming.retryRange
+        let range = attempt.nextRetryRange(after: reason)
         let retryAt = now.boot + random.duration(in: range)
         if reason == .notServing {
             attempt.leaveTarget()

@@ -31,6 +31,16 @@ extension MemberView {
         return servers.filter { $0 != mesh.configuration.node }.sorted()
     }
 
+    /// Whether `node` reports that it is a server, and the last probe does not show that. Until the
+    /// next probe, it would have the wrong role in reports, and could not become a lease voter.
+    func isProbeOutdated(byRoleOf node: NodeID) -> Bool {
+        guard let fact = mesh.roleFacts[node], fact.role == .server, let last = observed.last else {
+            return false
+        }
+        return last.agents.contains { $0.node == node }
+            || fact.isReady && isReadyServer && !votingServers.contains(node)
+    }
+
     /// Whether a new server's join would fail. No machine may then give up its data to join again.
     var isServerTokenRejected: Bool {
         readyServers.contains { mesh.roleFacts[$0]?.rejectsServerToken == true }
