@@ -158,6 +158,19 @@ struct RecoveryPlanTests {
         #expect(throws: RecoveryRefusal.self) { try plan(.reset(founder: nil, evenIfReady: false)) }
     }
 
+    @Test(
+        "A server appoints itself as the lease voter, and an agent warns that its choice may be dead"
+    )
+    mutating func appointedVoter() throws {
+        duties.hasLeaseQuorum = false
+        for (online, voter) in [([old, new], new), ([old], old)] {
+            duties.onlineServers = online
+            let plan = try plan(.appoint)
+            #expect(plan.orders == [.appointment(.leaseVoter, subject: voter.bytes, generation: 2)])
+            #expect(plan.risks.contains { $0.text.contains("has just failed") } == (voter != new))
+        }
+    }
+
     @Test("Keeping the earlier of two clusters voids the other, and raises the fencing numbers")
     mutating func keepsProduction() throws {
         duties.rivals = [drill(on: new)]

@@ -111,7 +111,9 @@ extension RecoveryPlan {
                 : other.id.generation >= kept.id.generation
                     || !isStale && duties.generation > kept.id.generation
         }
-        guard others.contains(where: isAhead), let voter = kept.server else { return }
+        guard others.contains(where: isAhead),
+            let voter = state.firstVoter(among: kept.onlineServers) ?? kept.server
+        else { return }
         steps.append(
             "leases: every held lease ends, and fencing numbers continue above those of both histories"
         )

@@ -8,7 +8,9 @@ import MeshNode
 extension RecoveryPlan {
     mutating func planVoters(_ state: RecoveryState) throws(RecoveryRefusal) {
         let duties = state.duties
-        guard duties.cluster.caHash != nil, let server = duties.onlineServers.first else {
+        guard duties.cluster.caHash != nil,
+            let server = state.firstVoter(among: duties.onlineServers)
+        else {
             throw RecoveryRefusal(
                 "no server of a cluster is online",
                 fix: "run `edgevpn-swift doctor` for the next step")
@@ -32,6 +34,13 @@ extension RecoveryPlan {
                     "if the previous lease voters are only cut off, both sides can grant a lease until they meet",
                     fix: "the new holders have higher fencing numbers"))
         }
+        if server != state.node {
+            risks.append(
+                AdminRisk(
+                    .none,
+                    "if \(state.label(server)) has just failed, it still counts as online, and no lease can be granted",
+                    fix: "run this command on a server, which appoints itself"))
+        }
         warnOfMembersWithoutAppointments(state)
         orders.append(
             .appointment(
@@ -53,5 +62,13 @@ extension RecoveryPlan {
         duties.unendorsedHash.map {
             .appointment(.endorsement, subject: $0, generation: duties.cluster.id.generation)
         }
+    }
+}
+
+extension RecoveryState {
+    /// The server that begins a new chain of lease voters. This node comes first, because another
+    /// server still counts as online for some seconds after it fails.
+    func firstVoter(among onlineServers: [NodeID]) -> NodeID? {
+        onlineServers.contains(node) ? node : onlineServers.first
     }
 }

@@ -10,6 +10,9 @@ import MeshNode
 package struct PlanScaling: NodeOperation {
     package static let route: Route = "GET /v1/cluster/scale"
 
+    /// Tolerates a handshake and a lost packet.
+    private static let pingAttempts: Int = 3
+
     /// `nil` for the number that is in force.
     private let servers: Int?
 
@@ -54,7 +57,27 @@ package struct PlanScaling: NodeOperation {
             outdated: outdated.map(health.hostname).sorted(), isScaling: health.isScaling,
             isSettled: step == .done)
         if case .waiting(let obstacle) = step { answer.waitingFor = ScalingObstacleModel(obstacle) }
+        if count != health.serverLimit, answer.serverProblem == nil,
+            let server = await unresponsiveServer(health, node)
+        {
+            let machine = Remedy.Machine(server, name: health.hostname(server))
+            answer.serverProblem = ScalingObstacleModel(.notReady([machine]))
+        }
         return answer
+    }
+
+    /// Pings the servers, because one that has just failed still counts as online.
+    private func unresponsiveServer(_ health: ClusterHealthState, _ node: RunningNode) async
+        -> NodeID?
+    {
+        let own = await node.runtime.status().id
+        servers: for server in health.voters.compactMap(\.node) where server != own {
+            for _ in 0..<Self.pingAttempts {
+                if await node.runtime.ping(server, timeout: .seconds(1)) != nil { continue servers }
+            }
+            return server
+        }
+        return nil
     }
 }
 
