@@ -21,6 +21,17 @@ import Testing
         return world
     }
 
+    @Test("The servers of a new cluster are lease voters within 6 s of joining", arguments: 1...3)
+    func leaseVotersOfNewCluster(seed: Int) throws {
+        let policy = GenesisPolicy(voterLimit: 3, servers: 3)
+        let world = Simulation(
+            options: SimulationOptions(seed: UInt64(seed), machines: 3, policy: policy))
+        try world.require("the cluster forms", within: 120) { $0.machinesOutOfService == 0 }
+        try world.require("three lease voters", within: 6) { world in
+            (0..<3).allSatisfy { world.status(of: $0)?.leaseVoters.count == 3 }
+        }
+    }
+
     @Test("The cluster follows the plan one machine at a time, and never loses its quorum")
     func growsAndShrinks() throws {
         let world = try oneServer(machines: 5)

@@ -58,6 +58,13 @@ struct Session: Hashable, Sendable {
         return session
     }
 
+    /// The session under new voters. The grant of a former voter must not count toward their majority.
+    func withoutGrants() -> Session {
+        var session = self
+        session.grants = []
+        return session
+    }
+
     /// Gives up a number under which no work has begun, to wait for another one.
     mutating func abandonNumber(retryAt: BootInstant) {
         (phase, number, nextStep) = (.waiting, 0, retryAt)

@@ -30,7 +30,13 @@ extension LeaseManager {
         random: inout SeededGenerator, into actions: inout [LeaseAction]
     ) {
         guard chain != nil else { return }
+        let known = voters + voterPreferences.candidates
         voterPreferences.candidates = Array(candidates.filter(alive.contains).prefix(64))
+        // A new server is about to become a voter, and the voters notify only each other.
+        if !voterPreferences.candidates.allSatisfy(known.contains) {
+            voterPreferences.nextVoterQuery = min(
+                voterPreferences.nextVoterQuery, now + timing.attempt)
+        }
         voterPreferences.demoted = demoted
         for voter in voters {
             if alive.contains(voter) {
@@ -73,16 +79,21 @@ extension LeaseManager {
         return members.filter { $0 != removed }
     }
 
-    /// The earliest time to accept a voter change: all holds granted under the previous voter set
-    /// have expired by then.
-    private var voterBarrier: BootInstant {
-        rules.honorsHolds ? max(votersSince + timing.hold * 2, startBarrier) : .zero
+    /// The earliest time to accept `members` as the next voters. Their majorities might share no voter
+    /// with a majority that granted a hold two sets before, so such holds must expire first.
+    private func voterBarrier(for members: [NodeID]) -> BootInstant {
+        guard rules.honorsHolds else { return .zero }
+        // Servers can briefly disagree about a new server, and must not remove it again at once.
+        let isRemoval = members.count < voters.count
+        return max(isRemoval ? votersSince + timing.hold * 2 : earlierHoldsEnd, startBarrier)
     }
 
     var nextVoterStep: BootInstant? {
         guard isVoter else { return nil }
         var next: BootInstant?
-        if wantedVoters(at: latest) != nil { next = max(voterBarrier, voterPreferences.nextTry) }
+        if let wanted = wantedVoters(at: latest) {
+            next = max(voterBarrier(for: wanted), voterPreferences.nextTry)
+        }
         for since in voterPreferences.absent.values where since + timing.absence > latest {
             next = earlier(next, since + timing.absence)
         }
@@ -92,10 +103,9 @@ extension LeaseManager {
     mutating func stepVoters(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
     ) {
-        guard let wanted = wantedVoters(at: now), now >= max(voterBarrier, voterPreferences.nextTry)
-        else {
-            return
-        }
+        guard let wanted = wantedVoters(at: now),
+            now >= max(voterBarrier(for: wanted), voterPreferences.nextTry)
+        else { return }
         voterPreferences.nextTry =
             now + timing.queryInterval * Double.random(in: 0.5...1.5, using: &random)
         guard rounds[.voters] == nil else { return }
@@ -156,7 +166,7 @@ extension LeaseManager {
         guard CertifiedVoters.isOneStep(from: voters, to: members), chain?.isFull == false else {
             return .refusal(.voters, ballot, .full)
         }
-        if now < voterBarrier { return .refusal(.voters, ballot, .held) }
+        if now < voterBarrier(for: members) { return .refusal(.voters, ballot, .held) }
         if rules.settlesFirst, let name = ownUnsettled.min() {
             return .refusal(.voters, ballot, .unsettled(name))
         }
@@ -220,6 +230,9 @@ extension LeaseManager {
         rounds = [:]
         unsettled = []
         votersSince = now
+        // Any member can request a longer hold, but no holder relies on one.
+        earlierHoldsEnd = min(holds.values.map(\.until).max() ?? .zero, now + timing.hold * 2)
+        sessions = sessions.mapValues { $0.map { $0.withoutGrants() } }
         voterPreferences.absent = voterPreferences.absent.filter { link.members.contains($0.key) }
         resetVoterSlot()
         persistVoters(into: &actions)

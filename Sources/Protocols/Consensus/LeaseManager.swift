@@ -28,6 +28,8 @@ package struct LeaseManager: Sendable {
     var holds: [String: Hold] = [:]
     /// When this node learned the current voter set.
     var votersSince: BootInstant
+    /// When the holds that this voter granted under earlier voter sets have all expired.
+    var earlierHoldsEnd: BootInstant = .zero
     var requestLimits = LeaseRequestLimits()
 
     // Sessions and rounds
@@ -73,8 +75,9 @@ package struct LeaseManager: Sendable {
         self.signer = signer
         latest = now
         votersSince = now
-        startBarrier =
-            configuration.rules.waitsAfterStart ? now + configuration.timing.hold * 2 : now
+        // A node stores a record before it votes, so a node without one has granted no hold.
+        let mayHaveGranted = (record != nil || voters != nil) && configuration.rules.waitsAfterStart
+        startBarrier = mayHaveGranted ? now + configuration.timing.hold * 2 : now
     }
 
     var node: NodeID { configuration.node }
@@ -121,6 +124,7 @@ package struct LeaseManager: Sendable {
         sessions = sessions.mapValues { $0.map { $0.withoutNumber(at: now) } }
         // These voters are new, so no hold has been granted under them.
         votersSince = now
+        earlierHoldsEnd = .zero
         if isAppointed || hasRival { startBarrier = now + timing.hold * 2 }
         // The order matters: see `init`.
         persist(into: &actions)

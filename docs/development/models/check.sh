@@ -91,6 +91,14 @@ row violated lease.pml -DN=3 -DR=1 -DMUTANT=1
 row violated lease.pml -DN=3 -DR=1 -DRESTARTS=1 -DMUTANT=2
 row violated lease.pml -DN=3 -DR=1 -DMUTANT=3
 row violated lease.pml -DN=3 -DR=1 -DMUTANT=4
+row holds lease-voters.pml -DN=3
+long holds lease-voters.pml -DN=3 -DR=2
+row holds lease-voters.pml -DN=3 -DMUTANT=3
+long holds lease-voters.pml -DN=4
+long holds lease-voters.pml -DN=4 -DSHRINK=1
+row violated lease-voters.pml -DN=3 -DMUTANT=1
+row violated lease-voters.pml -DN=3 -DMUTANT=2
+long violated lease-voters.pml -DN=4 -DSHRINK=1 -DMUTANT=3
 row holds founder-appointment.pml -DLOSSES=1
 row holds founder-appointment.pml -DRIVAL=1 -DMIXED=1
 row violated founder-appointment.pml -DRIVAL=1
