@@ -24,8 +24,8 @@ struct MeetingTests {
         }
 
         /// Returns this node's new request.
-        mutating func ask() throws -> MeetingRequest {
-            finder.requestMeetings(at: now, random: &random, into: &actions)
+        mutating func ask(seeking members: Set<NodeID> = []) throws -> MeetingRequest {
+            finder.requestMeetings(seeking: members, at: now, random: &random, into: &actions)
             return try #require(requests.last)
         }
 
@@ -139,5 +139,20 @@ struct MeetingTests {
         #expect((20...52).contains(replies))
         site.read(try member.ask(), isRotated: true, for: .seconds(2))
         #expect(site.requests.count == 1)
+    }
+
+    @Test("A node that has used up its allowance meets a member that it seeks once per request")
+    func soughtMemberIsMet() throws {
+        var (site, member) = (Site(1), Site(2))
+        for _ in 0..<40 { site.read(try member.ask(), for: .seconds(2)) }
+        #expect(site.requests.isEmpty)
+        let id = try member.ask().node
+        for _ in 0..<2 {
+            _ = try site.ask(seeking: [id])
+            site.read(try member.ask(), for: .seconds(2))
+            #expect(site.requests.count == 1)
+            site.read(try member.ask(), for: .seconds(2))
+            #expect(site.requests.isEmpty)
+        }
     }
 }

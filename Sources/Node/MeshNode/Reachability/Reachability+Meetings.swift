@@ -99,8 +99,9 @@ extension Reachability {
         else { return }
         let sought = Set((dht?.needs.wanted ?? []).filter { !paths.hasUsablePath(to: $0, at: now) })
         dht?.sought = sought
+        let online = dht?.needs.online ?? []
         var results: [PathAction] = []
-        paths.requestMeetings(at: now, random: &context.random, into: &results)
+        paths.requestMeetings(seeking: online, at: now, random: &context.random, into: &results)
         apply(results, &context)
     }
 

@@ -18,6 +18,8 @@ struct MeetingHistory {
         var seenAt: BootInstant
         var isUnderRotatedSecret: Bool
         var failureCount: Int = 0
+        /// Whether the last meeting was one of the ``sought``, which the allowance does not cover.
+        var wasSought: Bool = false
         /// Set while the machine is running and has no path.
         var failure: MeetingFailure?
         /// The machine counts as switched off unless it sends a request by then.
@@ -27,6 +29,10 @@ struct MeetingHistory {
     private var entries: [NodeID: Entry] = [:]
     /// Meetings without a path, by secret. A former token holder cannot use up the members' share.
     private var failures: [Bool: RateLimit] = [:]
+    /// The members for which this node sent its last request. Each gets one meeting beyond the
+    /// allowance, which a bad minute can use up for an hour. The pauses between requests bound these.
+    private var sought: Set<NodeID> = []
+    private var soughtMeetingsLeft: Int = 0
 
     /// More machines than send requests within minutes.
     private static let entryLimit: Int = 64
@@ -84,11 +90,18 @@ struct MeetingHistory {
         return isNew ? .newAttempt : .sameAttempt
     }
 
-    func allowsMeeting(with node: NodeID, at now: BootInstant) -> Bool {
+    /// - Returns: whether a meeting with the node may begin.
+    mutating func admitMeeting(with node: NodeID, at now: BootInstant) -> Bool {
         guard let entry = entries[node] else { return false }
-        return failures[entry.isUnderRotatedSecret, default: RateLimit()].allows(
+        let hasAllowance = failures[entry.isUnderRotatedSecret, default: RateLimit()].allows(
             at: now, interval: Self.failureInterval,
             burst: entry.failureCount > 0 ? Self.repeatedFailureBurst : Self.failureBurst)
+        if !hasAllowance {
+            guard soughtMeetingsLeft > 0, sought.remove(node) != nil else { return false }
+            soughtMeetingsLeft -= 1
+        }
+        entries[node]?.wasSought = !hasAllowance
+        return true
     }
 
     mutating func recordSuccess(with node: NodeID) {
@@ -110,12 +123,15 @@ struct MeetingHistory {
 
     mutating func chargeFailure(of node: NodeID, hasGuessed: Bool, at now: BootInstant) {
         entries[node]?.failureCount += 1
+        guard entries[node]?.wasSought != true else { return }
         failures[entries[node]?.isUnderRotatedSecret ?? false, default: RateLimit()].charge(
             at: now, interval: Self.failureInterval * (hasGuessed ? Self.guessingWeight : 1))
     }
 
     /// Records that this node has sent a new request, to which every running machine replies.
-    mutating func expectReplies(at now: BootInstant) {
+    mutating func expectReplies(seeking members: Set<NodeID>, at now: BootInstant) {
+        sought = members
+        soughtMeetingsLeft = MeetingRequest.replyLimit
         for (node, entry) in entries where entry.failure != nil {
             entries[node]?.replyDue = min(entry.replyDue, now + Self.replyTime)
         }

@@ -50,12 +50,15 @@ extension PathFinder {
     // MARK: - Requests
 
     /// Asks every node that has no path to this one to punch, also if an earlier attempt has failed.
+    ///
+    /// - Parameter members: the online members that lack a path to this node although it is needed.
     package mutating func requestMeetings(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+        seeking members: Set<NodeID>, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
     ) {
         for node in meetings.running.keys.sorted() { abandonMeeting(with: node, into: &actions) }
         meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &random)
-        meetings.history.expectReplies(at: now)
+        meetings.history.expectReplies(seeking: members, at: now)
         actions.append(.signal(ownRequest))
     }
 
@@ -104,8 +107,8 @@ extension PathFinder {
             }
             abandonMeeting(with: replaced, into: &actions)
         }
-        guard meetings.history.allowsMeeting(with: node, at: now),
-            meetings.running.count < MeetingRequest.replyLimit
+        guard meetings.running.count < MeetingRequest.replyLimit,
+            meetings.history.admitMeeting(with: node, at: now)
         else { return }
         // The node may be asking for another one, or its address may have changed.
         let path = peers[node]?.selected
