@@ -1,3 +1,4 @@
+import ClusterPlan
 import Glibc
 import LinuxIO
 import Testing
@@ -35,4 +36,21 @@ func reportsExitWhileGrandchildWrites() throws {
     #expect(kinds == "sx")
     #expect(number == 3)
     #expect(run(["/bin/cat", scratch.path + "/log"]).output.contains("\n"), "its last words")
+}
+
+@Test("The supervisor logs the signal that has killed the datastore")
+func logsFatalSignal() throws {
+    let scratch = ScratchDirectory()
+    var ends: [Int32] = [-1, -1]
+    try #require(socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue), 0, &ends) == 0)
+    defer { for end in ends { close(end) } }
+    let words = [
+        probeProgram, "internal-supervise", "\(getpid())", "0", scratch.path + "/log", "/bin/sh",
+        "-c", "printf working; kill -9 $$",
+    ]
+    let options: ChildProcess.Options = [.diesWithThread, .newSession]
+    var status: Int32 = 0
+    waitpid(try ChildProcess(words, input: ends[1], options: options).pid, &status, 0)
+    let log = run(["/bin/cat", scratch.path + "/log"]).output
+    #expect(DatastoreLog.exitCause(in: log)?.hasPrefix("killed by SIGKILL") == true, "\(log)")
 }

@@ -15,6 +15,16 @@ struct DatastoreLogTests {
                 "level=error Shutdown request received: x"
             ),
             ("first\nlast\n", "last"),
+            (
+                #"{"level":"info","msg":"sent a snapshot"}"#,
+                "it logged no cause; its last entry is: sent a snapshot"
+            ),
+            (
+                "panic: old\nlevel=info msg=x\nevpn-supervise: killed by signal 9\n",
+                "killed by SIGKILL, from a user or the kernel's OOM killer"
+            ),
+            ("level=info msg=x\nevpn-supervise: killed by signal 15\n", "killed by signal 15"),
+            ("panic: bad page\nevpn-supervise: killed by signal 6\n", "panic: bad page"),
             ("level=info msg=x\ngoroutine 9 [select]:\nmain.run(0x1)\n", "level=info msg=x"),
             ("SIGABRT: abort\ngoroutine 0 [idle]:\nrax 0x0\n", "SIGABRT: abort"),
             (
@@ -33,7 +43,7 @@ struct DatastoreLogTests {
     @Test("A panic from an earlier run is not reported as the cause")
     func ignoresPanicFromEarlierRun() {
         let log = "panic: old\n" + String(repeating: "level=info msg=fine\n", count: 60)
-        #expect(DatastoreLog.exitCause(in: log) == "level=info msg=fine")
+        #expect(DatastoreLog.exitCause(in: log)?.hasPrefix("it logged no cause") == true)
         let killed = "k3s.service: Main process exited, code=killed, status=9/KILL"
         let journal = """
             panic: old

@@ -33,6 +33,8 @@ struct supervisor {
     int is_bound;
     // Once the child is reaped, its PID may be reused.
     int has_ended;
+    // Whether the supervisor itself has signaled the child.
+    int is_stopping;
 };
 
 static void tell(struct supervisor *self, char kind, uint64_t number) {
@@ -92,6 +94,22 @@ static void finish_log(struct supervisor *self) {
     }
 }
 
+// A killed process cannot log the cause of its exit. The log also reaches a later daemon, which is
+// not this process's parent. DatastoreLog reads this line.
+static void log_signal(struct supervisor *self, int status) {
+    if (!WIFSIGNALED(status) || self->is_stopping || self->log_file < 0) return;
+    char line[64];
+    int count =
+        snprintf(line, sizeof line, "\nevpn-supervise: killed by signal %d\n", WTERMSIG(status));
+    if (write(self->log_file, line, (size_t)count) > 0) self->log_count += (size_t)count;
+}
+
+static void signal_child(struct supervisor *self, int number) {
+    if (self->has_ended) return;
+    self->is_stopping = 1;
+    kill(self->child, number);
+}
+
 // Handles a control message or EOF. Killing a bound child on EOF keeps it from outliving the daemon
 // even if a credential change cleared the parent-death signal.
 static void take_control(struct supervisor *self) {
@@ -101,7 +119,7 @@ static void take_control(struct supervisor *self) {
     if (count <= 0) {
         close(self->control);
         self->control = -1;
-        if (self->is_bound && !self->has_ended) kill(self->child, SIGKILL);
+        if (self->is_bound) signal_child(self, SIGKILL);
         return;
     }
     if (count != sizeof message) return;
@@ -180,7 +198,7 @@ int cprocess_supervise(
                 if (info.ssi_signo == SIGCHLD) {
                     if (waitpid(self.child, &status, WNOHANG) == self.child) self.has_ended = 1;
                 } else if (info.ssi_signo == SIGTERM && !self.has_ended) {
-                    kill(self.child, SIGTERM);
+                    signal_child(&self, SIGTERM);
                     set_timer(&self, cprocess_boot_time() + STOP_GRACE);
                 }
             }
@@ -188,13 +206,12 @@ int cprocess_supervise(
         if (set[1].revents != 0) take_control(&self);
         if (set[2].revents != 0) {
             uint64_t ticks;
-            if (read(self.timer, &ticks, sizeof ticks) == sizeof ticks && !self.has_ended) {
-                kill(self.child, SIGKILL);
-            }
+            if (read(self.timer, &ticks, sizeof ticks) == sizeof ticks) signal_child(&self, SIGKILL);
         }
         if (set[3].revents != 0) pump_log(&self);
     }
     finish_log(&self);
+    log_signal(&self, status);
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     tell(&self, CPROCESS_EXITED, (uint64_t)code);
     return code;

@@ -5,8 +5,11 @@ package enum DatastoreLog {
     /// earlier run.
     private static let entriesAfterCause = 50
 
-    /// Returns the first line of a Go panic, the fatal log entry, or else the last line that is not part
-    /// of a stack dump.
+    /// The start of the line that supervise.c appends if a signal has terminated the datastore.
+    private static let signalMark: String = "evpn-supervise: killed by signal "
+
+    /// Returns the signal that killed the process, the first line of a Go panic, the fatal log entry,
+    /// or else the last line that is not part of a stack dump. A routine entry is not given as a cause.
     ///
     /// - Returns: at most 300 characters, without the credentials of any URL; `nil` for an empty log.
     package static func exitCause(in log: String) -> String? {
@@ -48,10 +51,16 @@ package enum DatastoreLog {
     }
 
     private static func exitCause(among lines: [Substring]) -> String? {
+        guard let last = lines.last else { return nil }
+        let signal = last.hasPrefix(signalMark) ? Int(last.dropFirst(signalMark.count)) : nil
+        // Go can report any other signal itself, and raises SIGABRT after some panics.
+        if signal == 9 { return "killed by SIGKILL, from a user or the kernel's OOM killer" }
         if let fatal = fatalLine(among: lines) { return message(of: fatal).redacted }
         let entry = lines.lastIndex(where: isEntry)
         guard lines[(entry ?? 0)...].contains(where: isStackLine) else {
-            return lines.last.map(message)?.redacted
+            if let signal { return "killed by signal \(signal)" }
+            let prefix = isRoutine(last) ? "it logged no cause; its last entry is: " : ""
+            return String((prefix + message(of: last).redacted).prefix(300))
         }
         return entry.map { message(of: lines[$0]).redacted }
             ?? "it crashed; its log has the cause before the stack dump"
@@ -97,6 +106,12 @@ package enum DatastoreLog {
             }
             || ["level=fatal", "\"level\":\"fatal\""].contains { line.contains($0) }
             || klogSeverity(line) == "F"
+    }
+
+    private static func isRoutine(_ line: Substring) -> Bool {
+        ["debug", "info", "warn"].contains {
+            line.contains("level=\($0)") || line.contains("\"level\":\"\($0)")
+        } || klogSeverity(line) == "I" || klogSeverity(line) == "W"
     }
 
     /// Whether the line is a log entry rather than part of a stack trace.
