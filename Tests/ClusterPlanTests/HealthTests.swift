@@ -483,4 +483,18 @@ struct HealthTests {
         #expect(later.preference == nil && later.obstacle == .other)
         #expect(throws: DecodingFailure.self) { try ClusterJoinStatus(decoding: [1, 0]) }
     }
+
+    @Test("An alarm's finding begins with the alarm, and mentions no bootstrap")
+    func alarmComesFirst() {
+        var evidence = Self.healthy()
+        let alarm = "split brain: the cluster has two histories"
+        evidence.alarm = alarm
+        evidence.detail = alarm
+        for index in 1...2 {
+            evidence.machines[Self.node(index)]?.standing = ClusterJoinStatus(
+                preference: .auto, obstacle: .alarm)
+        }
+        #expect(evidence.findings.first?.text == alarm)
+        #expect(!evidence.findings.contains { $0.text.contains("bootstrap") })
+    }
 }

@@ -23,6 +23,7 @@ extension Cluster {
             revoked: revoked, at: now)
         if let alarm = founding.view.alarm {
             evidence.detail = alarm
+            evidence.alarm = alarm
             evidence.machines[node]?.standing = ClusterJoinStatus(
                 preference: machines.settings.clusterRole, obstacle: .alarm)
         }

@@ -226,8 +226,13 @@ extension ClusterHealthState {
             let code: FindingCode =
                 obstacle == .alarm
                 ? .alarm : obstacle == .foreignDatastore ? .foreignDatastore : .joinStuck
-            return finding(
+            var result = finding(
                 code, about: id, "\(target(id).text) \(obstacle.words)", remedy(for: obstacle, id))
+            if id == node, obstacle == .alarm, let alarm {
+                result.summary = alarm
+                result.cause = ""
+            }
+            return result
         }
     }
 
@@ -323,7 +328,7 @@ extension JoinObstacle {
         case .foreignDatastore: "has a datastore that this mesh did not bootstrap"
         case .becomesServer: "is joining as a server"
         case .paused: "has a paused datastore"
-        case .alarm: "stopped bootstrapping: a safety check failed"
+        case .alarm: "has raised an alarm about the cluster"
         case .other: "cannot join the datastore"
         }
     }

@@ -132,6 +132,8 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var isTokenClosable: Bool = false
     /// The remedy for this node's bootstrap alarm.
     package var alarmRemedy: Remedy = Remedy()
+    /// The text of that alarm. A split brain raises it long after the bootstrap.
+    package var alarm: String?
 
     package init(node: NodeID) { self.node = node }
 }

@@ -62,8 +62,8 @@ extension FindingCode {
     package static let agentDown = Self("agent-down", .cluster, .note)
     /// An agent's node is running, but the agent cannot reach the datastore.
     package static let agentFailing = Self("agent-failing", .cluster, .outage, .problem)
-    /// A node stopped taking part in the bootstrap, for example because of conflicting votes or
-    /// different bootstrap policies.
+    /// A node has detected a split brain, conflicting votes or different bootstrap policies, and
+    /// takes no part in a bootstrap.
     package static let alarm = Self("alarm", .cluster, .outage, .problem)
     /// A machine has a datastore that this mesh did not bootstrap. To keep a K3s,
     /// [adopt it](docs/guides/adopt-k3s.md).
