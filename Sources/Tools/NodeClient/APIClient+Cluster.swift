@@ -59,9 +59,12 @@ extension APIClient {
 
     package func rejoinCluster() async throws -> ClusterStatusModel {
         var status = try await ask(RejoinCluster())
-        let end = ContinuousClock.now + Self.rejoinLimit
+        let start = ContinuousClock.now
+        var progress = RejoinProgress()
         while !status.cluster.works {
-            guard ContinuousClock.now < end else {
+            let elapsed = ContinuousClock.now - start
+            if let line = try progress.observe(status.cluster, after: elapsed) { printError(line) }
+            guard elapsed < Self.rejoinLimit else {
                 throw CommandFailure.operating(
                     "this machine has not rejoined yet: \(status.cluster.reason ?? "no reason")",
                     fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause")
