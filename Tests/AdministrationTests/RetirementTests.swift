@@ -7,7 +7,9 @@ import Testing
 @Suite("The guards of forget")
 struct RetirementTests {
     /// Returns why the first of `servers` cannot be forgotten.
-    private func refusal(servers: Int, isOnline: Bool, release: ProtocolRelease = .current)
+    private func refusal(
+        servers: Int, isOnline: Bool, down: Int = 0, release: ProtocolRelease = .current
+    )
         -> String
     {
         var trust = TrustModel(meshID: "00", node: "1", root: "", owner: "")
@@ -15,7 +17,7 @@ struct RetirementTests {
             var member = TrustMemberModel(id: "\(index)", hostname: "n\(index)")
             member.role = .server
             member.datastoreName = "n\(index)-000000"
-            member.online = isOnline || index > 0
+            member.online = index == 0 ? isOnline : index > down
             member.release = release.rawValue
             trust.datastoreServers.append("n\(index)-000000")
             trust.members.append(member)
@@ -40,5 +42,12 @@ struct RetirementTests {
         #expect(
             refusal(servers: 3, isOnline: false, release: .followsAppointments).contains(
                 "cluster remove n0-000000"))
+    }
+
+    @Test("`cluster leave` is not advised where it would be rejected")
+    func leaveWouldBeRejected() {
+        #expect(refusal(servers: 1, isOnline: true).contains("cluster move"))
+        #expect(refusal(servers: 3, isOnline: true, down: 1).contains("start the servers"))
+        #expect(refusal(servers: 4, isOnline: true, down: 1).contains("cluster leave"))
     }
 }

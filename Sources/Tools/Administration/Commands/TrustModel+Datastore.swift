@@ -16,11 +16,7 @@ extension TrustModel {
     /// - Throws: if the machine is online, or the servers would ignore that it is forgotten.
     package func checkRetirement(of member: TrustMemberModel) throws(CommandFailure) {
         guard !member.online else {
-            let isNeeded = member.role == .server && !isQuorum(onlineServers.count - 1)
-            let step =
-                isNeeded
-                ? "to keep the quorum, run `edgevpn-swift cluster leave` on it before you stop its node"
-                : "stop its node first"
+            let step = member.role == .server ? stepBeforeRetiringServer : "stop its node first"
             throw .refused(
                 "\(member.label) is online",
                 fix:
@@ -36,6 +32,20 @@ extension TrustModel {
             fix:
                 "run `edgevpn-swift cluster remove \(name.printable)` on a server first, or upgrade a server"
         )
+    }
+
+    /// `cluster leave` is rejected unless the servers that remain have a quorum among themselves.
+    private var stepBeforeRetiringServer: String {
+        let others = max(datastoreServers.count, onlineServers.count) - 1
+        let online = onlineServers.count - 1
+        if others == 0 {
+            return "it is the only server, so first hand its role to an agent with "
+                + "`edgevpn-swift cluster move --from SERVER --to AGENT`"
+        }
+        if isQuorum(online) { return "stop its node first" }
+        return online > others / 2
+            ? "to keep the quorum, run `edgevpn-swift cluster leave` on it before you stop its node"
+            : "the quorum needs it, so first start the servers that are offline"
     }
 
     /// `nil` if most servers are online.
