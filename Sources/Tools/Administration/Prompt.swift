@@ -53,14 +53,21 @@ package struct Prompt {
             && (question != nil
                 || risks.contains { [.confirmation, .confirmationOrForce].contains($0.requires) })
         guard isAsked || blocking != nil else { return false }
-        show(
-            (["Plan:"] + plan + risks.filter { $0 != blocking }.map(\.line)).joined(separator: "\n")
-                + "\n")
+        showPlan(plan + risks.filter { $0 != blocking }.map(\.line))
         if let blocking {
             throw .refused(blocking.text, fix: "\(blocking.fix); to continue anyway, add --force")
         }
         try confirm(question ?? "Continue? \(Self.caution)")
         return true
+    }
+
+    /// Shows a change's plan before its progress, unless the command's question has shown it.
+    package func announce(_ outcome: AdminOutcome) {
+        if isAssumed, !outcome.effects.isEmpty { showPlan(outcome.effects) }
+    }
+
+    private func showPlan(_ lines: [String]) {
+        show((["Plan:"] + lines).joined(separator: "\n") + "\n")
     }
 
     /// Asks a person, and lets a script continue.

@@ -36,6 +36,7 @@ extension AdminSession {
             outcome = try await perform(request)
         }
         guard !prompt.isDryRun else { return outcome }
+        prompt.announce(outcome)
         outcome.servers = try await follow(plan)
         outcome.notes.append("servers: \((outcome.servers ?? []).joined(separator: ", "))")
         return outcome

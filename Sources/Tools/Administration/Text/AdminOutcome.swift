@@ -62,7 +62,12 @@ package struct AdminOutcome: Encodable {
     /// The plan and its risks.
     package var effects: [String] { (plan?.lines ?? []) + risks.map(\.line) }
 
-    package var text: String {
+    package var text: String { describe(with: effects) }
+
+    /// For a command that has shown its plan before its progress.
+    package var textAfterProgress: String { describe(with: dryRun == true ? effects : []) }
+
+    private func describe(with effects: [String]) -> String {
         var lines = [summary] + effects
         if unconfirmed.isEmpty, outdated.isEmpty, !entries.isEmpty {
             lines.append("every member has confirmed the change")

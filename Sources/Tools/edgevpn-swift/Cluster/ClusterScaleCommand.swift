@@ -33,7 +33,7 @@ extension ClusterCommand {
                 options.node.client(), keyFile: options.key.key.adminKey,
                 orDerivedFrom: options.key.keys, prompt: options.consent.prompt)
             let outcome = try await session.scale(to: servers)
-            try options.output.show(outcome, isProse: true) { outcome.text }
+            try options.output.show(outcome, isProse: true) { outcome.textAfterProgress }
         }
     }
 }
