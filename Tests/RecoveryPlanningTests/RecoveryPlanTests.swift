@@ -25,6 +25,7 @@ struct RecoveryPlanTests {
     private var log = AdminLogInstance(AdminLogConfiguration(meshID: meshID, root: root.publicKey))
     private var revoked: Set<NodeID> = []
     private var keeperRelease: ProtocolRelease = .current
+    private var offline: [NodeID] = []
 
     init() {
         duties = DutyReport(datastore: "etcd", cluster: production)
@@ -36,9 +37,10 @@ struct RecoveryPlanTests {
             id: keeper, hostname: "keeper", isOnline: true, release: keeperRelease)
         survivor.role = .agent
         survivor.credential = .token
-        let members = [
+        var members = [
             survivor, .init(id: new, hostname: "new", isOnline: true, release: .current),
         ]
+        members += offline.map { .init(id: $0, hostname: nil, isOnline: false, release: .current) }
         return RecoveryState(
             node: new, duties: duties, members: members, log: log, revoked: revoked)
     }
@@ -272,5 +274,30 @@ struct RecoveryPlanTests {
             .keep(.founder(old)), .restoreInPlace(snapshot: nil, without: []),
         ]
         for intent in intents { #expect(try plan(intent).question != nil, "\(intent)") }
+    }
+
+    @Test("A rebuild's plan reports that offline servers keep their data unless a quorum is shown")
+    mutating func offlineServers() throws {
+        #expect(try plan(backup()).steps.contains { $0.contains("keep their data") })
+        duties.cluster = running(production, on: keeper)
+        #expect(try !plan(backup()).steps.contains { $0.contains("keep their data") })
+        duties.hasQuorum = false
+        #expect(try plan(backup()).steps.contains { $0.contains("keep their data") })
+    }
+
+    @Test(
+        "A rebuild forgets a machine again if the backup brings it back", arguments: [false, true])
+    mutating func forgetsAgain(wasForgotten: Bool) throws {
+        var actions: [AdminLogAction] = []
+        if wasForgotten {
+            _ = log.submit(try signer().forget(old, through: 1), at: .zero, into: &actions)
+        }
+        var procedure = try RecoveryProcedure(backup(), state)
+        var forgotten: [NodeID] = []
+        while let step = try procedure.next(state) {
+            if case .contactSurvivors = step { offline = [old] }
+            if case .forget(let nodes) = step { forgotten += nodes }
+        }
+        #expect(forgotten == (wasForgotten ? [old] : []))
     }
 }

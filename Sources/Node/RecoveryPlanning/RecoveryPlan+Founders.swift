@@ -6,10 +6,21 @@ import MeshNode
 
 /// The plans that begin a new generation.
 extension RecoveryPlan {
-    private static let followers: String =
-        "every other machine of the cluster: stops its datastore, renames the data and joins again"
     private static let rebuilt: String =
-        "the cluster is rebuilt; the other machines join it by themselves"
+        "the cluster is rebuilt; its machines that are online join it by themselves"
+
+    /// What an appointment does to the other machines; see ``replacePresentData(by:_:_:)``.
+    private static func followers(_ state: RecoveryState) -> [String] {
+        let duties = state.duties
+        let listsAll =
+            duties.hasQuorum && duties.cluster.hasQuorum && duties.rivals.allSatisfy(\.hasQuorum)
+        let exception =
+            "; those of a cluster without a quorum keep their data until you choose a history"
+        return [
+            "the cluster's other machines that are online: stop their datastore, rename the data and join again",
+            "servers that are offline: do the same when they return" + (listsAll ? "" : exception),
+        ]
+    }
 
     /// A cluster is identified by its generation and its CA, and existing data brings its CA. Each
     /// founder therefore skips a different number of generations. The minimum outranks the resets
@@ -37,8 +48,10 @@ extension RecoveryPlan {
         owner = log.owner
         let origin = RecoveryState.label(backup.origin, hostname: manifest.hostname)
         steps = [
-            "this machine: becomes the first server, with the data that \(origin) saved at \(backup.created)",
-            Self.followers,
+            "this machine: becomes the first server, with the data that \(origin) saved at \(backup.created)"
+        ]
+        steps += Self.followers(state)
+        steps += [
             "members, revocations and admin log: the backup's are added to those that the mesh knows",
             "leases and invitations: move from the machines that are offline to those that are online",
             "not in the backup: later changes, and the contents of volumes",
@@ -107,9 +120,8 @@ extension RecoveryPlan {
     mutating func planRebuild(fromSnapshot path: String, _ state: RecoveryState)
         throws(RecoveryRefusal)
     {
-        steps = [
-            "this machine: becomes the first server, with the data of \(path)", Self.followers,
-        ]
+        steps = ["this machine: becomes the first server, with the data of \(path)"]
+        steps += Self.followers(state)
         try appointThisMachine(.rebuild, facts: state.duties.facts, state)
         question = .onTerminal("Rebuild the cluster from this snapshot?")
         summary = Self.rebuilt
@@ -140,7 +152,8 @@ extension RecoveryPlan {
         guard let founder else { return try planElection(state) }
         var facts = duties.facts
         facts.setPorts(closed: true)
-        steps = ["\(state.label(founder)): bootstraps an empty cluster at once", Self.followers]
+        steps = ["\(state.label(founder)): bootstraps an empty cluster at once"]
+        steps += Self.followers(state)
         summary = "appointed \(state.label(founder)) as the founder"
         guard founder != state.node else {
             return try appointThisMachine(.bootstrap, facts: facts, state)

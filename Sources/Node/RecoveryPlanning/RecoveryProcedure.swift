@@ -13,6 +13,9 @@ package struct RecoveryProcedure: Sendable {
         case contactSurvivors
         /// Get consent for the risks that the survivors have revealed.
         case approveRisks([AdminRisk])
+        /// Sign `forget` again. The backup has later ledger entries of these machines than the
+        /// previous command covered, which looks as if they had returned.
+        case forget([NodeID])
         /// Hand the invitations of offline sponsors to a machine that is online.
         case replaceSponsors
         /// Unpack the data of a rebuild, or run an in-place restore to its end.
@@ -33,10 +36,13 @@ package struct RecoveryProcedure: Sendable {
 
     package private(set) var plan: RecoveryPlan
     private let intent: RecoveryIntent
+    /// The machines that the node had forgotten before the recovery.
+    private let forgotten: Set<NodeID>
     private var items: [Item] = []
 
     package init(_ intent: RecoveryIntent, _ state: RecoveryState) throws(RecoveryRefusal) {
         self.intent = intent
+        forgotten = Set(state.log.state.forgotten.keys).subtracting(state.members.map(\.id))
         plan = try RecoveryPlan(intent, state)
         if case .restoreInPlace(_, let without) = intent {
             items = [.step(.verify), .step(.approve), .step(.loadData)]
@@ -56,7 +62,8 @@ package struct RecoveryProcedure: Sendable {
         case .planAgain:
             let approved = plan.risks
             plan = try RecoveryPlan(intent, state)
-            items = orderSteps
+            let revived = state.members.filter { !$0.isOnline && forgotten.contains($0.id) }
+            items = (revived.isEmpty ? [] : [.step(.forget(revived.map(\.id)))]) + orderSteps
             return .approveRisks(plan.risks.filter { !approved.contains($0) })
         case .checkVoters: return state.duties.hasLeaseQuorum ? nil : .appointVoters
         }

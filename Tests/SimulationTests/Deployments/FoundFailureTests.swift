@@ -356,4 +356,48 @@ struct FoundFailureTests {
             ])
         expectPasses(deployment, through: .events)
     }
+
+    @Test("Members meet through the DHT after faults have used up their allowance of failures")
+    func exhaustedMeetings() {
+        let deployment = Deployment(
+            seed: 8_100_304, token: .counted,
+            sites: [
+                Site(nat: .portRestricted, latency: 10, loss: 15),
+                Site(nat: .doubleNAT, latency: 36, loss: 12),
+                Site(nat: .symmetricSequential, latency: 8, loss: 12),
+                Site(nat: .doubleNAT, latency: 36, loss: 4),
+            ],
+            machines: [
+                Machine(0, role: .agent, pings: 7),
+                Machine(1, site: 1, role: .none, [.acceptsRoutes, .growthToken, .usesExit]),
+                Machine(2, site: 2, role: .server, [.exitNode], pings: 5),
+                Machine(3, site: 3, role: .none, [.subnetRouter], pings: 6),
+                Machine(4, site: 2, role: .none, pings: 6),
+                Machine(5, site: 3, role: .agent, [.subnetRouter]),
+                Machine(6, site: 2, role: .server),
+                Machine(7, site: 2, role: .none, [.acceptsRoutes], pings: 9),
+                Machine(8, site: 3, role: .agent, [.acceptsRoutes, .usesExit]),
+                Machine(9, site: 2, role: .server), Machine(10, site: 2, role: .none, pings: 7),
+                Machine(11, site: 3, role: .none, [.growthToken], pings: 9),
+                Machine(12, site: 2, role: .none, [.exitNode, .subnetRouter], pings: 4),
+            ],
+            options: [
+                .addressChanges, .diskLoss, .heavyLoss, .partitions, .publicDHT, .reordering,
+            ],
+            access: AccessMatrix(bits: 32025))
+        expectPasses(deployment, through: .boot)
+    }
+
+    @Test("A rebuild does not bring back a machine that was forgotten after the backup")
+    func forgottenBeforeRebuild() {
+        let deployment = Deployment(
+            seed: 422, token: .counted, sites: [Site(nat: .portRestricted, latency: 49)],
+            machines: [
+                Machine(0, [.acceptsRoutes, .branchRouter, .hub, .late]),
+                Machine(1, [.acceptsRoutes, .usesExit], pings: 0),
+            ],
+            options: [.sameSubnets, .wrongClocks],
+            events: [.init(.revoke, 0), .init(.abandonedDrill, 1), .init(.reinstallInTurn, 1)])
+        expectPasses(deployment, through: .events)
+    }
 }

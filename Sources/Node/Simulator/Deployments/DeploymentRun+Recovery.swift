@@ -60,6 +60,7 @@ extension DeploymentRun {
             // The operator agrees to every plan, and the run converges afterward.
             case .verify, .approve, .approveRisks, .awaitCluster: break
             case .contactSurvivors: try contactSurvivors(intent, on: index)
+            case .forget(let nodes): try forgetAgain(nodes, on: index)
             case .replaceSponsors: try replaceSponsors(on: index)
             case .loadData:
                 guard case .restoreInPlace(_, let names) = intent else { break }
@@ -100,6 +101,13 @@ extension DeploymentRun {
             node.present(admissions: [admission].compactMap(\.self))
         }
         try run(seconds: Int(RecoveryPlan.survivorTimeout.components.seconds))
+    }
+
+    private func forgetAgain(_ nodes: [NodeID], on index: Int) throws(DeploymentFailure) {
+        for node in nodes {
+            let version = simulation.node(of: index)?.records.ledger.version(of: node) ?? 0
+            try administer(on: index) { try $0.forget(node, through: version) }
+        }
     }
 
     private func replaceSponsors(on index: Int) throws(DeploymentFailure) {

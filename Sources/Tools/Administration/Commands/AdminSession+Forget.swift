@@ -107,6 +107,19 @@ extension AdminSession {
                 : "to verify the removal, run `edgevpn-swift cluster status` on a server")
     }
 
+    /// Extends the `forget` entries of these machines to the ledger entries that a backup has added.
+    func forgetAgain(_ nodes: [NodeID]) async throws {
+        var command = AdminCommand(entries: [])
+        for member in trust.members {
+            let node = try nodeID(member.id, "member")
+            guard nodes.contains(node) else { continue }
+            command.entries += try sign { signer, _ in
+                try signer.forget(node, through: member.ledgerVersion)
+            }.entries
+        }
+        _ = try await client.ask(SubmitAdminEntries(command))
+    }
+
     /// Revokes the machines whose rebuild has been voided.
     func endAdmissions(of nodes: [NodeID]) async throws {
         let command = try sign { try $0.withdraw(Set(nodes), secret: $1) }

@@ -52,6 +52,9 @@ package struct Recovery {
             case .contactSurvivors:
                 try await contactSurvivors(intent, ownerKey: key(for: plan, intent))
             case .approveRisks(let risks): try prompt.approve(risks: risks)
+            case .forget(let nodes):
+                // An offline member in the list is no reason to stop a rebuild.
+                try? await session(key(for: plan, intent)).forgetAgain(nodes)
             case .replaceSponsors:
                 try await session(key(for: plan, intent)).replaceOfflineSponsors().forEach(
                     prompt.show)
