@@ -400,4 +400,47 @@ struct FoundFailureTests {
             events: [.init(.revoke, 0), .init(.abandonedDrill, 1), .init(.reinstallInTurn, 1)])
         expectPasses(deployment, through: .events)
     }
+
+    @Test("Dozens of machines without a hub connect after a boot with faults")
+    func manyMeetings() {
+        let deployment = Deployment(
+            seed: 8_100_227, token: .edgevpn,
+            sites: [
+                Site(nat: .portRestricted, latency: 9, loss: 10),
+                Site(nat: .symmetric, latency: 18, loss: 7),
+                Site(nat: .doubleNAT, latency: 29, loss: 3),
+                Site(nat: .doubleNAT, latency: 39, loss: 15),
+            ],
+            machines: [
+                Machine(0, role: .agent), Machine(1, site: 1, role: .none),
+                Machine(2, site: 2, role: .none), Machine(3, site: 3, role: .agent, pings: 10),
+                Machine(4, site: 3, role: .agent), Machine(5, site: 1, role: .agent),
+                Machine(6, site: 3, role: .none), Machine(7, site: 1, role: .agent),
+                Machine(8, site: 1, role: .none, pings: 33),
+                Machine(9, site: 2, role: .none, [.noRelay]),
+                Machine(10, site: 1, role: .agent, pings: 14), Machine(11, site: 2, role: .agent),
+                Machine(12, site: 3, role: .agent, [.noRelay]),
+                Machine(13, site: 1, role: .agent, pings: 28),
+                Machine(14, site: 3, role: .agent, [.growthToken]),
+                Machine(15, site: 1, role: .agent, pings: 26),
+                Machine(16, site: 3, role: .agent, [.growthToken, .noRelay], pings: 24),
+                Machine(17, site: 3, role: .none), Machine(18, site: 2, role: .agent),
+                Machine(19, site: 3, role: .none), Machine(20, site: 2, role: .agent),
+                Machine(21, site: 1, role: .none), Machine(22, site: 3, role: .none),
+                Machine(23, site: 2, [.noRelay]), Machine(24, site: 2, role: .agent, [.noRelay]),
+                Machine(25, site: 3, role: .none), Machine(26, site: 2, role: .agent, [.noRelay]),
+                Machine(27, site: 1, role: .agent, pings: 10), Machine(28, site: 3, role: .agent),
+                Machine(29, site: 3, role: .agent, [.growthToken]),
+                Machine(30, site: 2, role: .agent), Machine(31, site: 2, role: .agent),
+                Machine(32, site: 2, role: .none), Machine(33, site: 1, role: .agent, pings: 30),
+                Machine(34, site: 3, role: .agent), Machine(35, site: 1, role: .agent),
+                Machine(36, site: 3, role: .agent, [.noRelay]),
+                Machine(37, site: 3, role: .agent, [.noRelay]),
+            ],
+            options: [
+                .addressChanges, .crashes, .datastoreErrors, .diskLoss, .noBackup, .publicDHT,
+                .sameSubnets,
+            ])
+        expectPasses(deployment, through: .boot)
+    }
 }
