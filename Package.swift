@@ -182,7 +182,7 @@ let package = Package(
         module("Platform/HTTPAPI", ["MeshBase", "NetAddress"] + nio),
         module(
             "Platform/HostNetwork",
-            values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode"]),
+            values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode", "Storage"]),
         module("Platform/ProcessSupport", ["LinuxIO", "MeshBase", "Storage", logging]),
 
         // Services: socket servers, each on its own thread
@@ -209,7 +209,7 @@ let package = Package(
             "Cluster/ClusterHost",
             values + nio + [
                 "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
-                "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
+                "Storage", "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
 
         // Daemon: a running node and its API

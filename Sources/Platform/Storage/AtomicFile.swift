@@ -84,7 +84,7 @@ package struct AtomicFile: Sendable {
 
     /// Removes the staged payload.
     package func discard() {
-        try? directory.fileSystem.remove(path + StateDirectory.temporarySuffix)
+        FileReplacement(of: name, in: directory).discard()
     }
 }
 
@@ -101,26 +101,14 @@ extension StateDirectory {
     }
 
     fileprivate func stage(_ bytes: [UInt8], for name: String) throws(StorageError) {
-        let temporary = path(of: name) + StateDirectory.temporarySuffix
         try wrapping { () throws(FileSystemError) in
-            let handle = try fileSystem.open(temporary, .replacing)
-            do throws(FileSystemError) {
-                try fileSystem.write(bytes, to: handle, at: 0)
-                try fileSystem.synchronize(handle)
-            } catch {
-                fileSystem.close(handle)
-                try? fileSystem.remove(temporary)
-                throw error
-            }
-            fileSystem.close(handle)
+            try FileReplacement(of: name, in: self).stage(bytes)
         }
     }
 
     fileprivate func commit(_ name: String) throws(StorageError) {
-        let target = path(of: name)
         try wrapping { () throws(FileSystemError) in
-            try fileSystem.rename(target + StateDirectory.temporarySuffix, to: target)
-            try fileSystem.synchronizeDirectory(path)
+            try FileReplacement(of: name, in: self).commit()
         }
     }
 }

@@ -275,26 +275,20 @@ package struct Installation {
         let path = root + part.path
         try makeDirectory(parent(of: part.path))
         guard !isCurrent(part) else { return false }
-        let draft = path + ".new"
-        unlink(draft)
-        var isWritten = true
-        switch part.content {
-        case .later: return false
-        case .link(let target): isWritten = symlink(target, draft) == 0
-        case .bytes(let bytes, let mode):
-            let file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-            isWritten =
-                file >= 0 && ProcessSupport.write(bytes: bytes, to: file) && fchmod(file, mode) == 0
-            isWritten = isWritten && fsync(file) == 0
-            if file >= 0 { close(file) }
-        case .copy(let source, let mode): isWritten = copyFile(source, to: draft, mode: mode)
-        }
         // A running binary can be replaced by a rename, but not overwritten.
-        guard isWritten, rename(draft, path) == 0 else {
-            let reason = String(cString: strerror(errno))
-            unlink(draft)
+        do throws(FileSystemError) {
+            switch part.content {
+            case .later: return false
+            case .link(let target):
+                try FileReplacement(of: path, mode: .atMost(0o777)).replace(withLinkTo: target)
+            case .bytes(let bytes, let mode):
+                try FileReplacement(of: path, mode: .exactly(mode)).replace(with: bytes)
+            case .copy(let source, let mode):
+                try FileReplacement(of: path, mode: .exactly(mode)).replace(withCopyOf: source)
+            }
+        } catch {
             throw .operating(
-                "cannot write \(path): \(reason)", fix: "fix that error, then try again")
+                "cannot write \(path): \(error.reason)", fix: "fix that error, then try again")
         }
         return true
     }
@@ -349,20 +343,4 @@ package struct Installation {
 /// Returns the parent directory, without a trailing slash.
 private func parent(of path: String) -> String {
     path.lastIndex(of: "/").map { String(path[..<$0]) } ?? ""
-}
-
-/// Copies in the kernel, because image archives can be a gigabyte in size.
-private func copyFile(_ source: String, to path: String, mode: mode_t) -> Bool {
-    let input = open(source, O_RDONLY | O_CLOEXEC)
-    guard input >= 0 else { return false }
-    defer { close(input) }
-    let output = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard output >= 0 else { return false }
-    defer { close(output) }
-    while true {
-        let count = sendfile(output, input, nil, 1 << 30)
-        if count < 0, errno == EINTR { continue }
-        if count > 0 { continue }
-        return count == 0 && fchmod(output, mode) == 0 && fsync(output) == 0
-    }
 }

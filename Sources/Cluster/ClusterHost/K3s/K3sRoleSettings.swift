@@ -1,5 +1,6 @@
 import ClusterPlan
 import Glibc
+import Storage
 import YAML
 
 /// Role-specific K3s settings, for a machine whose role is assigned at run time:
@@ -27,12 +28,13 @@ package struct K3sRoleSettings: Sendable {
         let locations = (configFile ?? directory + "/config.yaml") + ".d"
         let link = locations + "/" + Self.linkName
         guard fileExists(directory + "/" + file(role)) else { return removeFile(link) }
-        let draft = link + ".new"
         let target = (configFile == nil ? ".." : directory) + "/" + file(role)
         try makeDirectories(locations)
-        removeFile(draft)
-        guard symlink(target, draft) == 0, rename(draft, link) == 0 else {
-            throw HostFailure("link \(link): \(errnoText(errno))")
+        let replacement = FileReplacement(of: link, mode: .atMost(0o777), sync: .skipped)
+        do throws(FileSystemError) {
+            try replacement.replace(withLinkTo: target)
+        } catch {
+            throw HostFailure("link \(link): \(error.reason)")
         }
     }
 

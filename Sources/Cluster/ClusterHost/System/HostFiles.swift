@@ -3,6 +3,7 @@ import MeshBase
 import CProcess
 import Glibc
 import NetAddress
+import Storage
 
 func errnoText(_ code: Int32) -> String {
     String(cString: strerror(code))
@@ -18,17 +19,23 @@ func writeFile(
     _ path: String,
     fill: (@escaping ([UInt8]) throws(HostFailure) -> Void) throws(HostFailure) -> Void
 ) throws(HostFailure) {
-    let draft = path + ".new"
-    let descriptor = open(draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw HostFailure("open \(draft): \(errnoText(errno))") }
-    defer { close(descriptor) }
-    fchmod(descriptor, 0o600)
-    SystemFile.copyLabel(from: path, to: draft)
-    try fill { bytes throws(HostFailure) in try writeAll(bytes, to: descriptor, path: draft) }
-    guard fsync(descriptor) == 0, rename(draft, path) == 0 else {
-        throw HostFailure("write \(path): \(errnoText(errno))")
+    let file = FileReplacement(of: path, mode: .atMost(0o600))
+    func failure(_ error: FileSystemError) -> HostFailure {
+        let step =
+            switch error.operation {
+            case .open: "open \(error.path)"
+            case .synchronize where error.path != file.draft: "fsync \(error.path)"
+            default: "write \(path)"
+            }
+        return HostFailure("\(step): \(error.reason)")
     }
-    try syncDirectory(path.parentPath)
+    try file.stage(mapError: failure) { handle throws(HostFailure) in
+        SystemFile.copyLabel(from: path, to: file.draft)
+        try fill { bytes throws(HostFailure) in
+            try writeAll(bytes, to: handle.rawValue, path: file.draft)
+        }
+    }
+    do throws(FileSystemError) { try file.commit() } catch { throw failure(error) }
 }
 
 /// - Parameter path: the file's name in the error.

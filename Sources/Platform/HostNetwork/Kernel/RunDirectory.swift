@@ -1,5 +1,6 @@
 import Glibc
 import LinuxIO
+import Storage
 
 /// Files in /run that describe this network namespace until the next boot.
 package enum RunDirectory {
@@ -37,9 +38,7 @@ package enum RunDirectory {
 
     static func write(_ text: String, to name: String) throws(SystemCallError) {
         try SystemFile.makeDirectory(path)
-        let draft = file(name) + ".new"
-        try SystemFile.write(text, to: draft)
-        guard rename(draft, file(name)) == 0 else { throw SystemCallError("write \(file(name))") }
+        try FileReplacement(of: file(name), mode: .atMost(0o644), sync: .skipped).write(text)
     }
 }
 

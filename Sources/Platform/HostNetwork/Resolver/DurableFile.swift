@@ -1,6 +1,6 @@
 import Glibc
 import LinuxIO
-import MeshBase
+import Storage
 
 /// Writes small files that other programs may read at any moment, and that must survive a power cut.
 /// A file that already has the content is not touched.
@@ -10,15 +10,10 @@ enum DurableFile {
     static func replace(_ path: String, with text: String) throws(SystemCallError) {
         guard SystemFile.text(path) != text else { return }
         let target = SystemFile.realPath(path) ?? path
-        let draft = target + ".new"
         var status = stat()
         let mode = stat(target, &status) == 0 ? status.st_mode & 0o7777 : 0o644
-        defer { unlink(draft) }
-        try SystemFile.write(text, to: draft)
-        chmod(draft, mode)
-        flush(draft)
-        guard rename(draft, target) == 0 else { throw SystemCallError("write \(path)") }
-        flush(target.parentPath)
+        try FileReplacement(of: target, mode: .exactly(mode), sync: .attempted)
+            .write(text, reportedAs: path)
     }
 
     /// Keeps the inode. A reader never finds the file empty, or with a remnant of the previous text.
@@ -34,12 +29,5 @@ enum DurableFile {
             ftruncate(descriptor, text.utf8.count) == 0
         else { throw SystemCallError("write \(path)") }
         fsync(descriptor)
-    }
-
-    private static func flush(_ path: String) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return }
-        fsync(descriptor)
-        close(descriptor)
     }
 }

@@ -1,6 +1,7 @@
 import Glibc
 import LinuxIO
 import NetAddress
+import Storage
 
 /// The domains that one node on this machine resolves, and its addresses.
 ///
@@ -51,15 +52,16 @@ package struct LocalZone: Hashable, Sendable {
     }
 
     func publish() throws(SystemCallError) {
-        let (file, draft) = ("\(Self.directory)/\(interface)", "\(Self.directory).\(interface).new")
+        let file = "\(Self.directory)/\(interface)"
         guard SystemFile.text(file) != text else { return }
         for path in [RunDirectory.path, Self.directory] { try SystemFile.makeDirectory(path) }
-        try SystemFile.write(text, to: draft)
         // The other nodes read it without privileges.
-        chmod(draft, 0o644)
         chmod(Self.directory, 0o755)
         RunDirectory.allowEntering()
-        guard rename(draft, file) == 0 else { throw SystemCallError("write \(file)") }
+        // Inside the directory, the draft would count as a zone.
+        let draft = "\(Self.directory).\(interface).new"
+        try FileReplacement(of: file, mode: .exactly(0o644), sync: .skipped, draft: draft).write(
+            text)
     }
 
     static func remove(interface: String) {

@@ -78,17 +78,16 @@ package struct PairedFiles {
         let merged = try merge(
             PairedFiles.options(of: package, from: member),
             into: fileText(target, limit: 65_536), at: target)
-        let files = LinuxFileSystem()
+        let tokenFile = FileReplacement(of: token, mode: .atMost(0o600))
+        let optionsFile = FileReplacement(of: target, mode: .atMost(0o600))
         defer {
-            for path in [token, target] { try? files.remove(path + PairedFiles.draftSuffix) }
+            tokenFile.discard()
+            optionsFile.discard()
         }
         do throws(FileSystemError) {
-            try write(Array("\(text)\n".utf8), beside: token)
-            if let merged {
-                try write(Array(merged.utf8), beside: target)
-                try put(target)
-            }
-            try put(token)
+            try tokenFile.stage(Array("\(text)\n".utf8))
+            if let merged { try optionsFile.replace(with: Array(merged.utf8)) }
+            try tokenFile.commit()
         } catch {
             throw ReadFailure(reason: "\(error)")
         }
@@ -146,23 +145,5 @@ package struct PairedFiles {
             throw ReadFailure(reason: "the received options conflict with \(options)")
         }
         return text
-    }
-
-    private static let draftSuffix = ".new"
-
-    /// Writes and syncs a temporary file that only its owner can read.
-    private func write(_ bytes: [UInt8], beside path: String) throws(FileSystemError) {
-        let files = LinuxFileSystem()
-        let handle = try files.open(path + PairedFiles.draftSuffix, .replacing)
-        defer { files.close(handle) }
-        try files.write(bytes, to: handle, at: 0)
-        try files.synchronize(handle)
-    }
-
-    /// Renames the temporary file into place.
-    private func put(_ path: String) throws(FileSystemError) {
-        let files = LinuxFileSystem()
-        try files.rename(path + PairedFiles.draftSuffix, to: path)
-        try files.synchronizeDirectory(path.parentPath)
     }
 }
