@@ -156,7 +156,3 @@ package struct BackupStore: Sendable {
 
     package func discard(_ file: String) { try? files.remove(file) }
 }
-
-extension NodeRuntime {
-    package var backups: BackupStore { BackupStore(in: store.directory) }
-}

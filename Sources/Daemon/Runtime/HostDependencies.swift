@@ -44,28 +44,16 @@ struct HostDependencies: Sendable {
     }
 }
 
-extension NodeRuntime {
-    /// Follows the host's DNS servers until the task is cancelled. No kernel event reports them.
-    nonisolated func watchResolvers() async {
-        guard interface != nil else { return }
+extension HostDependencies {
+    /// Reports the host's DNS servers whenever their files change, until the task is cancelled. No
+    /// kernel event reports them.
+    static func watchResolvers(_ report: ([IPAddress]) async -> Void) async {
         var known: [FileStamp?] = []
         while !Task.isCancelled {
             let stamps = UpstreamFile.defaultPaths.map { FileStamp($0) }
-            if stamps != known { await setResolvers(HostDependencies.readResolvers()) }
+            if stamps != known { await report(readResolvers()) }
             known = stamps
             try? await Task.sleep(for: UpstreamFile.interval)
         }
-    }
-
-    private func setResolvers(_ resolvers: [IPAddress]) {
-        dependencies.resolvers = resolvers
-        updateHost()
-    }
-
-    /// Repeats the lookups and first contacts that failed while a server was routed into the tunnel.
-    func retryOutsideServers() {
-        guard !outsideServers.isEmpty else { return }
-        lookups.peers.refresh()
-        lookups.dht.refresh()
     }
 }

@@ -21,8 +21,8 @@ extension NodeRuntime {
 
     func apply(_ requested: DaemonOptions) async throws(NodeServiceError) {
         await beginChange()
-        defer { endChange() }
-        guard stopAt == nil, hasFailed == nil else {
+        defer { optionChanges.end() }
+        guard isRunning else {
             throw .needsRestart("the node is stopping", fix: "try again after it has started")
         }
         let former = options
@@ -34,20 +34,14 @@ extension NodeRuntime {
     }
 
     private func beginChange() async {
-        guard waitingChanges != nil else { return waitingChanges = [] }
-        await withCheckedContinuation { waitingChanges?.append($0) }
-    }
-
-    private func endChange() {
-        guard let next = waitingChanges?.first else { return waitingChanges = nil }
-        waitingChanges?.removeFirst()
-        next.resume()
+        if optionChanges.tryBegin() { return }
+        await withCheckedContinuation { turn in optionChanges.wait { turn.resume() } }
     }
 
     /// Returns the current options with the live ones of `requested`.
     private func accept(_ requested: DaemonOptions) throws(NodeServiceError) -> DaemonOptions {
         var requested = requested
-        if CopiedState.takenHostnames(in: store.directory).contains(requested.hostname) {
+        if CopiedState.takenHostnames(in: state.directory).contains(requested.hostname) {
             requested.hostname = CopiedState.substitute(
                 for: requested.hostname, node: node.configuration.identity.node)
         }
@@ -102,7 +96,7 @@ extension NodeRuntime {
         adopt(new)
         await onHost { $0.converge() }
         if new.offeredNetworks != former.offeredNetworks || new.offersExit != former.offersExit {
-            wasHostWorking = false
+            hostLink.noteChangedOffers()
         }
         hostChanged()
         await configureSockets(new)
@@ -122,12 +116,11 @@ extension NodeRuntime {
         if !new.usesLocalDiscovery { updateMulticast() }
         if new.dns != former.dns {
             // The next listeners may conflict with the current ones.
-            nameServer?.stop()
-            nameServer = nil
+            names.stop()
         }
         updateNameServer()
         listenForQueries(ipv4: node.ipv4, ipv6: node.ipv6)
-        updateSystemResolver()
+        names.updateSystemResolver(node)
         publish()
         updateHost()
         meshChanges.continuation.yield()
@@ -137,15 +130,14 @@ extension NodeRuntime {
     }
 
     private func configureSockets(_ options: DaemonOptions) async {
-        for socket in sockets { replaceMark(options.firewallMark, of: socket.descriptor) }
-        underlay.firewallMark = options.firewallMark
+        underlay.setFirewallMark(options.firewallMark)
         updateUnderlay()
         await socketBridge.configure(options.bridgeSettings(port: node.configuration.listenPort))
     }
 
     private func replaceResolver(_ options: DaemonOptions) async {
         let settings = NodeService.resolverSettings(
-            options, isEnabledByDefault: store.enablesDNSIntegrationByDefault, table: node.names,
+            options, isEnabledByDefault: state.enablesDNSIntegrationByDefault, table: node.names,
             interface: interface?.name)
         await onHost { [logger] in $0.setResolver(settings, logger: logger) }
     }

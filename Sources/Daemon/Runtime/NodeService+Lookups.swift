@@ -29,6 +29,12 @@ extension NodeService {
         }
     }
 
+    /// Keeps the host's DNS servers out of the tunnel.
+    func watchResolvers() async {
+        guard runtime.interface != nil else { return }
+        await HostDependencies.watchResolvers { await runtime.resolversChanged($0) }
+    }
+
     /// Finds the NAT64 prefix while the machine may need it (RFC 7050).
     func discoverNAT64() async {
         let lookups = runtime.lookups

@@ -276,7 +276,7 @@ package final class NodeService: Service {
                 group.addTask { [self] in await resolveAdvertisedEndpoints() }
                 group.addTask { [self] in await discoverNAT64() }
                 group.addTask { [self] in try await resolveDHTBootstrap() }
-                group.addTask { await runtime.watchResolvers() }
+                group.addTask { [self] in await watchResolvers() }
                 group.addTask { try? await runtime.missingParts.run() }
                 let failure: String? = try await withCheckedThrowingContinuation { done in
                     do throws(SystemCallError) {
@@ -303,7 +303,7 @@ package final class NodeService: Service {
         plane.stop()
         proxy?.stop()
         // Only a stop that the operator asked for lifts the kill switch and the ingress rules.
-        let isRestart = failure != nil || runtime.hasConceded.load(ordering: .relaxed)
+        let isRestart = failure != nil || runtime.concession.hasHappened
         host?.stop(
             isRestart: device != nil && (isRestart || runtime.privileges.isServiceRestarting))
         device?.end()
