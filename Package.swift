@@ -31,25 +31,42 @@ func optimization(for name: String) -> [SwiftSetting] {
 }
 
 /// - Parameter path: `Group/Name`, below Sources.
-func module(_ path: String, _ dependencies: [Target.Dependency] = []) -> Target {
+func module(_ path: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [])
+    -> Target
+{
     let name = String(path.split(separator: "/")[1])
     return .target(
-        name: name, dependencies: dependencies, path: "Sources/\(path)",
+        name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
         swiftSettings: optimization(for: name))
 }
 
 /// Most tests wait, or compute in the modules that they test: optimized, they would run no faster
 /// and build for minutes more.
-func tests(
-    _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = [],
-    isOptimized: Bool = false
-) -> Target {
-    .testTarget(
-        name: name, dependencies: dependencies + ["Prerequisites"], exclude: exclude,
-        swiftSettings: settings + [
-            // A separate job for the module would expand every macro again.
-            .unsafeFlags(["-no-emit-module-separately-wmo"] + (isOptimized ? [] : ["-Onone"]))
-        ])
+let optimizedTests: Set<String> = ["DataPlaneTests", "ScaleTests", "StorageTests"]
+
+/// - Parameter path: `Name` or `Group/Name`, below Tests.
+func tests(_ path: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+    let name = String(path.split(separator: "/").last ?? "")
+    let level: [String] = optimizedTests.contains(name) ? [] : ["-Onone"]
+    return .testTarget(
+        name: name, dependencies: dependencies + ["Prerequisites", "StateComparison"],
+        path: "Tests/\(path)", exclude: exclude,
+        // A separate job for the module would expand every macro again.
+        swiftSettings: settings + [.unsafeFlags(["-no-emit-module-separately-wmo"] + level)])
+}
+
+/// A library that tests share, in Tests/Libraries.
+func testLibrary(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
+    .target(
+        name: name, dependencies: dependencies, path: "Tests/Libraries/\(name)",
+        swiftSettings: settings)
+}
+
+/// A program that tests start, in Tests/Programs.
+func testProgram(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    .executableTarget(
+        name: name, dependencies: dependencies, path: "Tests/Programs/\(name)",
+        swiftSettings: optimization(for: name))
 }
 
 /// Entry points for `.scripts/fuzz`, in a folder of Tests/FuzzTests.
@@ -93,6 +110,329 @@ let cores: [Target.Dependency] = [
     "ClusterPlan", "AdminLog", "AccessPolicy",
 ]
 
+/// System libraries and shims.
+let cTargets: [Target] = [
+    .systemLibrary(
+        name: "CSodium", path: "Sources/C/CSodium", pkgConfig: "libsodium",
+        providers: [.apt(["libsodium-dev"])]),
+    .systemLibrary(
+        name: "CNetlink", path: "Sources/C/CNetlink", pkgConfig: "libnl-route-3.0",
+        providers: [.apt(["libnl-3-dev", "libnl-route-3-dev"])]),
+    .systemLibrary(name: "CFileSystem", path: "Sources/C/CFileSystem"),
+    .systemLibrary(
+        name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl",
+        providers: [.apt(["libssl-dev"])]),
+    .systemLibrary(
+        name: "CQRCode", path: "Sources/C/CQRCode", pkgConfig: "qrcodegen",
+        providers: [.apt(["libqrcodegen-dev"])]),
+    .systemLibrary(
+        name: "CYaml", path: "Sources/C/CYaml", pkgConfig: "yaml-0.1",
+        providers: [.apt(["libyaml-dev"])]),
+    .systemLibrary(
+        name: "CZlib", path: "Sources/C/CZlib", pkgConfig: "zlib",
+        providers: [.apt(["zlib1g-dev"])]),
+    .systemLibrary(
+        name: "CSeccomp", path: "Sources/C/CSeccomp", pkgConfig: "libseccomp",
+        providers: [.apt(["libseccomp-dev"])]),
+    cModule("CSandbox", ["CSeccomp"], links: ["seccomp"]),
+    cModule("CLinux"),
+    cModule("CProcess"),
+    .systemLibrary(
+        name: "CLwIPSystem", path: "Sources/C/CLwIPSystem", pkgConfig: "lwip",
+        providers: [.apt(["liblwip-dev"])]),
+    cModule("CLwIP", ["CLwIPSystem"]),
+    cModule("CWebAssets"),
+    cModule("CChecksum"),
+    cModule("CPacketCipher", ["CSodium"], links: ["dl"]),
+]
+
+let modules: [Target] = [
+    // Base: values, without I/O
+    module("Base/MeshBase"),
+    module("Base/NetAddress", ["MeshBase"]),
+    module("Base/Cryptography", ["CPacketCipher", "CSodium", "MeshBase"]),
+
+    // Protocols: state machines without I/O that do not import each other
+    module("Protocols/WireGuard", values),
+    module("Protocols/Kademlia", values),
+    module("Protocols/PathDiscovery", values),
+    module("Protocols/DNS", ["MeshBase", "NetAddress"]),
+    module("Protocols/Membership", values),
+    module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
+    module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),
+    module("Protocols/Ledger", values),
+    module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
+    module("Protocols/ClusterPlan", values),
+    module("Protocols/Pairing", values),
+    module("Protocols/Proxy", ["MeshBase", "NetAddress"]),
+
+    // Node: the node as a value, its options and its simulator, without I/O
+    module("Node/MeshNode", values + cores),
+    module("Node/RecoveryPlanning", values + cores + ["MeshNode"]),
+    module("Node/Simulator", values + cores + ["MeshNode", "RecoveryPlanning"]),
+    module("Node/YAML", ["CYaml", "MeshBase"]),
+    module(
+        "Node/Configuration",
+        values + ["ClusterPlan", "MeshNode", "PathDiscovery", "YAML", logging]),
+    module(
+        "Node/PolicyFile",
+        values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
+    module("Node/Kairos", ["Configuration", "Consensus", "MeshBase", "MeshNode", "YAML"]),
+
+    // Platform: Linux
+    module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
+    module(
+        "Platform/DataPlane",
+        values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
+    module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
+    module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
+    module("Platform/HTTPAPI", ["MeshBase", "NetAddress"] + nio),
+    module(
+        "Platform/HostNetwork",
+        values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode", "Storage"]),
+    module("Platform/ProcessSupport", ["LinuxIO", "MeshBase", "Storage", logging]),
+
+    // Services: socket servers, each on its own thread
+    module(
+        "Services/DNSService",
+        ["DNS", "HostNetwork", "LinuxIO", "MeshBase", "NetAddress", "Transport"]),
+    module(
+        "Services/PortForwarding",
+        [
+            "ClusterPlan", "Configuration", "DNS", "LinuxIO", "MeshBase", "NetAddress",
+            "ProcessSupport", "Proxy", "Storage", "Transport", logging,
+        ]),
+    module(
+        "Services/BridgedSockets",
+        ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Proxy", "Transport", logging]),
+    module("Services/WebPage", values + ["CWebAssets", "HTTPAPI", "LinuxIO"], exclude: ["Assets"]),
+
+    // Cluster: the datastore drivers
+    module(
+        "Cluster/ClusterHost",
+        values + nio + [
+            "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
+            "Storage", "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
+        ]),
+
+    // Daemon: a running node and its API
+    module(
+        "Daemon/Runtime",
+        values + cores + [
+            "BridgedSockets", "Configuration", "DNSService", "DataPlane", "HostNetwork",
+            "LinuxIO", "MeshNode", "PortForwarding", "ProcessSupport", "Storage", logging,
+        ]),
+    module(
+        "Daemon/Operations",
+        values + cores + [
+            "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
+            "PolicyFile", "PortForwarding", "ProcessSupport", "RecoveryPlanning", "Runtime",
+            "Transport", "WebPage", logging,
+        ]),
+    module(
+        "Daemon/Daemon",
+        values + cores + [
+            "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork", "Kairos",
+            "LinuxIO", "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime",
+            "Storage", "WebPage", "YAML",
+            boringSSL, logging,
+        ]),
+    module(
+        "Daemon/Sandbox",
+        values + [
+            "CSandbox", "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HTTPAPI",
+            "HostNetwork", "LinuxIO", "Operations", "ProcessSupport", "Runtime", "Storage",
+            logging,
+        ]),
+    module(
+        "Daemon/EdgeVPN",
+        [
+            "Configuration", "Daemon", "Membership", "MeshBase", "MeshNode", "NetAddress",
+            "PortForwarding", "ProcessSupport", "Proxy", "Runtime", "Storage", logging,
+        ]),
+
+    // Tools: the command, and what only the command uses
+    module(
+        "Tools/Tunnel",
+        values + [
+            "Configuration", "DataPlane", "HostNetwork", "LinuxIO", "ProcessSupport",
+            "WireGuard",
+        ]),
+    module(
+        "Tools/Demo",
+        [
+            "ClusterPlan", "Configuration", "Consensus", "DNS", "HTTPAPI", "LinuxIO",
+            "MeshBase", "MeshNode", "NetAddress", "Operations", "ProcessSupport", "Storage",
+        ]),
+    module(
+        "Tools/Installer",
+        [
+            "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HostNetwork", "Kairos",
+            "LinuxIO", "MeshBase", "MeshNode", "NetAddress", "ProcessSupport", "Storage",
+            "YAML",
+        ]),
+    module(
+        "Tools/Administration",
+        [
+            "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
+            "AccessPolicy", "ClusterHost", "ClusterPlan", "LinuxIO", "NetAddress", "PolicyFile",
+            "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
+            "RecoveryPlanning",
+        ]),
+    module(
+        "Tools/Enrollment",
+        [
+            "Administration",
+            "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
+            "HostNetwork", "Installer", "Kairos", "Ledger", "LinuxIO", "Membership", "MeshBase",
+            "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
+            "Storage", "YAML",
+        ]),
+    module(
+        "Tools/SupportReport",
+        [
+            "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+            "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage", "YAML",
+        ]),
+    module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
+    module(
+        "Tools/NodeClient",
+        [
+            "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+            "ClusterPlan", "Cryptography", "Operations", "ProcessSupport",
+        ]),
+    module(
+        "Tools/SavedMeshes",
+        values + [
+            "Administration", "ClusterHost", "Configuration", "Daemon", "HTTPAPI", "LinuxIO",
+            "MeshNode", "NodeClient", "Operations", "ProcessSupport", "RecoveryPlanning",
+        ]),
+]
+
+let programs: [Target] = [
+    .executableTarget(
+        name: "edgevpn-swift",
+        dependencies: values + cores + [
+            "Administration", "PolicyFile", "RecoveryPlanning", "SavedMeshes",
+            "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
+            "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
+            "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
+            "Simulator",
+            "Storage", "SupportReport", "Tunnel", "YAML", arguments,
+        ], path: "Sources/Tools/edgevpn-swift",
+        swiftSettings: optimization(for: "edgevpn-swift"), linkerSettings: [hardenedLinking]),
+
+    .executableTarget(
+        name: "packet-benchmarks",
+        dependencies: values + [
+            "AccessPolicy", "DataPlane", "WireGuard", "LinuxIO", boringSSL,
+        ],
+        path: "Benchmarks/Micro", swiftSettings: settings),
+    .executableTarget(
+        name: "benchmark-tools",
+        dependencies: values + [
+            "AccessPolicy", "AdminLog", "Administration", "DataPlane", "WireGuard", "LinuxIO",
+            "ProcessSupport", "CPacketCipher", "CLinux", boringSSL,
+        ],
+        path: "Benchmarks/Tools", swiftSettings: settings),
+    .executableTarget(
+        name: "mesh-client", dependencies: ["EdgeVPN"], path: "docs/examples/mesh-client",
+        swiftSettings: optimization(for: "mesh-client")),
+]
+
+/// SimulationTests and NamespaceTests cover these modules.
+let testedOnlyInSystem: Set<String> = ["Simulator", "DNSService", "BridgedSockets"]
+
+/// What a module's tests need in addition to the module and everything that it depends on.
+let testDependencies: [String: [Target.Dependency]] = [
+    "AccessPolicy": ["AccessFixtures"],
+    "Administration": ["Simulator"],
+    "ClusterHost": ["ClusterHostProbe"],
+    "Consensus": ["Simulator"],
+    "Cryptography": ["NetAddress", "WireGuard"],
+    "DNS": ["CAllocationCounter"],
+    "DataPlane": ["AccessFixtures", "CAllocationCounter", "CRefusingDevice"],
+    "LinuxIO": ["Cryptography"],
+    "MeshNode": ["Simulator"],
+    "Operations": ["Daemon", "Simulator"],
+    "Storage": ["Consensus", "Simulator"],
+]
+
+/// The tests of Sources/Group/Name are in Tests/Group/NameTests.
+let moduleTests: [Target] = modules.filter { !testedOnlyInSystem.contains($0.name) }.map { module in
+    tests(
+        "\((module.path ?? "").dropFirst("Sources/".count))Tests",
+        [.byName(name: module.name)] + module.dependencies
+            + testDependencies[module.name, default: []])
+}
+
+let systemTests: [Target] = [
+    tests("CommandTests", []),
+    tests(
+        "ReleasedTests",
+        values + cores + ["MeshNode", "Storage", "Runtime", "HTTPAPI", "Operations"],
+        exclude: ["Released"]),
+    tests(
+        "SimulationTests",
+        values + cores + ["Simulator", "MeshNode", "RecoveryPlanning", "Sabotage"]),
+    tests("ScaleTests", values + ["Ledger", "Membership"]),
+    tests(
+        "FuzzTests",
+        [
+            "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
+            "PacketsFuzzing", "AdminLogFuzzing", "AccessFuzzing", "FuzzInput",
+        ],
+        exclude: [
+            "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
+            "Corpus", "Found", "isolated", "AdminLog", "Access",
+        ]),
+    // These tests run HostileMember, DaemonReplay and mesh-client. Listing them as dependencies
+    // would delay this target, which takes longest to compile.
+    tests(
+        "NamespaceTests",
+        values + [
+            "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
+            "Configuration", "DNSService", "BridgedSockets", "AccessFixtures", "AccessPolicy",
+            "HTTPAPI", logging,
+        ],
+        exclude: [
+            "Discovery/libtorrent_node.py", "Lab/remove-labs.sh",
+            "Routing/access_probe.py",
+        ]),
+    // All test targets are linked into one executable, so one of them can bring in CTestProcess.
+    tests("LayeringTests", ["CTestProcess"]),
+]
+
+let testSupport: [Target] = [
+    testLibrary("Prerequisites"),
+    testLibrary("StateComparison"),
+    testLibrary("AccessFixtures", ["AccessPolicy", "MeshBase", "NetAddress"]),
+    testLibrary("Sabotage", values + ["Consensus", "Ledger", "Membership", "MeshNode"]),
+    testLibrary("CAllocationCounter"),
+    testLibrary("CRefusingDevice"),
+    testLibrary("CTestProcess"),
+    testProgram("ClusterHostProbe", values + ["ClusterHost", "ClusterPlan"]),
+    testProgram("DaemonReplay", ["DaemonFuzzing", "FuzzInput"]),
+    testProgram(
+        "HostileMember", values + ["Membership", "MeshNode", "WireGuard", "LinuxIO", "Sabotage"]),
+    .target(
+        name: "FuzzInput", dependencies: ["MeshBase"], path: "Tests/FuzzTests/Input",
+        swiftSettings: settings),
+    fuzzing("Names", ["DNS", "MeshBase", "NetAddress"]),
+    fuzzing("DHT", values + ["Kademlia", "PathDiscovery", "MeshNode"]),
+    fuzzing("Paths", values + ["PathDiscovery"]),
+    fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
+    fuzzing("Pairing", values + ["Pairing"]),
+    fuzzing("AdminLog", values + ["AdminLog", "MeshNode"]),
+    fuzzing("Access", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"]),
+    fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
+    fuzzing(
+        "Daemon",
+        values + cores + [
+            "MeshNode", "LinuxIO", "Runtime", "Configuration", "HTTPAPI", "Operations", logging,
+        ]),
+]
+
 let package = Package(
     name: "edgevpn-swift",
     products: [
@@ -105,425 +445,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
     ],
-    targets: [
-        // C: system libraries and shims
-        .systemLibrary(
-            name: "CSodium", path: "Sources/C/CSodium", pkgConfig: "libsodium",
-            providers: [.apt(["libsodium-dev"])]),
-        .systemLibrary(
-            name: "CNetlink", path: "Sources/C/CNetlink", pkgConfig: "libnl-route-3.0",
-            providers: [.apt(["libnl-3-dev", "libnl-route-3-dev"])]),
-        .systemLibrary(name: "CFileSystem", path: "Sources/C/CFileSystem"),
-        .systemLibrary(
-            name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl",
-            providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(
-            name: "CQRCode", path: "Sources/C/CQRCode", pkgConfig: "qrcodegen",
-            providers: [.apt(["libqrcodegen-dev"])]),
-        .systemLibrary(
-            name: "CYaml", path: "Sources/C/CYaml", pkgConfig: "yaml-0.1",
-            providers: [.apt(["libyaml-dev"])]),
-        .systemLibrary(
-            name: "CZlib", path: "Sources/C/CZlib", pkgConfig: "zlib",
-            providers: [.apt(["zlib1g-dev"])]),
-        .systemLibrary(
-            name: "CSeccomp", path: "Sources/C/CSeccomp", pkgConfig: "libseccomp",
-            providers: [.apt(["libseccomp-dev"])]),
-        cModule("CSandbox", ["CSeccomp"], links: ["seccomp"]),
-        cModule("CLinux"),
-        cModule("CProcess"),
-        .systemLibrary(
-            name: "CLwIPSystem", path: "Sources/C/CLwIPSystem", pkgConfig: "lwip",
-            providers: [.apt(["liblwip-dev"])]),
-        cModule("CLwIP", ["CLwIPSystem"]),
-        cModule("CWebAssets"),
-        cModule("CChecksum"),
-        cModule("CPacketCipher", ["CSodium"], links: ["dl"]),
-
-        // Base: values, without I/O
-        module("Base/MeshBase"),
-        module("Base/NetAddress", ["MeshBase"]),
-        module("Base/Cryptography", ["CPacketCipher", "CSodium", "MeshBase"]),
-
-        // Protocols: state machines without I/O that do not import each other
-        module("Protocols/WireGuard", values),
-        module("Protocols/Kademlia", values),
-        module("Protocols/PathDiscovery", values),
-        module("Protocols/DNS", ["MeshBase", "NetAddress"]),
-        module("Protocols/Membership", values),
-        module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
-        module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),
-        module("Protocols/Ledger", values),
-        module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
-        module("Protocols/ClusterPlan", values),
-        module("Protocols/Pairing", values),
-        module("Protocols/Proxy", ["MeshBase", "NetAddress"]),
-
-        // Node: the node as a value, its options and its simulator, without I/O
-        module("Node/MeshNode", values + cores),
-        module("Node/RecoveryPlanning", values + cores + ["MeshNode"]),
-        module("Node/Simulator", values + cores + ["MeshNode", "RecoveryPlanning"]),
-        module("Node/YAML", ["CYaml", "MeshBase"]),
-        module(
-            "Node/Configuration",
-            values + ["ClusterPlan", "MeshNode", "PathDiscovery", "YAML", logging]),
-        module(
-            "Node/PolicyFile",
-            values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
-        module("Node/Kairos", ["Configuration", "Consensus", "MeshBase", "MeshNode", "YAML"]),
-
-        // Platform: Linux
-        module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
-        module(
-            "Platform/DataPlane",
-            values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
-        module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
-        module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
-        module("Platform/HTTPAPI", ["MeshBase", "NetAddress"] + nio),
-        module(
-            "Platform/HostNetwork",
-            values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode", "Storage"]),
-        module("Platform/ProcessSupport", ["LinuxIO", "MeshBase", "Storage", logging]),
-
-        // Services: socket servers, each on its own thread
-        module(
-            "Services/DNSService",
-            ["DNS", "HostNetwork", "LinuxIO", "MeshBase", "NetAddress", "Transport"]),
-        module(
-            "Services/PortForwarding",
-            [
-                "ClusterPlan", "Configuration", "DNS", "LinuxIO", "MeshBase", "NetAddress",
-                "ProcessSupport", "Proxy", "Storage", "Transport", logging,
-            ]),
-        module(
-            "Services/BridgedSockets",
-            ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Proxy", "Transport", logging]),
-        .target(
-            name: "WebPage",
-            dependencies: values + ["CWebAssets", "HTTPAPI", "LinuxIO"],
-            path: "Sources/Services/WebPage", exclude: ["Assets"],
-            swiftSettings: optimization(for: "WebPage")),
-
-        // Cluster: the datastore drivers
-        module(
-            "Cluster/ClusterHost",
-            values + nio + [
-                "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
-                "Storage", "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
-            ]),
-
-        // Daemon: a running node and its API
-        module(
-            "Daemon/Runtime",
-            values + cores + [
-                "BridgedSockets", "Configuration", "DNSService", "DataPlane", "HostNetwork",
-                "LinuxIO", "MeshNode", "PortForwarding", "ProcessSupport", "Storage", logging,
-            ]),
-        module(
-            "Daemon/Operations",
-            values + cores + [
-                "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
-                "PolicyFile", "PortForwarding", "ProcessSupport", "RecoveryPlanning", "Runtime",
-                "Transport", "WebPage", logging,
-            ]),
-        module(
-            "Daemon/Daemon",
-            values + cores + [
-                "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork", "Kairos",
-                "LinuxIO", "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime",
-                "Storage", "WebPage", "YAML",
-                boringSSL, logging,
-            ]),
-        module(
-            "Daemon/Sandbox",
-            values + [
-                "CSandbox", "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HTTPAPI",
-                "HostNetwork", "LinuxIO", "Operations", "ProcessSupport", "Runtime", "Storage",
-                logging,
-            ]),
-        module(
-            "Daemon/EdgeVPN",
-            [
-                "Configuration", "Daemon", "Membership", "MeshBase", "MeshNode", "NetAddress",
-                "PortForwarding", "ProcessSupport", "Proxy", "Runtime", "Storage", logging,
-            ]),
-
-        // Tools: the command, and what only the command uses
-        module(
-            "Tools/Tunnel",
-            values + [
-                "Configuration", "DataPlane", "HostNetwork", "LinuxIO", "ProcessSupport",
-                "WireGuard",
-            ]),
-        module(
-            "Tools/Demo",
-            [
-                "ClusterPlan", "Configuration", "Consensus", "DNS", "HTTPAPI", "LinuxIO",
-                "MeshBase", "MeshNode", "NetAddress", "Operations", "ProcessSupport", "Storage",
-            ]),
-        module(
-            "Tools/Installer",
-            [
-                "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HostNetwork", "Kairos",
-                "LinuxIO", "MeshBase", "MeshNode", "NetAddress", "ProcessSupport", "Storage",
-                "YAML",
-            ]),
-        module(
-            "Tools/Administration",
-            [
-                "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
-                "AccessPolicy", "ClusterHost", "ClusterPlan", "LinuxIO", "NetAddress", "PolicyFile",
-                "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
-                "RecoveryPlanning",
-            ]),
-        module(
-            "Tools/Enrollment",
-            [
-                "Administration",
-                "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
-                "HostNetwork", "Installer", "Kairos", "Ledger", "LinuxIO", "Membership", "MeshBase",
-                "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
-                "Storage", "YAML",
-            ]),
-        module(
-            "Tools/SupportReport",
-            [
-                "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
-                "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage", "YAML",
-            ]),
-        module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
-        module(
-            "Tools/NodeClient",
-            [
-                "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
-                "ClusterPlan", "Cryptography", "Operations", "ProcessSupport",
-            ]),
-        module(
-            "Tools/SavedMeshes",
-            values + [
-                "Administration", "ClusterHost", "Configuration", "Daemon", "HTTPAPI", "LinuxIO",
-                "MeshNode", "NodeClient", "Operations", "ProcessSupport", "RecoveryPlanning",
-            ]),
-        .executableTarget(
-            name: "edgevpn-swift",
-            dependencies: values + cores + [
-                "Administration", "PolicyFile", "RecoveryPlanning", "SavedMeshes",
-                "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
-                "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
-                "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
-                "Simulator",
-                "Storage", "SupportReport", "Tunnel", "YAML", arguments,
-            ], path: "Sources/Tools/edgevpn-swift",
-            swiftSettings: optimization(for: "edgevpn-swift"), linkerSettings: [hardenedLinking]),
-
-        .executableTarget(
-            name: "packet-benchmarks",
-            dependencies: values + [
-                "AccessPolicy", "DataPlane", "WireGuard", "LinuxIO", boringSSL,
-            ],
-            path: "Benchmarks/Micro", swiftSettings: settings),
-        .executableTarget(
-            name: "benchmark-tools",
-            dependencies: values + [
-                "AccessPolicy", "AdminLog", "Administration", "DataPlane", "WireGuard", "LinuxIO",
-                "ProcessSupport", "CPacketCipher", "CLinux", boringSSL,
-            ],
-            path: "Benchmarks/Tools", swiftSettings: settings),
-        .executableTarget(
-            name: "mesh-client", dependencies: ["EdgeVPN"], path: "docs/examples/mesh-client",
-            swiftSettings: optimization(for: "mesh-client")),
-
-        .target(name: "Prerequisites", path: "Tests/Prerequisites", swiftSettings: settings),
-        .target(
-            name: "StateComparison", path: "Tests/MeshBaseTests/StateComparison",
-            swiftSettings: settings),
-        tests("MeshBaseTests", ["MeshBase", "StateComparison"], exclude: ["StateComparison"]),
-        tests("NetAddressTests", ["NetAddress", "MeshBase"]),
-        tests("MeshNodeTests", values + cores + ["MeshNode", "Simulator", "StateComparison"]),
-        tests("RecoveryPlanningTests", values + cores + ["MeshNode", "RecoveryPlanning"]),
-        tests("KademliaTests", values + ["Kademlia", "StateComparison"]),
-        tests("PathDiscoveryTests", values + ["PathDiscovery", "StateComparison"]),
-        tests("WireGuardTests", values + ["WireGuard", "StateComparison"]),
-        tests("VectorTests", values + ["WireGuard"]),
-        tests(
-            "DNSTests", ["DNS", "MeshBase", "NetAddress", "CAllocationCounter", "StateComparison"]),
-        tests("TransportTests", ["Transport", "NetAddress"]),
-        .target(
-            name: "FuzzInput", dependencies: ["MeshBase"], path: "Tests/FuzzTests/Input",
-            swiftSettings: settings),
-        fuzzing("Names", ["DNS", "MeshBase", "NetAddress"]),
-        fuzzing("DHT", values + ["Kademlia", "PathDiscovery", "MeshNode"]),
-        fuzzing("Paths", values + ["PathDiscovery"]),
-        fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
-        fuzzing("Pairing", values + ["Pairing"]),
-        fuzzing("AdminLog", values + ["AdminLog", "MeshNode"]),
-        fuzzing("Access", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"]),
-        fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
-        fuzzing(
-            "Daemon",
-            values + cores + [
-                "MeshNode", "LinuxIO", "Runtime", "Configuration", "HTTPAPI", "Operations", logging,
-            ]),
-        .executableTarget(
-            name: "DaemonReplay", dependencies: ["DaemonFuzzing", "FuzzInput"],
-            path: "Tests/FuzzTests/Replay",
-            swiftSettings: settings),
-        tests(
-            "FuzzTests",
-            [
-                "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
-                "PacketsFuzzing", "AdminLogFuzzing", "AccessFuzzing", "FuzzInput",
-            ],
-            exclude: [
-                "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
-                "Replay", "Corpus", "Found", "isolated", "AdminLog", "Access",
-            ]),
-        tests("MembershipTests", values + ["Membership", "StateComparison"]),
-        tests("AdminLogTests", ["AdminLog", "Cryptography", "MeshBase", "StateComparison"]),
-        .target(
-            name: "AccessFixtures", dependencies: ["AccessPolicy", "MeshBase", "NetAddress"],
-            path: "Tests/AccessPolicyTests/Fixtures", swiftSettings: settings),
-        tests(
-            "AccessPolicyTests", ["AccessFixtures", "AccessPolicy", "MeshBase", "NetAddress"],
-            exclude: ["Fixtures"]),
-        tests("PairingTests", values + ["Pairing", "StateComparison"]),
-        tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
-        tests("LedgerTests", values + ["Ledger", "StateComparison"]),
-        tests("ScaleTests", values + ["Ledger", "Membership"], isOptimized: true),
-        tests("ConsensusTests", ["Consensus", "MeshBase", "Cryptography", "Simulator"]),
-        tests("ClusterPlanTests", values + ["ClusterPlan"]),
-        tests("LinuxIOTests", values + ["LinuxIO", "CLinux", "CNetlink"]),
-        tests(
-            "StorageTests", ["Storage", "MeshBase", "Cryptography", "Consensus", "Simulator"],
-            isOptimized: true),
-        .target(
-            name: "Sabotage",
-            dependencies: values + ["Consensus", "Ledger", "Membership", "MeshNode"],
-            path: "Tests/SimulationTests/Sabotage", swiftSettings: optimization(for: "Sabotage")),
-        tests(
-            "SimulationTests",
-            values + cores + ["Simulator", "MeshNode", "RecoveryPlanning", "Sabotage"],
-            exclude: ["Sabotage"]),
-        tests("ConfigurationTests", values + ["Configuration", "ClusterPlan", "YAML"]),
-        tests("HTTPAPITests", ["HTTPAPI", "MeshBase", "NetAddress"]),
-        tests(
-            "OperationsTests",
-            [
-                "AccessPolicy", "AdminLog",
-                "Operations", "HTTPAPI", "Runtime", "Configuration", "Simulator", "Consensus",
-                "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
-                "Daemon", "HostNetwork", "ProcessSupport", logging,
-            ]),
-        tests(
-            "DaemonTests",
-            [
-                "MeshBase", "Configuration", "Daemon", "HTTPAPI", "Kairos", "Operations",
-                "ProcessSupport",
-                "Storage",
-                logging,
-            ]),
-        tests(
-            "PolicyFileTests",
-            values + ["AccessPolicy", "Configuration", "MeshNode", "PolicyFile"]),
-        tests("YAMLTests", ["MeshBase", "YAML"]),
-        tests(
-            "KairosTests",
-            values + ["Kairos", "Configuration", "ClusterPlan", "Consensus", "MeshNode"]),
-        .executableTarget(
-            name: "ClusterHostProbe", dependencies: values + ["ClusterHost", "ClusterPlan"],
-            path: "Tests/ClusterHostTests/Probe",
-            swiftSettings: optimization(for: "ClusterHostProbe")),
-        tests(
-            "ClusterHostTests",
-            values + ["ClusterHost", "ClusterHostProbe", "ClusterPlan", "LinuxIO"],
-            exclude: ["Probe", "fake_api.py"]),
-        .target(name: "CAllocationCounter", path: "Tests/DataPlaneTests/CAllocationCounter"),
-        .target(name: "CRefusingDevice", path: "Tests/DataPlaneTests/CRefusingDevice"),
-        tests(
-            "DataPlaneTests",
-            values + [
-                "DataPlane", "WireGuard", "LinuxIO", "CLinux", "CAllocationCounter",
-                "CRefusingDevice", "AccessFixtures", "AccessPolicy",
-            ],
-            exclude: ["CAllocationCounter", "CRefusingDevice"], isOptimized: true),
-        tests(
-            "RuntimeTests",
-            values + [
-                "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
-                "AdminLog", "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
-            ]),
-        tests(
-            "WebPageTests", ["HTTPAPI", "MeshBase", "NetAddress", "WebPage"],
-            exclude: ["Browser"]),
-        tests("ProcessSupportTests", ["MeshBase", "ProcessSupport"]),
-        tests("SupportReportTests", ["MeshBase", "Pairing", "SupportReport"]),
-        tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),
-        tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),
-        tests(
-            "PortForwardingTests",
-            [
-                "ClusterPlan", "Configuration", "LinuxIO", "NetAddress", "PortForwarding",
-                "Storage", logging,
-            ]),
-        tests(
-            "HostNetworkTests",
-            ["HostNetwork", "LinuxIO", "MeshNode", "NetAddress", "Configuration"]),
-        tests("DemoTests", ["Demo", "ProcessSupport"]),
-        tests(
-            "InstallerTests",
-            ["ClusterHost", "Configuration", "Installer", "MeshNode", "ProcessSupport", "YAML"]),
-        tests(
-            "EnrollmentTests",
-            [
-                "Administration", "Configuration", "Enrollment", "MeshNode", "NetAddress",
-                "Operations", "Pairing",
-                "ProcessSupport", "YAML",
-            ]),
-        tests("SimulationRunnerTests", ["ProcessSupport", "SimulationRunner", "Simulator"]),
-        tests("NodeClientTests", ["HTTPAPI", "NodeClient", "Operations", "ProcessSupport"]),
-        tests(
-            "AdministrationTests",
-            values + [
-                "AccessPolicy", "AdminLog", "Administration", "ClusterPlan", "Consensus",
-                "MeshNode", "Operations", "PolicyFile", "ProcessSupport", "Simulator",
-            ]),
-        tests(
-            "SavedMeshesTests",
-            ["HTTPAPI", "MeshBase", "Operations", "ProcessSupport", "SavedMeshes"]),
-        tests("CommandTests", []),
-        tests(
-            "ReleasedTests",
-            values + cores + ["MeshNode", "Storage", "Runtime", "HTTPAPI", "Operations"],
-            exclude: ["Released"]),
-        .executableTarget(
-            name: "HostileMember",
-            dependencies: values + [
-                "Membership", "MeshNode", "WireGuard", "LinuxIO", "Sabotage",
-            ], path: "Tests/NamespaceTests/HostileMember",
-            swiftSettings: optimization(for: "HostileMember")),
-        // These tests run HostileMember, DaemonReplay and mesh-client. Listing them as dependencies
-        // would delay this target, which takes longest to compile.
-        tests(
-            "NamespaceTests",
-            values + [
-                "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
-                "Configuration", "DNSService", "BridgedSockets", "AccessFixtures", "AccessPolicy",
-                "HTTPAPI", logging,
-            ],
-            exclude: [
-                "HostileMember", "Discovery/libtorrent_node.py", "Lab/remove-labs.sh",
-                "Routing/access_probe.py",
-            ]),
-        tests(
-            "SandboxTests",
-            values + [
-                "ClusterHost", "ClusterPlan", "HostNetwork", "LinuxIO", "Runtime", "Sandbox",
-                "Storage", "CSandbox", "YAML",
-            ]),
-        // All test targets are linked into one executable, so one of them can bring this in.
-        .target(name: "CTestProcess", path: "Tests/LayeringTests/CTestProcess"),
-        tests("LayeringTests", ["CTestProcess"], exclude: ["CTestProcess"]),
-    ]
+    targets: cTargets + modules + programs + moduleTests + systemTests + testSupport
 )
 
 // SwiftPM builds every target before it runs one test. EDGEVPN_TARGETS, a list separated by commas,

@@ -75,23 +75,16 @@ struct TidyTests {
     @Test("Every Swift target has tests")
     func everyTargetIsTested() {
         let exempt: Set<String> = [
-            // Exercised by running the program: Tests/NamespaceTests.
+            // Tests/CommandTests and Tests/NamespaceTests run the program.
             "edgevpn-swift",
-            // Run by Tests/SimulationTests.
-            "Simulator", "MeshNode",
-            // Vectors of the primitives: Tests/VectorTests.
-            "Cryptography",
-            // Tested in-process inside network namespaces: Tests/NamespaceTests.
+            // Tests/SimulationTests runs the simulator.
+            "Simulator",
+            // Tests/NamespaceTests runs these inside network namespaces.
             "DNSService", "BridgedSockets",
         ]
-        let tests = try? FileManager.default.contentsOfDirectory(
-            atPath: SourceTree.root.appendingPathComponent("Tests").path)
-        for target in SourceTree.targets where !exempt.contains(target) {
-            let isShim = !SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"])
-                .isEmpty
-            if isShim {
-                #expect(tests?.contains("\(target)Tests") == true, "\(target) has no tests")
-            }
+        for (target, group) in SourceTree.groups where group != "C" && !exempt.contains(target) {
+            let folder = "Tests/\(group)/\(target)Tests"
+            #expect(!SourceTree.files(in: folder, suffixes: [".swift"]).isEmpty, "add \(folder)")
         }
     }
 
@@ -118,7 +111,7 @@ struct TidyTests {
         arguments: [
             [
                 "eslint", "-f", "unix", "Sources/Services/WebPage/Assets",
-                "Tests/WebPageTests/Browser",
+                "Tests/Support/Browser",
             ],
             ["tsc", "--project", "Sources/Services/WebPage/Assets/jsconfig.json"],
         ])

@@ -20,16 +20,18 @@ struct TierTests {
         for path in SourceTree.files(in: "Tests", suffixes: [".swift"]) {
             declared.formUnion(declaration.captures(in: try SourceTree.text(path)).joined())
         }
-        for name in rows.flatMap({ $0.dropFirst() }) {
+        for name in rows.flatMap({
+            $0.first == "default" ? $0.dropFirst().prefix(1) : $0.dropFirst()
+        }) {
             let last = String(name.split(separator: "/").last ?? "")
             #expect(declared.contains(last), "Tests/tiers.txt: there is no test \(name)")
         }
     }
 
-    @Test("Every long test lists a test that covers its feature in the default tier")
+    @Test("Every long test lists a test that covers its feature in a shorter tier")
     func coverage() {
         let long = Set(rows.filter { $0.first == "long" }.compactMap { $0.dropFirst().first })
-        for row in rows {
+        for row in rows where row.first != "default" {
             #expect(
                 row.first == "long" && row.count > 2 && long.isDisjoint(with: row.dropFirst(2)),
                 "Tests/tiers.txt: \(row) is not `long | TEST | OTHER TEST`"

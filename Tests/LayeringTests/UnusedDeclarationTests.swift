@@ -22,7 +22,10 @@ import Testing
     @Test("Every declaration in Sources is used")
     func everyDeclarationIsUsed() throws {
         // The simulator's users are the simulations in Tests.
-        let users = ["Sources", "Benchmarks", "Tests/SimulationTests", "Tests/ScaleTests"]
+        let users = [
+            "Sources", "Benchmarks", "Tests/SimulationTests", "Tests/ScaleTests",
+            "Tests/Libraries/Sabotage",
+        ]
         let usesOfProduct = try Self.wordCounts(in: users)
         // The fuzz targets count as users of the simulator, but not of the product.
         let usesOfSimulator = try usesOfProduct.merging(

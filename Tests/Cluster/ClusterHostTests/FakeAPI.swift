@@ -4,6 +4,7 @@ import Glibc
 import MeshBase
 import NetAddress
 import Synchronization
+import Prerequisites
 import Testing
 
 /// Runs fake_api.py, which describes the files that control it.
@@ -23,7 +24,7 @@ final class FakeAPI {
         address = testAddress(210 + number % 40)
         #expect(throws: Never.self) { try self.createCertificates() }
         writeCredentials(in: directory + "/api", "ca.crt", "tls")
-        let script = #filePath.replacing("FakeAPI.swift", with: "fake_api.py")
+        let script = projectPath("Tests/Support/FakeAPI/fake_api.py")
         let peer = servesMembers ? "\(address)" : ""
         input = popen("exec /usr/bin/python3 -IS '\(script)' '\(directory)' \(peer)", "we")
         let isListening = eventually {

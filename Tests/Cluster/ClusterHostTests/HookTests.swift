@@ -65,9 +65,7 @@ import Testing
         "Hooks run around a joiner's first start, with etcd and with an operator's program",
         arguments: [false, true]) func hooksRunAroundFirstJoin(isProgram: Bool) throws
     {
-        let program = URL(filePath: #filePath).deletingLastPathComponent()
-            .deletingLastPathComponent().appending(path: "Support/DatastoreStandIns/plain-etcd")
-            .path
+        let program = projectPath("Tests/Support/DatastoreStandIns/plain-etcd")
         let runner = isProgram ? DatastoreRunner.program(path: program, interface: "lo") : .etcd
         let server = HookedMachine(isProgram ? 72 : 74, runner)
         let joiner = HookedMachine(isProgram ? 73 : 75, runner)

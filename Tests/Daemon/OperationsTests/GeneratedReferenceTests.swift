@@ -2,13 +2,13 @@ import ClusterHost
 import Configuration
 import Foundation
 import HTTPAPI
+import Prerequisites
 import Testing
 
 /// Run these tests with `UPDATE_DOCS=1` to rewrite the files.
 @Suite("Generated reference pages")
 struct GeneratedReferenceTests {
-    private let root: URL = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-        .deletingLastPathComponent().deletingLastPathComponent()
+    private let root: URL = URL(filePath: projectPath(""))
 
     @Test("configuration.md matches the options")
     func configuration() throws {

@@ -3,12 +3,12 @@ import HTTPAPI
 import MeshBase
 import MeshNode
 import Operations
+import Prerequisites
 import Testing
 
 @Suite("Prometheus metrics")
 struct MetricsTests {
-    private static let docs = URL(filePath: #filePath).deletingLastPathComponent()
-        .deletingLastPathComponent().deletingLastPathComponent().appending(path: "docs")
+    private static let docs = URL(filePath: projectPath("docs"))
 
     private static let beta = """
         {"id": "b", "hostname": "beta", "state": "alive", "path": "relay", "pathState": "active",

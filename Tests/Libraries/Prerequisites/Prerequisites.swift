@@ -43,5 +43,5 @@ private let missingRoot: String? = geteuid() == 0 ? nil : "needs root; run: sudo
 #endif
 
 private let missingTestPackages: String? =
-    system("\"$(dirname '\(#filePath)')/../../.scripts/packages\" tests --check 2>/dev/null") == 0
+    system("'\(projectPath(".scripts/packages"))' tests --check 2>/dev/null") == 0
     ? nil : "needs other programs; \(installAdvice)"

@@ -9,7 +9,7 @@ private let wireGuard: String =
     "meta l4proto udp @th,64,32 { 0x01000000, 0x02000000, 0x03000000, 0x04000000 }"
 
 extension MeshTests {
-    /// The rows of the default tier.
+    /// The rows that are not in the long tier.
     @Suite("Common networks")
     struct CommonNetworkTests {
         @Test("A hub responds and relays from its floating address")

@@ -49,7 +49,7 @@ extension MeshTests {
             let output = try await alpha.host.run(
                 [
                     "/usr/bin/python3", "-B",
-                    checkout.appending(path: "Tests/WebPageTests/Browser/\(script)").path,
+                    checkout.appending(path: "Tests/Support/Browser/\(script)").path,
                     try Lab.binary(), alpha.api, "\(gamma.identifier)",
                 ] + [screenshots].compactMap { $0 }, within: .seconds(600))
             print(output)

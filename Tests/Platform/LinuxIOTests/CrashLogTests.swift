@@ -105,8 +105,7 @@ struct CrashLogTests {
 
     private func symbolize(_ log: String) throws -> (status: Int32, output: String) {
         let (process, input, output) = (Process(), Pipe(), Pipe())
-        process.executableURL = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../.scripts/symbolize")
+        process.executableURL = URL(filePath: projectPath(".scripts/symbolize"))
         process.arguments = [
             try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         ]

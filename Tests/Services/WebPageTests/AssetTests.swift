@@ -1,13 +1,12 @@
 import Foundation
+import Prerequisites
 import Testing
 
 @Suite("Web page: embedded files")
 struct AssetTests {
     @Test("Every file is served as it is on disk, and all together have less than 250 kB")
     func filesAreEmbedded() async throws {
-        let folder = URL(filePath: #filePath).appending(
-            path: "../../../Sources/Services/WebPage/Assets"
-        ).standardized
+        let folder = URL(filePath: projectPath("Sources/Services/WebPage/Assets"))
         let names = try FileManager.default.subpathsOfDirectory(atPath: folder.path)
             .filter { $0.contains(#/\.(html|css|js|svg)$/#) }
         let site = TestSite()

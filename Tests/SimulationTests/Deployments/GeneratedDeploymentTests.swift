@@ -5,10 +5,22 @@ import Testing
 
 @Suite("Generated deployments", .needsReleaseBuild)
 struct GeneratedDeploymentTests {
-    @Test(
-        "A generated deployment keeps all invariants",
-        arguments: 0..<UInt64(setting("WORLD_SEEDS", default: 12)))
+    private static let seeds: Range<UInt64> = 0..<UInt64(setting("WORLD_SEEDS", default: 12))
+
+    /// The default tier runs only the small deployments, which take little time.
+    private static func isSmall(_ seed: UInt64) -> Bool {
+        Deployment(seed: seed).machines.count <= 8
+    }
+
+    @Test("A small generated deployment keeps all invariants", arguments: seeds.filter(isSmall))
     func keepsInvariants(seed: UInt64) {
+        expectPasses(Deployment(seed: seed))
+    }
+
+    @Test(
+        "A large generated deployment keeps all invariants",
+        arguments: seeds.filter { !isSmall($0) })
+    func largeDeploymentKeepsInvariants(seed: UInt64) {
         expectPasses(Deployment(seed: seed))
     }
 
