@@ -4,18 +4,19 @@ import MeshBase
 import MeshNode
 import Testing
 
-private func newToken() throws -> String {
+private func newToken(seed: UInt64 = 1) throws -> String {
     var request = TokenRequest()
     request.dht = .off
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: seed)
     return try NetworkToken.make(request, random: &random).token.text
 }
 
 /// Nodes without discovery and without peers, which send nothing. Tests/NamespaceTests has the
 /// connections to a real member.
 @Suite("The EdgeVPN library", .serialized) struct MeshTests {
-    private static func options(in directory: String) throws -> Mesh.Options {
-        var options = Mesh.Options(token: try newToken(), stateDirectory: "\(directory)/state")
+    private static func options(in directory: String, mesh: UInt64 = 1) throws -> Mesh.Options {
+        var options = Mesh.Options(
+            token: try newToken(seed: mesh), stateDirectory: "\(directory)/state")
         options.usesDiscovery = false
         return options
     }
@@ -81,7 +82,9 @@ private func newToken() throws -> String {
                 #expect(
                     await failure { try await mesh.connect(to: "a", port: 1) }?.code == .stopped)
             }
-            let other = await failure { try await Mesh.join(try Self.options(in: directory)) }
+            let other = await failure {
+                try await Mesh.join(try Self.options(in: directory, mesh: 2))
+            }
             #expect(other?.cause.contains("different mesh") == true)
             #expect(other?.fix.contains("Options.stateDirectory") == true)
         }

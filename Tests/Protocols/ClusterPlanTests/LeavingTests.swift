@@ -78,7 +78,10 @@ struct LeavingTests {
             roles: [.auto, .auto, .auto, .server, .agent], seed: UInt64(seed))
         mesh.crash(3)
         mesh.foundByNode0()
-        #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 1) })
+        #expect(
+            mesh.run(for: .seconds(600)) {
+                $0.isComplete(servers: 3, agents: 1) && $0.nodes[1].coordinator.isReadyServer
+            })
         #expect(remove(&mesh, "n2", at: 1) == .alive(mesh.name(2)))
         #expect(remove(&mesh, "n1", at: 1) == .itself)
         #expect(remove(&mesh, "n3", at: 1) == .unknown)
