@@ -13,7 +13,7 @@ private func node(_ number: UInt64) -> NodeID {
     private let restored = RestoreMark(number: 1, restorer: node(1))
     private var request: ClusterRestoreRequest
     private var inspection = RestoreInspection()
-    private var view: MaintenanceView
+    private var view: MaintenanceView = Self.view(at: .zero)
     private var coordinator = RestoreCoordinator()
 
     init() {
@@ -25,15 +25,17 @@ private func node(_ number: UInt64) -> NodeID {
         inspection.cluster = cluster
         inspection.history = LocalHistory(mark: .original)
         inspection.authentic = [node(1)]
-        let configuration = ClusterConfiguration(
-            kind: .etcd, role: .server, node: node(2), staticPublicKey: StaticPublicKey(.zero),
-            serverLimit: 3, hostname: "n2", zone: "mesh.internal")
-        view = MaintenanceView(
-            node: node(2), cluster: ClusterCoordinator(configuration: configuration).view, at: .zero
-        )
         view.histories = [node(1): restored]
         coordinator.update(
             HistoryWatch.Situation(cluster: cluster, isReady: true, hasRivals: false))
+    }
+
+    private static func view(at now: BootInstant) -> MaintenanceView {
+        let configuration = ClusterConfiguration(
+            kind: .etcd, role: .server, node: node(2), staticPublicKey: StaticPublicKey(.zero),
+            serverLimit: 3, hostname: "n2", zone: "mesh.internal")
+        return MaintenanceView(
+            node: node(2), cluster: ClusterCoordinator(configuration: configuration).view, at: now)
     }
 
     /// Returns the tasks that stop the datastore, start it or give up its data.
@@ -108,6 +110,24 @@ private func node(_ number: UInt64) -> NodeID {
         view.isDiscarded = { $0 == discarded }
         if keepsOwn { view.histories = [:] }
         #expect(run(logs: [keepsOwn ? 40 : 41]) == (keepsOwn ? ["resume"] : ["resume", "discard"]))
+    }
+
+    /// A server that loses power just after its join has not stored its history yet.
+    @Test(
+        "Without a stored history, it follows only a choice that is made after its report",
+        arguments: [false, true])
+    mutating func unknownHistory(isChoiceEarlier: Bool) {
+        inspection.history = nil
+        view.isDiscarded = { isChoiceEarlier && $0 == .original }
+        #expect(run(logs: [41]) == ["resume"])
+        view = Self.view(at: .zero + .seconds(30))
+        view.histories = [node(1): restored]
+        view.isDiscarded = { isChoiceEarlier && $0 == .original }
+        #expect(run(logs: []).isEmpty && coordinator.watch.isKept)
+
+        view.isDiscarded = { $0 == .original }
+        coordinator.historiesChanged()
+        #expect(run(logs: []) == (isChoiceEarlier ? [] : ["discard"]))
     }
 
     @Test("The origin of a restore round-trips, and the next number follows the stored history")

@@ -24,6 +24,8 @@ package struct HistoryWatch: Sendable {
     private(set) var dueAt: BootInstant?
     private var situation = Situation(cluster: nil, isReady: false, hasRivals: false)
     private var unknownSince: BootInstant?
+    /// Whether the server has reported an assumed history before any choice discarded that.
+    private var wasReportedBeforeChoice: Bool = false
     private var isGivenUp: Bool = false
 
     /// How often the revision is refreshed for an operator who compares two histories.
@@ -63,6 +65,9 @@ package struct HistoryWatch: Sendable {
         let awaited = local.checkpoint?.stage == .held ? local.checkpoint?.restorer : nil
         history = found
         isKept = others.contains { found.mark.isChallenged(by: $0) && $0.restorer != awaited }
-        return local.history != nil && !others.isEmpty && view.isDiscarded(found.mark)
+        let isDiscarded = view.isDiscarded(found.mark)
+        // A choice that is older than the assumption was not about this server's data.
+        if !isDiscarded { wasReportedBeforeChoice = true }
+        return (local.history != nil || wasReportedBeforeChoice) && !others.isEmpty && isDiscarded
     }
 }
