@@ -143,7 +143,9 @@ struct RemovalProofTests {
     @Test("A removal deletes a machine's Pods unless its kubelet runs", arguments: [false, true])
     func removalDeletesPods(isKubeletRunning: Bool) throws {
         let server = Server()
-        let (pods, address) = (server.scratch.path + "/pods", testAddress(205))
+        let pods = server.scratch.path + "/pods"
+        // The two cases run at the same time, and must not find each other's kubelet.
+        let address = testAddress(isKubeletRunning ? 205 : 206)
         write(
             server.scratch.path + "/nodes",
             "n5-555555 5-0 \(address) <none> <none> True <none> <none>\n")
