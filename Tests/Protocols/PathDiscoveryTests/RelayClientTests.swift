@@ -1,4 +1,5 @@
 import MeshBase
+import NetAddress
 import PathDiscovery
 import Testing
 
@@ -168,4 +169,39 @@ func followsMemberToOtherRelay(hasFailed: Bool) throws {
     network.receiveData(from: other)
     network.run(.milliseconds(500))
     #expect(network.finders[0].address(of: network.node(1)) == (hasFailed ? other : selected))
+}
+
+@Test("A late packet from a closed stream does not move the relay channels back to that stream")
+func closedStreamCarriesNoChannels() throws {
+    var network = TestNetwork(onOneLink: false)
+    var actions: [PathAction] = []
+    let (udp, stream) = (network.addresses[1], SocketAddress(ip: .streamHost, port: 1))
+    func report(_ event: SocketEvent) {
+        let now = network.now
+        var random = SeededGenerator(seed: 5)
+        network.finders[0].handle(event, at: now, random: &random, into: &actions)
+    }
+    func channelEnds() -> [SocketAddress] {
+        network.finders[0].forwardedChannels.flatMap { [$0.first, $0.second] }
+    }
+    network.blockedPairs = [[1, 2]]
+    for far in [0, 2] { network.keepAlive(far, by: 1, for: .seconds(9_000)) }
+    network.run(.seconds(20))
+    let channel = try #require(network.finders[0].forwardedChannels.first).channel
+
+    report(.accepted(stream, from: udp))
+    network.translate(1, to: stream)
+    network.receiveData(from: stream)
+    network.run(.milliseconds(100))
+    network.translate(1, to: udp)
+    network.run(.seconds(5))
+    network.finders[0].followRelayFrame(
+        RelayFrame.encapsulate([4], channel: channel), from: stream, at: network.now, into: &actions
+    )
+    try #require(channelEnds().contains(stream))
+
+    report(.ended(stream))
+    network.receiveData(from: stream)
+    network.run(.seconds(5))
+    #expect(channelEnds().contains(udp))
 }

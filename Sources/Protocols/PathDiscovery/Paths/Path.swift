@@ -113,6 +113,9 @@ struct Path {
 
     var isBroken: Bool { lastResponse != nil && consecutiveLosses >= lossLimit }
 
+    /// Whether the path has responded and has not broken since. One that never responded cannot break.
+    var isIntact: Bool { lastResponse != nil && !isBroken }
+
     /// The number of losses among the last ``probed`` probes.
     var lost: Int { history.nonzeroBitCount }
 
@@ -145,7 +148,7 @@ struct Path {
     ///
     /// - Returns: whether the path broke as a result.
     mutating func expireProbes(at now: BootInstant) -> Bool {
-        let wasIntact = lastResponse != nil && consecutiveLosses < lossLimit
+        let wasIntact = isIntact
         late.removeAll { now - $0.sentAt >= Self.lateLimit }
         while let first = outstanding.first, now - first.sentAt >= responseTimeout {
             outstanding.removeFirst()

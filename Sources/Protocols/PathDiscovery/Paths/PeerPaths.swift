@@ -263,7 +263,8 @@ struct PeerPaths {
     }
 
     private var bestUnrelayedPath: SocketAddress? {
-        if let relaySource, paths[relaySource]?.isBroken == false { return relaySource }
+        // A late packet adds the path of a closed stream again.
+        if let relaySource, paths[relaySource]?.isIntact == true { return relaySource }
         guard selected?.isRelayed == true else { return selected }
         // A peer that ignores probes to leave a filtered path still relays on it.
         return lastToRespond { !$0.isRelayed && !$1.isBroken }
