@@ -30,6 +30,8 @@ final class NameService {
 
     var upstreams: [SocketAddress] { server?.upstreams ?? [] }
 
+    var refusals: [SocketAddress: UpstreamRefusals] { server?.refusals ?? [:] }
+
     // MARK: - The server
 
     /// Starts or reconfigures the server, unless it is off. A failure is a warning.

@@ -183,6 +183,8 @@ extension NodeRuntime {
 
     package var dnsUpstreamAddresses: [SocketAddress] { names.upstreams }
 
+    package var dnsRefusals: [SocketAddress: UpstreamRefusals] { names.refusals }
+
     /// The DNS servers that the host would use without the node.
     package var hostDNS: (servers: [SocketAddress], usesTCP: Bool) {
         let file = UpstreamFile.current

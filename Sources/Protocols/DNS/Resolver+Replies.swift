@@ -39,6 +39,7 @@ extension Resolver {
             tryNextIfIdle(key, at: now, random: &random, into: &actions)
         case .reply(let reply):
             health[attempt.upstream]?.noteReply(after: now - attempt.sentAt)
+            health[attempt.upstream]?.refusals.record(reply.code, for: key.question)
             if reply.wasFiltered { counters.filteredReplies += 1 }
             guard reply.isFailure, hasOtherUpstream(key) else {
                 return finish(key, with: reply, winner: attempt, at: now, into: &actions)

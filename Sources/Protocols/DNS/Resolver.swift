@@ -90,6 +90,11 @@ package struct Resolver {
         health = adopted
     }
 
+    /// The upstreams that returned REFUSED to the latest queries.
+    package var refusals: [SocketAddress: UpstreamRefusals] {
+        health.compactMapValues { $0.refusals.hasReachedLimit ? $0.refusals : nil }
+    }
+
     /// The number of sources that the rate limiter tracks.
     package var knownSources: Int { limiter.count }
 

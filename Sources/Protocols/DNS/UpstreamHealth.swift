@@ -8,6 +8,7 @@ struct UpstreamHealth {
     /// EDNS is disabled until this time, because the upstream returned FORMERR or NOTIMP (RFC 6891
     /// section 7).
     var ednsDisabledUntil: BootInstant?
+    var refusals = UpstreamRefusals()
     /// Recent latencies in microseconds, unordered.
     private var samples: [UInt32] = []
     private var nextSample = 0

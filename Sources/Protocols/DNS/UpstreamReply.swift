@@ -6,7 +6,7 @@ import NetAddress
 struct UpstreamReply {
     private let bytes: [UInt8]
     private let questionEnd: Int
-    private let code: ResponseCode
+    let code: ResponseCode
     /// Where the TTL fields are.
     private let ttlOffsets: [UInt16]
     /// How long the reply can be cached, in seconds. 0 if it is not cacheable.

@@ -232,6 +232,9 @@ package final class DNSServer: Sendable {
     /// The current upstreams for names outside the mesh.
     package var upstreams: [SocketAddress] { mailbox.upstreams }
 
+    /// The upstreams that returned REFUSED to the latest queries.
+    package var refusals: [SocketAddress: UpstreamRefusals] { mailbox.refusals }
+
     /// Stops the thread and closes all sockets. Idempotent.
     package func stop() {
         mailbox.commands.stop()
@@ -270,7 +273,11 @@ final class DNSServerMailbox: Sendable {
     }
 
     let commands: Mailbox<Commands>
-    private let latest = Mutex((counters: ResolverCounters(), upstreams: [SocketAddress]()))
+    private let latest = Mutex(
+        (
+            counters: ResolverCounters(), upstreams: [SocketAddress](),
+            refusals: [SocketAddress: UpstreamRefusals]()
+        ))
 
     init() throws(SystemCallError) {
         commands = try Mailbox(empty: Commands())
@@ -280,8 +287,12 @@ final class DNSServerMailbox: Sendable {
 
     var counters: ResolverCounters { latest.withLock { $0.counters } }
     var upstreams: [SocketAddress] { latest.withLock { $0.upstreams } }
+    var refusals: [SocketAddress: UpstreamRefusals] { latest.withLock { $0.refusals } }
 
-    func report(_ counters: ResolverCounters, _ upstreams: [SocketAddress]) {
-        latest.withLock { $0 = (counters, upstreams) }
+    func report(
+        _ counters: ResolverCounters, _ upstreams: [SocketAddress],
+        _ refusals: [SocketAddress: UpstreamRefusals]
+    ) {
+        latest.withLock { $0 = (counters, upstreams, refusals) }
     }
 }

@@ -74,7 +74,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
         for upstream in secureUpstreams.values where upstream.isIdle(at: now) { close(upstream) }
         for client in clients.values where client.idleDeadline <= now { close(client) }
         carryOut()
-        mailbox.report(resolver.counters, resolver.upstreams)
+        mailbox.report(resolver.counters, resolver.upstreams, resolver.refusals)
         var deadline = resolver.deadline
         for upstream in secureUpstreams.values {
             deadline = earlier(deadline, upstream.idleDeadline)

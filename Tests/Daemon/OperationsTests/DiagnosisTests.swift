@@ -240,7 +240,7 @@ struct DiagnosisTests {
     }
 
     @Test(
-        "Upstream DNS servers are a problem only if none responds",
+        "Upstream DNS servers are a problem only if each is unresponsive or refuses every query",
         arguments: [
             ([], FindingCode.upstreamsRespond, Diagnostic.Level.good),
             (["x"], .upstreamsDegraded, .detail), (["x", "y"], .upstreamsDown, .problem),
@@ -257,6 +257,11 @@ struct DiagnosisTests {
         diagnosis.probes.resolver = try decodeJSON(ResolverReport.self, from: Array(file.utf8))
         diagnosis.probes.unresponsiveUpstreams = unresponsive
         #expect(try finding(code, in: diagnosis).level == level)
+        diagnosis.probes.unresponsiveUpstreams = Array(unresponsive.dropFirst())
+        diagnosis.probes.refusingUpstreams = Array(unresponsive.prefix(1))
+        let mixed = try finding(code, in: diagnosis)
+        #expect(mixed.level == level)
+        #expect(mixed.text.contains("REFUSED") == !unresponsive.isEmpty)
     }
 
     @Test(

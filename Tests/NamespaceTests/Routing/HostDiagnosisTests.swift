@@ -54,6 +54,42 @@ extension MeshTests {
             }
         }
 
+        @Test("A policy rule that diverts or drops mesh traffic gets a working fix")
+        func policyRule() async throws {
+            try await withMesh { mesh in
+                let lab = try await InternetLab(mesh)
+                let (rita, anna) = (
+                    try await lab.machine("rita", 1), try await lab.machine("anna", 2)
+                )
+                _ = try await rita.up(["--listen", "7000"])
+                _ = try await anna.up(Self.peer)
+                try await eventually("rita has an address") {
+                    try await rita.status().node.ipv4 != nil
+                }
+                let target = try #require(try await rita.status().node.ipv4)
+                try await eventually("anna reaches rita") { try await anna.host.pings(target) }
+                let vpn = """
+                    ip link add vpn0 type veth peer name vpn1 && ip link set vpn0 up &&
+                    ip link set vpn1 up && ip route add default dev vpn0 table 52 &&
+                    ip route add throw \(InternetLab.address(1)) table 52 &&
+                    ip rule add priority 5270 lookup 52
+                    """
+                for (fault, cause) in [
+                    (vpn, "to vpn0 instead of"),
+                    ("ip rule add priority 100 to \(target) unreachable", "drops packets for"),
+                ] {
+                    try await anna.host.shell(fault)
+                    let command = try await fix(for: cause, on: anna)
+                    #expect(try await !anna.host.pings(target), "\(fault)")
+                    try await anna.host.shell(command)
+                    try await eventually("anna reaches rita after \(command)") {
+                        try await anna.host.pings(target)
+                    }
+                    #expect(try await !anna.ask(["doctor"]).output.contains("policy rule"))
+                }
+            }
+        }
+
         @Test("An exit node that cannot load its tables forwards nothing and is not advertised")
         func withoutTables() async throws {
             try await withMesh { mesh in

@@ -33,6 +33,24 @@ enum DNSServerProbe {
         }
     }
 
+    /// Returns the servers that refuse every query: those of the node's clients, and the probes.
+    ///
+    /// A server that uses TLS is skipped, because a probe would send a client's question in clear.
+    static func refusing(
+        _ servers: [String], refusals: [SocketAddress: UpstreamRefusals],
+        configured: [DNSUpstream], overTCP: [SocketAddress]
+    ) -> [String] {
+        servers.prefix(limit).filter { server in
+            guard let address = SocketAddress(server), let refusals = refusals[address],
+                !configured.contains(where: { $0.address == address && $0.tlsName != nil })
+            else { return false }
+            func send(_ question: DNSQuestion) -> ResponseCode? {
+                DNSQuery.send(question, to: address, overTCP: overTCP.contains(address))?.code
+            }
+            return send(DNSQuestion(.root, .ns)) == .refused && refusals.coverAllQueries(send: send)
+        }
+    }
+
     /// - Parameter name: empty to verify the address.
     private static func handshakeFailure(_ server: SocketAddress, name: String) -> String? {
         guard let context = TLSClientContext(),

@@ -81,22 +81,29 @@ extension Diagnosis {
                     .or(Self.otherUpstream))
         }
         let unresponsive = probes.unresponsiveUpstreams
-        guard !unresponsive.isEmpty else {
+        let refusing = probes.refusingUpstreams.filter { !unresponsive.contains($0) }
+        let causes = [("no response", unresponsive), ("only REFUSED responses", refusing)]
+            .filter { !$1.isEmpty }
+            .map { "\($0) from upstream DNS server \($1.joined(separator: ", "))" }
+        guard !causes.isEmpty else {
             return Diagnostic(.upstreamsRespond, "upstream DNS: \(servers.joined(separator: ", "))")
         }
-        let names = unresponsive.joined(separator: ", ")
-        guard unresponsive.count == servers.count else {
-            return Diagnostic(.upstreamsDegraded, "no response from upstream DNS server \(names)")
+        let cause = causes.joined(separator: "; ")
+        guard unresponsive.count + refusing.count == servers.count else {
+            return Diagnostic(.upstreamsDegraded, cause)
         }
+        let fix =
+            refusing.isEmpty
+            ? "reconnect that server" : "let that server resolve names for this machine"
         let repair: Remedy =
             details?.dnsUpstreams.isEmpty == false
             ? Remedy(.local(.unset("dns-upstream")), "if `set` selected that server")
                 .or(.manual("correct dns-upstream in the node's configuration"))
-            : Remedy(.manual("reconnect that server, or put a working one in /etc/resolv.conf"))
+            : Remedy(.manual("\(fix), or put a working one in /etc/resolv.conf"))
         return Diagnostic(
             .upstreamsDown,
-            "names outside the mesh do not resolve: no response from upstream DNS server "
-                + "\(names)", remedy: repair.or(Self.otherUpstream))
+            "names outside the mesh do not resolve: \(cause)", remedy: repair.or(Self.otherUpstream)
+        )
     }
 
     private static let otherUpstream: Remedy = Remedy(.set("dns-upstream", "ADDRESS"))

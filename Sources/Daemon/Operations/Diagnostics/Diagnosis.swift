@@ -1,5 +1,6 @@
 import ClusterHost
 import Configuration
+import DNS
 import HostNetwork
 import MeshBase
 import MeshNode
@@ -40,6 +41,8 @@ package struct Diagnosis: Sendable {
         var dnsUpstreams: [DNSUpstream] = []
         /// The upstreams that the node queries over TCP.
         var tcpUpstreams: [SocketAddress] = []
+        /// The upstreams that returned REFUSED to the latest queries.
+        var dnsRefusals: [SocketAddress: UpstreamRefusals] = [:]
         /// The host's own DNS servers, except those that a `dns-route` forwards to.
         package var unroutedHostServers: [SocketAddress] = []
         /// See ``HostStatus/resolver``.
@@ -78,7 +81,7 @@ package struct Diagnosis: Sendable {
     package var report: DoctorReport {
         let sections: [[Diagnostic]] = [
             etcdPortFindings, details?.warnings ?? earlierReleaseFindings, multicastFindings,
-            outputFindings, pathFindings,
+            outputFindings, probes.memberRoutes, pathFindings,
             routeFindings, exitFindings, podFindings, guestFindings, proxyFindings, portFindings,
             Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"), dnsFindings,
             dhtFindings, clusterPortFindings, etcdFindings, previousDataFindings, serviceFindings,

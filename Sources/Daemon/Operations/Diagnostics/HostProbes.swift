@@ -2,6 +2,8 @@ import ClusterHost
 import Glibc
 import HostNetwork
 import LinuxIO
+import MeshBase
+import NetAddress
 import ProcessSupport
 import Runtime
 
@@ -12,12 +14,16 @@ package struct HostProbes: Sendable {
     package var resolver: ResolverReport?
     /// The upstream DNS servers that did not respond.
     package var unresponsiveUpstreams: [String] = []
+    /// The upstream DNS servers that return REFUSED to every query.
+    package var refusingUpstreams: [String] = []
     /// The addresses that the system resolver returns for this node's name.
     package var ownAddresses: [String] = []
     package var hasCaptivePortal: Bool = false
     /// Traced only while the node looks for its first peer.
     package var multicastBlock: MulticastBlock?
     package var outputBlock: OutputBlock?
+    /// The findings about members whose addresses the kernel does not route to the interface.
+    var memberRoutes: [Diagnostic] = []
     /// The command that stops the distribution's etcd service, if there is one.
     package var etcdStopCommand: String?
     /// A port of etcd on which a process listens at all addresses. The cluster's etcd never does.
@@ -36,6 +42,12 @@ package struct HostProbes: Sendable {
                 upstreams, configured: diagnosis.details?.dnsUpstreams ?? [],
                 overTCP: diagnosis.details?.tcpUpstreams ?? [])
         }
+        async let refusing = try? runBlocking {
+            DNSServerProbe.refusing(
+                upstreams, refusals: diagnosis.details?.dnsRefusals ?? [:],
+                configured: diagnosis.details?.dnsUpstreams ?? [],
+                overTCP: diagnosis.details?.tcpUpstreams ?? [])
+        }
         async let addresses = try? runBlocking {
             name.map { HostResolver.addresses(of: $0, port: 0) } ?? []
         }
@@ -49,16 +61,24 @@ package struct HostProbes: Sendable {
                 privileges.outputBlock(interface: $0.interfaceName, port: $0.listenPort)
             }
         }
+        let members: [IPAddress] = diagnosis.status.peers.filter { $0.state == .alive }
+            .flatMap { [$0.ipv4, $0.ipv6] }.compactMap { $0.flatMap { IPAddress($0) } }
+        let interface = diagnosis.details?.interfaceName
+        async let routes = try? runBlocking {
+            interface.map { MemberRoutes.findings(for: members, interface: $0) } ?? []
+        }
         var probes = HostProbes()
         probes.service = .current
         probes.etcdStopCommand = installedEtcdStopCommand
         probes.occupiedEtcdPort = [2379, 2380].first(where: ListeningPorts.atAllAddresses.contains)
         probes.resolver = await resolver
         probes.unresponsiveUpstreams = await unresponsive ?? []
+        probes.refusingUpstreams = await refusing ?? []
         probes.ownAddresses = (await addresses ?? []).map { "\($0.ip)" }
         probes.hasCaptivePortal = await hasPortal ?? false
         probes.multicastBlock = await block
         probes.outputBlock = await output
+        probes.memberRoutes = await routes ?? []
         return probes
     }
 

@@ -50,6 +50,7 @@ extension RunningNode {
         details.warnings += await backupFindings(status) + runtime.read { $0.nameConflicts }
         if isProbing {
             details.warnings += await datastoreFindings(status) + runtime.volatileStateFindings
+            details.dnsRefusals = await runtime.dnsRefusals
             let hostDNS = await runtime.hostDNS
             if hostDNS.usesTCP, options.dnsUpstreams == nil {
                 details.tcpUpstreams = hostDNS.servers

@@ -53,9 +53,9 @@ extension FindingCode {
     /// No upstream DNS server is configured.
     package static let upstreamsMissing = Self(
         "upstreams-missing", .names, .problem, text: "no upstream DNS server is configured")
-    /// Some upstream DNS servers do not respond.
+    /// Some upstream DNS servers do not respond, or refuse every query.
     package static let upstreamsDegraded = Self("upstreams-degraded", .names, .detail)
-    /// No upstream DNS server responds.
+    /// Each upstream DNS server is unresponsive or refuses every query.
     package static let upstreamsDown = Self("upstreams-down", .names, .problem)
     /// The node runs in a container, and does not query Docker's DNS server.
     package static let containerNamesHidden = Self(

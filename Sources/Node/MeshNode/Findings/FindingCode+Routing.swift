@@ -19,6 +19,8 @@ extension FindingCode {
     /// The firewall drops this machine's connections to the mesh, or the node's own UDP packets. It
     /// is a problem if it drops the connections and has no rule for the interface.
     package static let outputBlocked = Self("output-blocked", .interface, .problem, .note)
+    /// Another program's policy rule or route keeps packets for a member from the mesh interface.
+    package static let meshRouteOverridden = Self("mesh-route-overridden", .interface, .problem)
     /// A strict `rp_filter` keeps the node from using a standby uplink.
     package static let standbyUplinkFiltered = Self("standby-uplink-filtered", .interface, .note)
     /// A machine that uses an exit node cannot accept TCP or pings from the Internet.
