@@ -21,7 +21,9 @@ package enum Doctor {
                 let report = try await slowClient.ask(RunDoctor())
                 return DoctorReport(
                     hostname: report.hostname,
-                    findings: report.findings + nextStartFindings(client, besides: report.findings))
+                    findings: report.findings
+                        + nextStartFindings(client, mesh: status.mesh?.id, besides: report.findings)
+                )
             } catch {
                 guard case .answered(let problem) = error, problem.kind == .notFound else {
                     throw error
@@ -38,10 +40,13 @@ package enum Doctor {
     }
 
     /// The node cannot check this itself, because it has dropped the privilege to read the token.
-    private static func nextStartFindings(_ client: APIClient, besides known: [Diagnostic])
+    private static func nextStartFindings(
+        _ client: APIClient, mesh: String?, besides known: [Diagnostic]
+    )
         -> [Diagnostic]
     {
-        guard client.address == DaemonOptions.defaultAPI, let service = StoppedService.observe(),
+        guard client.address == DaemonOptions.defaultAPI,
+            let service = StoppedService.observe(runningMesh: mesh),
             service.isRunning
         else { return [] }
         // The node reports these two itself.

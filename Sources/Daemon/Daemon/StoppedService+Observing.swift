@@ -6,12 +6,12 @@ import ProcessSupport
 
 extension StoppedService {
     /// Checks the service's files and queries its manager. `nil` if no service is installed.
-    static func observe() -> StoppedService? {
+    static func observe(runningMesh: String? = nil) -> StoppedService? {
         var service = StoppedService(.current)
         guard service.commands != .manual else { return nil }
         service.isChecked = geteuid() == 0
         if service.isChecked {
-            service.errors = SettingsLoader.checkInstalled()
+            service.errors = SettingsLoader.checkInstalled(runningMesh: runningMesh)
             service.failures = isReconfigured ? [] : StartRecord.failures()
             service.hasTokenFile = access(InstalledService.tokenFile, F_OK) == 0
             service.writablePaths = ([InstalledService.configFile.parentPath] + files).filter {
@@ -24,6 +24,8 @@ extension StoppedService {
                 "systemctl", "show", "--property=\(unitProperties)", InstalledService.name,
             ]
             service.unitState = ChildCommand.output(of: query, limit: 4_096) ?? ""
+            service.hasBinary =
+                service.binary.map { access($0, F_OK) == 0 || errno != ENOENT } ?? true
         }
         return service
     }

@@ -184,7 +184,8 @@ import Testing
         let seen = try observe(on: agent)
         #expect(seen.agents.map(\.node) == [agent.identity.node] && seen.clients.isEmpty)
         let learner = try #require(seen.members.first { !$0.isStarted })
-        #expect(learner.isLearner && learner.name == "" && learner.ipv4 == joiner.identity.ipv4)
+        #expect(learner.isLearner && learner.ipv4 == joiner.identity.ipv4)
+        #expect(learner.name == String(learner.id, radix: 16))
 
         #expect(server.ask(.evict(memberID: learner.id)) == .evicted(memberID: learner.id))
         // An agent is identified by its node ID, because its hostname may have changed.

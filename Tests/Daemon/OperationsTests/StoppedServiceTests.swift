@@ -88,6 +88,16 @@ struct StoppedServiceTests {
         #expect(findings.allSatisfy { $0.level == .problem && $0.fix != nil })
     }
 
+    @Test("A running service reports that its binary has been deleted")
+    func deletedBinary() {
+        var service = StoppedService(.systemd)
+        #expect(service.binary == nil)
+        service.unitState = "ExecStart={ path=/opt/my bin/vpn ; argv[]=/opt/my bin/vpn up ; pid=7 }"
+        #expect(service.binary == "/opt/my bin/vpn" && service.nextStartFindings.isEmpty)
+        service.hasBinary = false
+        #expect(service.nextStartFindings.map(\.code) == ["service-binary-missing"])
+    }
+
     @Test("A running service without a socket is restarted first")
     func deletedSocket() {
         var service = StoppedService(.systemd)

@@ -48,6 +48,52 @@ import Testing
         }
     }
 
+    @Test("A CORRUPT alarm without a member ID is an outage until it is disarmed")
+    func corruptAlarmIsReported() async throws {
+        try await withServers { cluster, address in
+            let node = cluster.nodes[0]
+            let raised = try await node.host.attempt([
+                "curl", "-sS", "--noproxy", "*", "--cacert", "\(node.files)/ca.crt",
+                "--cert", "\(node.files)/node.crt", "--key", "\(node.files)/node.key",
+                "https://\(address):2379/v3/maintenance/alarm",
+                "-d", #"{"action":"ACTIVATE","memberID":"0","alarm":"CORRUPT"}"#,
+            ])
+            try #require(raised.output.contains("CORRUPT"), "\(raised)")
+            try await eventually("doctor has the fix", within: .seconds(120), every: .seconds(2)) {
+                let output = try await node.ask(["doctor"]).output
+                return output.contains("CORRUPT") && output.contains("etcdctl alarm disarm")
+            }
+            #expect(try await node.ask(["wait-for", "cluster", "--timeout", "1"]).status != 0)
+            #expect(try await node.etcdctl(["alarm", "disarm"], at: [address]).status == 0)
+            try await eventually("the outage ends", within: .seconds(120), every: .seconds(1)) {
+                try await node.ask(["wait-for", "cluster", "--timeout", "1"]).status == 0
+            }
+            #expect(try await node.canUse([address], key: "small"))
+        }
+    }
+
+    @Test("A member that never starts is listed under its ID, and can be removed")
+    func unstartedMemberIsRemoved() async throws {
+        try await withServers { cluster, address in
+            let node = cluster.nodes[0]
+            let add = ["member", "add", "typo", "--peer-urls", "https://127.0.0.1:2390"]
+            var words: [Substring] = []
+            try await eventually("etcd adds it", within: .seconds(60), every: .seconds(1)) {
+                let added = try await node.etcdctl(add, at: [address])
+                words = added.output.split(whereSeparator: \.isWhitespace)
+                return added.status == 0
+            }
+            let id = String(try #require(words.drop { $0 != "Member" }.dropFirst().first))
+            try await eventually("it is removed", within: .seconds(120), every: .seconds(2)) {
+                try await node.ask(["cluster", "remove", id]).status == 0
+            }
+            try await eventually("etcd no longer lists it") {
+                let list = try await node.etcdctl(["member", "list"], at: [address])
+                return list.status == 0 && !list.output.contains(id)
+            }
+        }
+    }
+
     @Test("A frozen etcd is restarted")
     func frozenEtcdRestarts() async throws {
         try await withServers { cluster, address in

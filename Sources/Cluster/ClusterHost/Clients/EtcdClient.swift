@@ -25,6 +25,7 @@ package final class EtcdClient {
         var revision: UInt64
         /// Whether any member has raised the alarm NOSPACE.
         var isFull: Bool
+        var alarm: EtcdAlarm?
     }
 
     /// A new learner, and the membership at the time of the change.
@@ -125,7 +126,8 @@ package final class EtcdClient {
             member: header.integer(2), leader: response.integer(4),
             committedIndex: response.integer(5), databaseSize: response.integer(3),
             revision: header.integer(3),
-            isFull: response.texts(8).contains { $0.contains("NOSPACE") })
+            isFull: response.texts(8).contains { $0.contains("NOSPACE") },
+            alarm: EtcdAlarm(statusErrors: response.texts(8)))
     }
 
     /// Returns once `id` is the leader. Fails if the member at `leader` is not the leader.

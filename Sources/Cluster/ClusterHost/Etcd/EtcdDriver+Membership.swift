@@ -36,9 +36,8 @@ extension EtcdDriver {
             try control.removeAgent(agent, at: [record.address])
             log("removed the agent \(node.name) from etcd: \(reason)")
         } else if try control.remove(node.id, at: [record.address]) {
-            let label = node.name.isEmpty ? "without a name" : node.name
             log(
-                "removed the member \(label) (ID \(String(node.id, radix: 16))) from etcd: \(reason)"
+                "removed the member \(node.name) (ID \(String(node.id, radix: 16))) from etcd: \(reason)"
             )
         }
     }
@@ -139,7 +138,7 @@ extension EtcdDriver {
 extension DatastoreNode {
     fileprivate init(member: DatastoreMember) {
         self.init(
-            id: member.id, name: member.name, ipv4: member.ipv4, isServer: true,
+            id: member.id, name: member.displayName, ipv4: member.ipv4, isServer: true,
             isVoter: !member.isLearner, isReady: member.isStarted)
         isStarted = member.isStarted
     }

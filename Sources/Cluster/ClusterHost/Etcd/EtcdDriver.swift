@@ -158,7 +158,11 @@ final class EtcdDriver: DatastoreDriver {
         let step = HostStep(.etcdMount) { [data = paths.data] () throws(HostFailure) in
             if Mount.exists(at: data) { throw HostFailure("\(data) is a mount point") }
         }
-        return [step]
+        let binary = HostStep(.etcdBinary) { [name = settings.etcdProgram] () throws(HostFailure) in
+            guard record.role == .server, locateProgram(name) == nil else { return }
+            throw HostFailure("\(name) is not installed")
+        }
+        return [step, binary]
     }
 
     func command(_ record: HostRecord) -> [String] {

@@ -37,6 +37,11 @@ extension FindingCode {
         )
         .or(.local(.saveSnapshot), "if the cluster has one or two servers, and before any restart")
         .then(.run(.clusterRestoreSnapshot("SNAPSHOT"), on: .thisMachine)))
+    /// A plain etcd is running, but its binary has been removed.
+    static let etcdBinary = Self(
+        "etcd-binary-missing", .cluster, .problem, text: "etcd will not start again",
+        remedy: Remedy(.manual("install the cluster's version of etcd on this machine")),
+        after: repeatedFailure)
     /// etcd's data directory is a mount point, which a restore cannot replace.
     static let etcdMount = Self(
         "etcd-data-mounted", .cluster, .problem,

@@ -29,6 +29,7 @@ extension DatastoreHost {
         }
         etcdRepairs.noteResponse(isFull: status.isFull)
         repairFiles(of: etcd, databaseSize: status.databaseSize, own: record.address)
+        etcdConsistency.noteAlarm(isRaised: status.alarm != nil, at: bootTime)
         if etcd.servesMesh, status.leader != 0, etcdConsistency.isDue(at: bootTime) {
             checkConsistency(of: etcd, own: record.address)
         }
@@ -40,7 +41,8 @@ extension DatastoreHost {
             failures.clear { $0 == .etcdSpace }
             return .usable
         }
-        guard etcd.servesMesh, status.leader == status.member,
+        // CORRUPT also rejects a compaction.
+        guard etcd.servesMesh, status.leader == status.member, status.alarm != .corrupt,
             etcdRepairs.beginReclaiming(
                 size: status.databaseSize, revision: status.revision, at: bootTime)
         else { return .full }

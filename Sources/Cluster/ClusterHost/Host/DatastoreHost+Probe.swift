@@ -32,6 +32,7 @@ extension DatastoreHost {
         if let loss = reportedRemoval(record, servers: servers) { return end(because: loss) }
         let status = etcdStatus(record)
         let etcd = maintainEtcd(record, status: status)
+        let alarm = status?.alarm?.explained(by: etcdConsistency.lastVerdict)
 
         let nodes: [DatastoreNode]
         do throws(HostFailure) {
@@ -42,7 +43,7 @@ extension DatastoreHost {
                 return end(because: reason)
             }
             let reason = etcd == .full ? "etcd has reached its quota" : error.description
-            return reportOutage(stored, reason: reason)
+            return reportOutage(stored, reason: alarm?.finding.summary ?? reason)
         }
 
         attend(to: .podNetwork) { () throws(HostFailure) in
@@ -72,6 +73,7 @@ extension DatastoreHost {
         var observation = Observation(of: nodes, isHealthy: true)
         observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
         observation.isFull = etcd == .full
+        observation.alarm = alarm
         if let leader = status?.leader {
             observation.leader = nodes.first { $0.isServer && $0.memberID ?? $0.id == leader }?.ipv4
         }

@@ -26,7 +26,9 @@ extension SettingsLoader {
 
     /// Returns why the installed service cannot start: errors in its files, its stored values and
     /// its token. Empty if there are none.
-    package static func checkInstalled() -> [ConfigError] {
+    ///
+    /// - Parameter runningMesh: the ID of the mesh whose state the service has, if that is known.
+    package static func checkInstalled(runningMesh: String? = nil) -> [ConfigError] {
         do throws(CommandFailure) {
             let resolved = try installed.resolve(installed.readAll().sources)
             let options = resolved.options
@@ -37,7 +39,15 @@ extension SettingsLoader {
                     InstalledService.tokenFile, "the token file is missing",
                     fix: "save the mesh's token to that file, or run `edgevpn-swift pair`")
             }
-            return StartCheck(resolved).problems(token: try installed.readToken(options))
+            let token = try installed.readToken(options)
+            if let runningMesh, token.meshID.hex != runningMesh, !options.isEphemeral {
+                throw .usageError(
+                    "token", "it belongs to a different mesh than the running node",
+                    fix:
+                        "restore the previous token, or to change meshes, stop the service and run `edgevpn-swift leave-mesh`"
+                )
+            }
+            return StartCheck(resolved).problems(token: token)
         } catch {
             return error.problems
         }

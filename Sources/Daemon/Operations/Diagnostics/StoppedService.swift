@@ -14,13 +14,15 @@ package struct StoppedService: Sendable {
     package var failures: [StartFailure] = []
     /// The service manager does not start the node without this file.
     package var hasTokenFile: Bool = true
+    /// Whether ``binary`` exists.
+    package var hasBinary: Bool = true
     /// The service's files and directories that any user can change.
     package var writablePaths: [String] = []
     /// The output of `systemctl show` for ``unitProperties``; empty without systemd.
     package var unitState: String = ""
 
     package static let unitProperties: String =
-        "ActiveState,SubState,Result,ExecMainStatus,UnitFileState"
+        "ActiveState,SubState,Result,ExecMainStatus,UnitFileState,ExecStart"
 
     package init(_ commands: ServiceCommands) {
         self.commands = commands
@@ -67,9 +69,20 @@ package struct StoppedService: Sendable {
 
     package var isActive: Bool { property("ActiveState") == "active" }
 
+    /// The path in the unit's `ExecStart`, which systemd prints as `{ path=PATH ; argv[]=... }`.
+    package var binary: String? {
+        let start = "{ path=/"
+        guard let command = property("ExecStart"), command.hasPrefix(start) else { return nil }
+        let path = command.dropFirst(start.count - 1).prefix { $0 != ";" }
+        return String(path.dropLast())
+    }
+
     private func fileErrors(_ effect: String) -> [Diagnostic] {
-        let found = errors.filter { hasTokenFile || $0.path != InstalledService.tokenFile }
+        var found = errors.filter { hasTokenFile || $0.path != InstalledService.tokenFile }
             .map { finding($0, effect) }
+        if !hasBinary, let binary {
+            found.append(Diagnostic(.binaryMissing, "\(effect): \(binary.printable) is missing"))
+        }
         let text = "\(effect) without a token: \(InstalledService.tokenFile) is missing"
         return hasTokenFile ? found : found + [Diagnostic(.tokenMissing, text)]
     }

@@ -20,8 +20,12 @@ extension FindingCode {
         "token-missing", .node, .problem,
         remedy: Remedy(.manual("copy the mesh's token to that file"))
             .or(.local(.pair)))
-    /// The installed service's token is unreadable or damaged.
+    /// The installed service's token is unreadable or damaged, or belongs to another mesh.
     package static let tokenInvalid = Self("token-invalid", .node, .problem)
+    /// The binary that the systemd service starts has been deleted.
+    package static let binaryMissing = Self(
+        "service-binary-missing", .node, .problem,
+        remedy: Remedy(.manual("copy edgevpn-swift to that path, or reinstall its package")))
     /// The installed service exited with an error.
     package static let serviceFailed = Self("service-failed", .node, .problem)
     /// This machine was revoked.

@@ -39,6 +39,7 @@ package struct EtcdConsistencyCheck: Sendable {
     private var dueAt: BootInstant?
     private var delay: Duration = Self.firstDelay
     private var last: (verdict: Verdict, at: BootInstant)?
+    private var isAlarmRaised: Bool = false
 
     /// Leaves the first probes after a start undisturbed.
     private static let firstDelay: Duration = .seconds(10)
@@ -49,6 +50,18 @@ package struct EtcdConsistencyCheck: Sendable {
 
     package init() {}
 
+    package var lastVerdict: Verdict { last?.verdict ?? .unknown }
+
+    /// A new alarm outdates the last verdict. Its remedy depends on the next, so that is due at once.
+    package mutating func noteAlarm(isRaised: Bool, at now: BootInstant) {
+        if isRaised, !isAlarmRaised {
+            last = nil
+            dueAt = now
+            delay = Self.firstDelay
+        }
+        isAlarmRaised = isRaised
+    }
+
     /// Call this while etcd has a leader. The first call starts the wait.
     package mutating func isDue(at now: BootInstant) -> Bool {
         let time = dueAt ?? now + delay
@@ -57,8 +70,8 @@ package struct EtcdConsistencyCheck: Sendable {
     }
 
     package mutating func note(_ verdict: Verdict, at now: BootInstant) {
-        dueAt = now + (verdict == .consistent ? Self.interval : delay)
-        let limit = verdict.isMismatch ? Self.mismatchInterval : Self.interval
+        let limit = verdict.isMismatch || isAlarmRaised ? Self.mismatchInterval : Self.interval
+        dueAt = now + (verdict == .consistent ? limit : delay)
         delay = verdict == .consistent ? Self.firstDelay : min(delay * 2, limit)
         last = (verdict, now)
     }

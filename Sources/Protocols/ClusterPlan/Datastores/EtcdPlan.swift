@@ -166,6 +166,9 @@ extension DatastoreMember {
     }
 
     package var isVoter: Bool { isStarted && !isLearner }
+
+    /// The name, or the ID as `etcdctl member list` prints it for a member that has never started.
+    package var displayName: String { name.isEmpty ? String(id, radix: 16) : name }
 }
 
 extension EtcdPlan {

@@ -48,6 +48,6 @@ extension NodeID {
 extension ClusterMember {
     /// Whether the name fits the node. An adopted member's name has no digits, and fits any node.
     package func mayBelong(to node: NodeID) -> Bool {
-        MemberName(name).map { $0.digits == node.nameDigits } ?? !name.isEmpty
+        MemberName(name).map { $0.digits == node.nameDigits } ?? isStarted
     }
 }

@@ -96,6 +96,7 @@ extension ClusterHealthState {
             if case .promotionCandidate(let id) = promotion { missing.machine = named(id) }
             result.append(missing)
         }
+        if let etcdAlarm { result.append(etcdAlarm.finding) }
         if isFull { result.append(Diagnostic(.datastoreFull)) }
         if !serversRejectingToken.isEmpty {
             let restart = Remedy(.restartDatastore(serversRejectingToken.map(named)))

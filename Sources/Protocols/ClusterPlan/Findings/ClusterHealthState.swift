@@ -103,6 +103,8 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var isAdopted: Bool = false
     /// See ``Observation/isFull``.
     package var isFull: Bool = false
+    /// See ``Observation/alarm``.
+    package var etcdAlarm: EtcdAlarm?
     /// Whether this machine's datastore exited or failed to start several times in a row.
     package var isCrashLooping = false
     /// Whether this machine's datastore has been down for longer than a start takes.

@@ -31,6 +31,9 @@ extension FindingCode {
             .manual(
                 "raise etcd's quota-backend-bytes on every server, restart etcd, and run `etcdctl alarm disarm`"
             ), "if you need all of it"))
+    /// etcd has raised the alarm CORRUPT, or an unknown one. You must
+    /// [disarm it](docs/reference/failures.md#alarms-of-etcd).
+    package static let datastoreAlarm = Self("datastore-alarm", .cluster, .outage)
     /// A server's node is stopped or unreachable.
     package static let serverDown = Self("server-down", .cluster, .problem)
     /// A server's node is running, but its datastore does not respond.
@@ -113,7 +116,7 @@ extension FindingCode {
         .quorumLost, .maintenance, .datastoreNotConfigured, .datastoreFull, .serverDown,
         .serverFailing, .datastoreStarting, .notAMember, .leaving, .serverNotStarted,
         .serverListedAsAgent, .memberUnknown, .memberRevoked, .agentFailing, .alarm,
-        .foreignDatastore, .joinStuck, .foundingFailing, .revokedFromCluster,
+        .foreignDatastore, .joinStuck, .foundingFailing, .revokedFromCluster, .datastoreAlarm,
     ]
 }
 

@@ -57,10 +57,9 @@ extension MembershipPlan {
 }
 
 extension DatastoreNode {
-    /// A member has no name until its first start.
     fileprivate init(unregistered member: DatastoreMember) {
         self.init(
-            id: member.id, name: member.isStarted ? member.name : String(member.id, radix: 16),
+            id: member.id, name: member.displayName,
             ipv4: member.ipv4, isServer: true, isVoter: !member.isLearner, isReady: false)
         isRegistered = false
     }

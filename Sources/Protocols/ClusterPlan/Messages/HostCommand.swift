@@ -168,7 +168,7 @@ package enum HostCommand: Codable, Hashable, Sendable {
 /// A member as the datastore itself lists it.
 package struct DatastoreMember: Codable, Hashable, Sendable {
     package var id: UInt64
-    /// Empty until the member has started once.
+    /// etcd lists no name until the member has started once; see ``displayName``.
     package var name: String
     package var ipv4: IPAddress?
     package var isStarted: Bool
@@ -208,6 +208,8 @@ package struct Observation: Codable, Hashable, Sendable {
     package var rejectsServerToken: Bool = false
     /// Whether etcd rejects writes, because it has reached its quota.
     package var isFull: Bool = false
+    /// Any other alarm of etcd. Only a server knows it.
+    package var alarm: EtcdAlarm?
     /// The address of the leader. Only a server knows it.
     package var leader: IPAddress?
     /// For each adopted Node, its name in ``members`` or ``clients``.

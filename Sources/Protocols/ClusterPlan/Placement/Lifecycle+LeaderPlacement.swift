@@ -18,7 +18,8 @@ extension Lifecycle {
     /// Whether nothing else is changing the servers or their leader.
     private func mayMoveLeader(_ view: MemberView, at now: BootInstant) -> Bool {
         guard view.isReadyServer, observed.failures == 0, observed.incomplete.isEmpty,
-            observed.last?.isFull == false, admissions.handover == nil,
+            observed.last?.isFull == false, observed.last?.alarm == nil,
+            admissions.handover == nil,
             admissions.pendingRemovals.isEmpty, move?.state != .running
         else { return false }
         let (mesh, servers) = (view.mesh, view.votingServers)

@@ -129,8 +129,11 @@ extension Observation {
         let agents = words(agents) { "\(quoted($0.name)) \($0.node)" }
         let clients = words(clients) { "\(quoted($0.name)) \(word($0.ipv4))" }
         // Each trailing field is written only if it, or a later one, is set.
-        let trailing = [word(rejectsServerToken), word(isFull), word(leader?.bytes ?? [])]
-        let count = leader != nil ? 3 : isFull ? 2 : rejectsServerToken ? 1 : 0
+        let trailing = [
+            word(rejectsServerToken), word(isFull), word(leader?.bytes ?? []),
+            word(alarm.map { [$0.rawValue] } ?? []),
+        ]
+        let count = alarm != nil ? 4 : leader != nil ? 3 : isFull ? 2 : rejectsServerToken ? 1 : 0
         return ([word(isHealthy), members, agents, clients] + trailing.prefix(count))
             .joined(separator: " ")
     }
@@ -155,5 +158,6 @@ extension Observation {
         rejectsServerToken = try words.lastFlag()
         isFull = try words.lastFlag()
         leader = IPAddress(bytes: try words.lastBytes())
+        alarm = try words.lastBytes().first.flatMap(EtcdAlarm.init)
     }
 }

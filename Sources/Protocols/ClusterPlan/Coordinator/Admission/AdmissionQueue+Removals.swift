@@ -110,7 +110,6 @@ extension AdmissionQueue {
     private func resolve(
         _ text: String, among names: Set<String>, renamed: [String: String]
     ) throws(ClusterRemoveError) -> String {
-        // A member that never started has no name.
         guard !text.isEmpty else { throw .unknown }
         if names.contains(text) { return text }
         let matchingMachines = names.filter { listed in

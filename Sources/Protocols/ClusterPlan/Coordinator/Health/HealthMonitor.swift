@@ -122,7 +122,8 @@ struct HealthMonitor: Sendable {
         let list = view.memberList
         let members = list.members.map { member in
             ClusterHealthState.Member(
-                name: member.name, node: view.machine(behind: member), isVoter: !member.isLearner,
+                name: member.displayName, node: view.machine(behind: member),
+                isVoter: !member.isLearner,
                 isStarted: member.isStarted, isStalled: observed.isStalled(member, at: now))
         }
         var evidence = ClusterHealthState(node: mesh.configuration.node)
@@ -164,6 +165,7 @@ struct HealthMonitor: Sendable {
         evidence.condition = condition
         evidence.isAdopted = mesh.founding.facts.isAdopted
         evidence.isFull = lifecycle.stage.joinedRole == .server && observed.last?.isFull == true
+        evidence.etcdAlarm = lifecycle.stage.joinedRole == .server ? observed.last?.alarm : nil
         evidence.areAgentsSelfReported = !view.canListMembers || observed.last == nil
         evidence.maintainer = mesh.maintainer(at: now)
         evidence.misplacedLeader =
