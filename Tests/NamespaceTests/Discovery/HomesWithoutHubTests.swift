@@ -123,7 +123,11 @@ private final class Homes {
     func startPair(behind kind: SiteKind) async throws -> (MeshMachine, MeshMachine) {
         let site = try await add("anna", behind: kind)
         let arne = try #require(try await net.nat.addMachines(["arne"], to: site).first)
-        for machine in [site.machine, arne] { try await start(machine) }
+        try await start(site.machine)
+        // In a DHT this small, every lookup reaches every node. Two starts behind one address
+        // within the 10 s over which libtorrent counts queries would get that address banned.
+        try await Task.sleep(for: .seconds(10))
+        try await start(arne)
         try await site.machine.reaches(arne)
         return (site.machine, arne)
     }
