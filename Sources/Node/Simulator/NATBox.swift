@@ -146,18 +146,20 @@ struct NATBox {
     }
 
     /// Returns the internal port if it is free and the NAT preserves ports. Otherwise allocates
-    /// another.
+    /// another. If another host has the port, Linux gives the same substitute to all later flows.
     private mutating func freePort(
         for inner: SocketAddress, to remote: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator
     ) -> UInt16 {
         if kind == .firewall { return inner.port }
-        let owner = inners[inner.port]
+        let anyFlow = Flow(inner: inner, remote: nil)
+        let usual = acceptsInput ? ports[anyFlow] ?? inner.port : inner.port
+        let owner = inners[usual]
         let isTaken =
-            inputFlows[inputFlow(inner.port, remote)].map { now - $0 < Self.unrepliedFlowTimeout }
+            inputFlows[inputFlow(usual, remote)].map { now - $0 < Self.unrepliedFlowTimeout }
             ?? false
         if !kind.isSymmetric, owner == nil || acceptsInput && owner == inner, !isTaken {
-            return inner.port
+            return usual
         }
         var port: UInt16
         repeat {
@@ -169,6 +171,7 @@ struct NATBox {
             }
         } while isFresh(port, to: nil, at: now)
         contactsByPort[port] = nil
+        if !kind.isSymmetric, owner ?? inner != inner { ports[anyFlow] = port }
         return port
     }
 }

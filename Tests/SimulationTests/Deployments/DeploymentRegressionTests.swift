@@ -328,4 +328,14 @@ struct DeploymentRegressionTests {
                 seed: 1, token: .counted, machines: machines, access: AccessMatrix(bits: 0x7FFF),
                 events: [event]))
     }
+
+    @Test("A machine behind a Linux router reconnects after its LAN address has changed")
+    func formerAddressHoldsPort() {
+        let deployment = Deployment(
+            seed: 9_100_140, token: .meshOnly,
+            sites: [.init(nat: .doubleNAT, latency: 15), .init(nat: .symmetric, latency: 21)],
+            machines: [Machine(0, pings: 1), Machine(1, site: 1, pings: 0)],
+            options: [.noMulticast, .openRouters, .publicDHT], events: [.init(.newAddress, 0)])
+        expectPasses(deployment, through: .events)
+    }
 }
