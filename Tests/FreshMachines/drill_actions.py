@@ -5,6 +5,7 @@ A repair gets the mesh and the text of the advice, and returns the machine on wh
 import os
 import re
 import shutil
+import time
 
 from drill_mesh import RESTART
 from drill_probes import output
@@ -236,11 +237,15 @@ def copy_token(name):
     return repair
 
 
-def install_with_invitation(name):
+def outlast_address_probation(mesh):
+    """For its first two minutes, a machine gives up its address to any other that claims it."""
+    time.sleep(125)
+
+
+def bring_invitation(name):
     def repair(mesh, advice):
         mesh.admin.run("umask 077; edgevpn-swift invite > invitation")
         shutil.copy(mesh.admin.file("/root/invitation"), mesh[name].file("/root"))
-        mesh[name].run(re.search(r"`([^`]+)`", advice)[1].replace("FILE", "invitation"))
         return mesh[name]
     return repair
 

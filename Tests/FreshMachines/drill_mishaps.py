@@ -81,7 +81,8 @@ TOKENS = {
     "invitation-used-twice": Mishap(VPN, "delta", do.use_invitation_twice, facts="used up|token is closed"),
     "revoked-machine-returns": Mishap(
         VPN, "beta", steps(do.power_off("beta"), ("alpha", "edgevpn-swift revoke beta"), lambda mesh: mesh["beta"].power_on()),
-        facts="was revoked|should be a member again", person={"new invitation": do.install_with_invitation("beta")}),
+        facts="was revoked|should be a member again", person={"new invitation": do.bring_invitation("beta")},
+        knows={"FILE": "invitation"}),
     "newcomer-after-new-owner-key": Mishap(
         VPN, "gamma", do.newcomer("gamma"), setup=steps(do.replace_owner_key, do.apply_policy(do.OPEN_POLICY)),
         goal="edgevpn-swift access show | grep -q 'from: .*everyone'", facts=r"shows that owner|you (trust|created)"),
@@ -189,7 +190,7 @@ MACHINES = {
     "virtual-machine-cloned": Mishap(VPN, "clone", do.clone_beta, heals=True),
     "address-copied-from-another-machine": Mishap(
         VPN, "gamma", do.newcomer("gamma", config=lambda mesh: "address: " + mesh["beta"].address),
-        person={"remove the address option": do.by_hand("gamma", f"rm {SITE_FILE}")}),
+        setup=do.outlast_address_probation, person={"remove the address option": do.by_hand("gamma", f"rm {SITE_FILE}")}),
 }
 
 POLICIES = {
