@@ -338,4 +338,26 @@ struct DeploymentRegressionTests {
             options: [.noMulticast, .openRouters, .publicDHT], events: [.init(.newAddress, 0)])
         expectPasses(deployment, through: .events)
     }
+
+    @Test("A reinstalled server does not join with the address of a member that it has not met yet")
+    func guessOfUnmetMembersAddress() {
+        let sites = [
+            Site(nat: nil, latency: 11), Site(nat: nil, latency: 16),
+            Site(nat: .symmetric, latency: 9), Site(nat: .symmetric, latency: 38),
+        ]
+        let machines = [
+            Machine(0, role: .server, [.hub, .late, .otherPolicy], pings: 2),
+            Machine(1, site: 1, role: .server, [.branchRouter, .hub, .otherPolicy], pings: 2),
+            Machine(
+                2, site: 2, role: .server, [.acceptsRoutes, .branchRouter, .subnetRouter], pings: 1),
+            Machine(3, site: 3, role: .none, [.acceptsRoutes], pings: 2),
+        ]
+        let deployment = Deployment(
+            seed: 9_100_354, token: .kairos, sites: sites, machines: machines,
+            options: [.birthdayPunching, .noMulticast, .sameSubnets, .smallAddressRange],
+            events: [
+                .init(.serversReturn, 0, 15), .init(.clusterRestore, 3), .init(.reinstallInTurn, 3),
+            ])
+        expectPasses(deployment, through: .events)
+    }
 }

@@ -297,10 +297,15 @@ extension Records {
     // MARK: - Claim priority
 
     /// Withholds a new claim that another member contests. A server that has just started cannot tell
-    /// which claim is older, and the datastore's list would then decide for the newer one.
+    /// which claim is older, and the datastore's list would then decide for the newer one. A member's
+    /// record can arrive before its liveness is known, so such a member counts too.
     func addressForDatastore(among members: [NodeID: Member]) -> IPAddress? {
         let mayYield = address.priority == .requested && !address.isSettled && fixedIPv4 == nil
-        return mayYield && conflictingClaimant(in: members) != nil ? nil : address.ipv4
+        guard mayYield, let ipv4 = address.ipv4 else { return address.ipv4 }
+        let isContested = members.values.contains {
+            $0.record?.ipv4 == ipv4 && ($0.isPresent || $0.state == .unknown)
+        }
+        return isContested ? nil : ipv4
     }
 
     /// Raises the priority to match the datastore's state. It never drops until the data is moved
