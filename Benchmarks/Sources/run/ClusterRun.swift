@@ -4,7 +4,7 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run cluster
 ///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--rounds 5] [--seconds 5]
-///         [--only TEXT] [--without-vector-aes]
+///         [--baseline FILE] [--only TEXT] [--without-vector-aes]
 ///
 /// `--only` selects the rows whose label contains the text.
 struct ClusterRun {
@@ -18,10 +18,13 @@ struct ClusterRun {
     /// This machine cannot reach the server directly.
     private static let relayed: Int = 7
 
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
-            defaults: ["--nebula": "nebula", "--rounds": "5", "--seconds": "5", "--only": ""],
+            defaults: [
+                "--nebula": "nebula", "--rounds": "5", "--seconds": "5", "--only": "",
+                "--baseline": "",
+            ],
             flags: ["--without-vector-aes"])
         let seconds = try options.count("--seconds")
         try prepareRun(needing: [
@@ -32,25 +35,47 @@ struct ClusterRun {
         let programs = try BenchmarkBinaries(binary: options["--binary"])
         let comparison = Comparison(processor: nil, tools: programs.tools)
         defer { comparison.remove() }
-        let columns: [(title: String, vpn: (Site) throws -> SiteVPN?)] = [
-            ("up", { try $0.mesh(programs.binary) }),
+        var columns: [(title: String, vpn: (Site) throws -> SiteVPN?)] = [
+            ("`up`", { try $0.mesh(programs.binary) }),
             ("Nebula", { try $0.nebula(options["--nebula"]) }), ("No tunnel", { _ in nil }),
         ]
+        if options.has("--baseline") {
+            columns.append((Comparison.baseline, { try $0.mesh(options["--baseline"]) }))
+        }
         for column in columns {
-            try comparison.add { lab in
+            try comparison.add(column.title) { lab in
                 let run = ClusterRun(site: try Site(lab, count: relayed + 1), seconds: seconds)
                 try run.prepare()
                 return (try run.start(column.title, column.vpn(run.site)), run.workloads)
             }
         }
-        let rows = try comparison.rows(options)
-        print("\n" + markdown([""] + columns.map(\.title) + ["up / Nebula"], rows))
+        let table = try comparison.table("cluster", options)
+        for (column, lab) in zip(columns, comparison.labs) {
+            reportPathChanges(in: lab, column.title)
+        }
+        return [table]
+    }
+
+    /// A path keeps such a change for minutes, so it also affects later rows.
+    private static func reportPathChanges(in lab: Lab, _ title: String) {
+        for node in 0...relayed {
+            for line in Machine.text("\(lab.directory)/node-\(node).log").split(separator: "\n")
+            where ["UDP GSO", "path MTU", " is dead", " through a relay"].contains(
+                where: line.contains)
+            {
+                report("\(title), n\(node): \(line)")
+            }
+        }
     }
 
     private func prepare() throws {
         for node in [Self.server, Self.relayed] {
             try execute(
                 lab.inside("lan", ["bridge", "link", "set", "dev", "v\(node)", "isolated", "on"]))
+        }
+        // Do not let a connection reuse the TCP metrics of an earlier row or round.
+        for node in 0..<site.count {
+            try execute(site.inside(node, ["sysctl", "-w", "net.ipv4.tcp_no_metrics_save=1"]))
         }
         try lab.startWebServer(in: "n\(Self.server)")
         for node in Array(Self.senders) + [Self.relayed] {
@@ -64,7 +89,7 @@ struct ClusterRun {
     }
 
     private func start(_ name: String, _ vpn: SiteVPN?) throws -> Candidate {
-        let processes = try vpn.map { try site.start($0, log: name) } ?? []
+        let processes = try vpn.map { try site.start($0, log: "node") } ?? []
         if let vpn, try !site.waitUntilReady(vpn, until: Date() + 60) {
             throw Failure("\(name) is not ready\n" + lab.logs())
         }
@@ -85,7 +110,8 @@ struct ClusterRun {
 
     private var workloads: [Workload] {
         [
-            Workload(label: "etcd write, mean, ms", decimals: 2) {
+            Workload(label: "Write to a three-member etcd, mean, ms (lower is better)", decimals: 2)
+            {
                 try 1_000
                     / lab.requestRate(
                         to: "http://\($0.target):2379/v3/kv/put", from: "n\(Self.server)",

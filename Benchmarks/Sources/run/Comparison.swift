@@ -1,35 +1,43 @@
 /// Candidates that each have a lab of their own, so that a node's firewall rules cannot slow another VPN.
 final class Comparison {
+    /// The title of the column for an earlier build of ours.
+    static let baseline: String = "Baseline"
+
     private let processor: Int?
     private let tools: String
-    private var labs: [Lab] = []
-    private var candidates: [Candidate] = []
-    /// The same rows for each candidate, by its name.
-    private var workloads: [String: [Workload]] = [:]
+    private(set) var labs: [Lab] = []
+    /// Every column has the same workloads, in the same order.
+    private var columns: [(title: String, candidate: Candidate, workloads: [Workload])] = []
 
     init(processor: Int?, tools: String) {
         self.processor = processor
         self.tools = tools
     }
 
-    /// Starts a candidate in a new lab. Its name must be unique.
-    func add(_ start: (Lab) throws -> (Candidate, [Workload])) throws {
+    /// Starts a candidate in a new lab.
+    func add(_ title: String, _ start: (Lab) throws -> (Candidate, [Workload])) throws {
         let lab = try Lab(suffix: "-\(labs.count)", processor: processor, tools: tools)
         labs.append(lab)
-        let (candidate, own) = try start(lab)
-        candidates.append(candidate)
-        workloads[candidate.name] = own
+        let (candidate, workloads) = try start(lab)
+        columns.append((title, candidate, workloads))
     }
 
-    /// Measures the rows whose label contains the text of `--only`.
-    func rows(_ options: Options) throws -> [[String]] {
-        try (workloads.values.first ?? []).enumerated()
-            .filter { !options.has("--only") || $1.label.contains(options["--only"]) }
-            .map { index, workload in
-                try Workload(label: workload.label, decimals: workload.decimals) {
-                    try self.workloads[$0.name]?[index].sample($0)
-                }.row(for: candidates, rounds: options.count("--rounds"))
-            }
+    /// Measures the workloads that have a row whose label contains the text of `--only`. The last
+    /// columns divide the first candidate's figures by those of Nebula and of the baseline.
+    func table(_ name: String, heading: String = "", _ options: Options) throws -> Table {
+        let titles = columns.map(\.title)
+        let references = ["Nebula", Self.baseline].compactMap(titles.firstIndex)
+        var rows: [[String]] = []
+        for (index, workload) in (columns.first?.workloads ?? []).enumerated()
+        where !options.has("--only")
+            || workload.rows.contains(where: { $0.label.contains(options["--only"]) })
+        {
+            rows += try Workload.compare(
+                columns.map { ($0.workloads[index], $0.candidate) }, with: references,
+                rounds: options.count("--rounds"))
+        }
+        let ratios = references.map { "\(titles[0]) / \(titles[$0])" }
+        return Table(name, [heading] + titles + ratios, rows)
     }
 
     func remove() {

@@ -11,39 +11,29 @@ enum Machine {
         text("/proc/loadavg").split(separator: " ").first.flatMap { Double($0) } ?? 0
     }
 
-    /// Returns the label and value of each row in the machine table.
-    static func description(congestionControl: String = "") -> [(String, String)] {
-        let information = text("/proc/cpuinfo")
-        let virtual = information.contains("hypervisor") ? ", virtual machine" : ""
-        let system = value(of: "PRETTY_NAME", in: text("/etc/os-release"), separator: "=")
-        return [
-            ("CPU", processor + virtual),
-            ("cores", "\(ProcessInfo.processInfo.activeProcessorCount)"),
-            ("kernel", text("/proc/sys/kernel/osrelease").firstLine),
-            ("system", system),
-            ("TCP congestion control", congestionControl),
+    /// The number of cores and their model.
+    static var cores: String {
+        "\(model.replacing(/\((R|TM)\)| Processor/, with: "")), "
+            + "\(ProcessInfo.processInfo.activeProcessorCount) cores"
+    }
+
+    /// What else affects the results.
+    static var system: String {
+        let isVirtual = text("/proc/cpuinfo").contains("hypervisor")
+        let parts = [
+            value(of: "PRETTY_NAME", in: text("/etc/os-release"), separator: "="),
+            "Linux " + text("/proc/sys/kernel/osrelease").firstLine,
+            "TCP " + text("/proc/sys/net/ipv4/tcp_congestion_control").firstLine,
         ]
+        return (parts + vectors + (isVirtual ? ["virtual machine"] : [])).joined(separator: ", ")
     }
 
-    /// CPU classes with different ratios. The case is the page's name and the raw value its title.
-    enum Kind: String, CaseIterable {
-        case avx512 = "AVX-512"
-        case avx2 = "AVX2"
-        case sse = "SSE only"
-        case arm64
-    }
-
-    static var kind: Kind {
-        #if arch(arm64)
-            .arm64
-        #else
-            vectors.lazy.compactMap(Kind.init).first ?? .sse
-        #endif
+    private static var model: String {
+        value(of: "model name", in: text("/proc/cpuinfo"), separator: ":")
     }
 
     /// The CPU model and the extensions that affect encryption speed.
     static var processor: String {
-        let model = value(of: "model name", in: text("/proc/cpuinfo"), separator: ":")
         if isAVXHidden { return "\(model), AVX hidden from the ciphers" }
         if !cipherOption.isEmpty { return "\(model), vector AES hidden from the ciphers" }
         return vectors.isEmpty ? model : "\(model) with \(vectors.joined(separator: ", "))"

@@ -55,7 +55,7 @@ enum Metric: CaseIterable {
         .reverseFour, .reverseFourWork,
     ]
 
-    private var decimals: Int {
+    var decimals: Int {
         switch self {
         case .floodSent, .floodDelivered, .splitSent, .splitDelivered, .pingMedian, .pingTail,
             .initiations, .besideShare:
@@ -159,7 +159,7 @@ extension Lab {
     }
 
     /// In microseconds.
-    func roundTrips(inPing output: String) -> [Double] {
+    private func roundTrips(inPing output: String) -> [Double] {
         output.split(separator: "\n").compactMap { line in
             guard line.contains("time="), let last = line.split(separator: "=").last else {
                 return nil
@@ -191,4 +191,11 @@ func median(_ values: [Double]) -> Double? {
     let sorted = values.sorted()
     let middle = sorted.count / 2
     return sorted.count % 2 == 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2
+}
+
+/// Formats the least and the greatest value, or one of them if they look the same.
+func span(of values: [Double], decimals: Int) -> String {
+    guard let least = values.min(), let most = values.max() else { return "-" }
+    let ends = [least, most].map { String(format: "%.\(decimals)f", $0) }
+    return ends[0] == ends[1] ? ends[0] : ends.joined(separator: " to ")
 }

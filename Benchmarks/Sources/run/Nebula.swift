@@ -35,13 +35,23 @@ struct NebulaNetwork {
     }
 
     /// Writes a host's certificate and configuration, and returns its command line.
-    func command(name: String, address: String, role: Role) throws -> [String] {
+    ///
+    /// - Parameter subnets: the subnets behind this host and behind its peer. The caller adds the route.
+    func command(
+        name: String, address: String, role: Role, subnets: (own: String, peer: String)? = nil
+    ) throws -> [String] {
         let own = "\(directory)/\(name)"
-        try execute([
-            binary + "-cert", "sign", "-name", name, "-ip", address, "-ca-crt",
-            "\(directory)/ca.crt",
-            "-ca-key", "\(directory)/ca.key", "-out-crt", "\(own).crt", "-out-key", "\(own).key",
-        ])
+        try execute(
+            [
+                binary + "-cert", "sign", "-name", name, "-ip", address, "-ca-crt",
+                "\(directory)/ca.crt",
+                "-ca-key", "\(directory)/ca.key", "-out-crt", "\(own).crt", "-out-key",
+                "\(own).key",
+            ] + (subnets.map { ["-unsafe-networks", $0.own] } ?? []))
+        var routes = ""
+        if case .peer(let inner, _) = role, let subnets {
+            routes = ", unsafe_routes: [{route: \(subnets.peer), via: \(inner), install: false}]"
+        }
         // The MTU is ours, except where it must leave room for the relay's header.
         let mtu = if case .peer = role { 1_420 } else { 1_400 }
         let text = """
@@ -49,13 +59,13 @@ struct NebulaNetwork {
             \(discovery(for: role))
             punchy: {punch: true}
             listen: {host: 0.0.0.0, port: \(Self.port), read_buffer: 8388608, write_buffer: 8388608}
-            tun: {dev: nebula0, mtu: \(mtu), tx_queue: 5000}
+            tun: {dev: nebula0, mtu: \(mtu), tx_queue: 5000\(routes)}
             cipher: \(cipher)
             routines: \(lab.processor == nil ? ProcessInfo.processInfo.activeProcessorCount : 1)
             logging: {level: error}
             firewall:
-              outbound: [{port: any, proto: any, host: any}]
-              inbound: [{port: any, proto: any, host: any}]
+              outbound: [{port: any, proto: any, host: any, local_cidr: any}]
+              inbound: [{port: any, proto: any, host: any, local_cidr: any}]
 
             """
         try lab.write(text, to: "\(own).yml")
@@ -79,19 +89,26 @@ struct NebulaNetwork {
 }
 
 extension Lab {
+    static func nebulaAddress(of side: Side) -> String { "10.211.6.\(side.number)" }
+
     /// Starts Nebula between a and b.
-    func nebula(binary: String, usesAES: Bool = true) throws -> Candidate {
+    ///
+    /// - Parameter subnet: the subnet behind each side.
+    func nebula(binary: String, usesAES: Bool = true, subnet: ((Side) -> String)? = nil) throws
+        -> Candidate
+    {
         let version = try execute([binary, "-version"]).output.firstLine.split(separator: " ").last
         let network = try NebulaNetwork(
             binary: binary, cipher: usesAES ? "aes" : "chachapoly", in: self)
         let processes = try Side.allCases.map { side in
             let words = try network.command(
-                name: side.rawValue, address: "10.211.6.\(side.number)/24",
-                role: .peer(of: "10.211.6.\(side.other.number)", at: side.other.outer))
+                name: side.rawValue, address: Self.nebulaAddress(of: side) + "/24",
+                role: .peer(of: Self.nebulaAddress(of: side.other), at: side.other.outer),
+                subnets: subnet.map { ($0(side), $0(side.other)) })
             return try start(inside(side, words), log: "nebula-\(side.rawValue)")
         }
         return Candidate(
             name: "nebula \(version ?? "")", suite: usesAES ? "aes-256-gcm" : "chacha20-poly1305",
-            target: "10.211.6.2", processes: processes, probes: [.datagrams, .pings])
+            target: Self.nebulaAddress(of: .b), processes: processes, probes: [.datagrams, .pings])
     }
 }

@@ -5,7 +5,8 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run overload
 ///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--wireguard-go wireguard-go]
-///         [--rounds 5] [--seconds 5] [--only TEXT] [--without-vector-aes] [--unencrypted]
+///         [--baseline FILE] [--rounds 5] [--seconds 5] [--only TEXT] [--without-vector-aes]
+///         [--unencrypted]
 ///
 /// `--only` selects the rows whose label contains the text. `--unencrypted` adds the link without a
 /// tunnel, our engine with a null cipher, and a bare forwarder. iperf3 sends the UDP packets as fast as it
@@ -16,12 +17,12 @@ struct OverloadRun {
     private let lab: Lab
     private let seconds: Int
 
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
             defaults: [
                 "--nebula": "nebula", "--wireguard-go": "wireguard-go", "--rounds": "5",
-                "--seconds": "5", "--only": "",
+                "--seconds": "5", "--only": "", "--baseline": "",
             ], flags: ["--without-vector-aes", "--unencrypted"])
         let (binary, nebula) = (options["--binary"], options["--nebula"])
         let wireguardGo = options["--wireguard-go"]
@@ -29,57 +30,69 @@ struct OverloadRun {
             "ethtool", "ip", "iperf3", "nginx", "ping", "taskset", "wg", "wrk", nebula, wireguardGo,
         ])
         if options.has("--without-vector-aes") { Machine.hideVectorAES() }
-        print(Machine.processor)
-        var aes: [Column] = [
-            ("up", { try $0.mesh(binary: binary, version: "") }),
-            ("Nebula", { try $0.nebula(binary: nebula) }),
-        ]
+        report(Machine.processor)
+        func baseline(_ words: [String]) -> [Column] {
+            let column: Column = (
+                Comparison.baseline,
+                { try $0.mesh(binary: options["--baseline"], version: "", options: words) }
+            )
+            return options.has("--baseline") ? [column] : []
+        }
+        var aes: [Column] =
+            [
+                ("`up`", { try $0.mesh(binary: binary, version: "") }),
+                ("Nebula", { try $0.nebula(binary: nebula) }),
+            ] + baseline([])
         if options.has("--unencrypted") {
             aes += [
                 ("No tunnel", { $0.bareVeth() }), ("Null cipher", { try $0.nullEngine() }),
                 ("Bare forwarder", { try $0.bareForwarder() }),
             ]
         }
-        try printTable(suite: "aes-256-gcm", aes, options) { run in
+        let aesTable = try table("overload-aes", suite: "AES-256-GCM", aes, options) { run in
             [run.tcp, run.withoutOffload(run.tcp), run.udp, run.withoutOffload(run.udp)]
                 + (run.lab.processor == nil ? run.http : [])
         }
         let keys = [Side.a: try KeyPair(), .b: try KeyPair()]
-        let chaCha: [Column] = [
-            ("up", { try $0.mesh(binary: binary, version: "", options: ["--aes", "off"]) }),
-            ("Nebula", { try $0.nebula(binary: nebula, usesAES: false) }),
-            ("tunnel", { try $0.tunnel(binary: binary, version: "", keys: keys) }),
-            ("wireguard-go", { try $0.wireguardGo(binary: wireguardGo, keys: keys) }),
-        ]
-        try printTable(suite: "chacha20-poly1305", chaCha, options) { run in
+        let chaCha: [Column] =
+            [
+                ("`up`", { try $0.mesh(binary: binary, version: "", options: ["--aes", "off"]) }),
+                ("Nebula", { try $0.nebula(binary: nebula, usesAES: false) }),
+                ("`tunnel`", { try $0.tunnel(binary: binary, version: "", keys: keys) }),
+                ("wireguard-go", { try $0.wireguardGo(binary: wireguardGo, keys: keys) }),
+            ] + baseline(["--aes", "off"])
+        let chaChaTable = try table("overload-chacha", suite: "ChaCha20-Poly1305", chaCha, options)
+        { run in
             run.lab.processor == nil ? [run.tcp, run.udp] : [run.tcp]
         }
+        return [aesTable, chaChaTable]
     }
 
-    private static func printTable(
-        suite: String, _ columns: [Column], _ options: Options,
+    private static func table(
+        _ name: String, suite: String, _ columns: [Column], _ options: Options,
         workloads: (OverloadRun) -> [Workload]
-    ) throws {
+    ) throws -> Table {
         let tools = try BenchmarkBinaries(binary: options["--binary"]).tools
         let seconds = try options.count("--seconds")
-        let rows = try [0, nil].flatMap { (processor: Int?) in
+        let parts = try [0, nil].map { (processor: Int?) in
             let comparison = Comparison(processor: processor, tools: tools)
             defer { comparison.remove() }
             for column in columns {
-                try comparison.add { lab in
+                try comparison.add(column.title) { lab in
                     try lab.addPair()
                     try lab.startWebServer(in: "b")
                     let candidate = try column.start(lab)
-                    guard column.title != "up" || candidate.suite == suite else {
+                    let isMesh = ["`up`", Comparison.baseline].contains(column.title)
+                    guard !isMesh || candidate.suite == suite.lowercased() else {
                         throw Failure("the mesh uses \(candidate.suite) instead of \(suite)")
                     }
                     try lab.waitUntilReachable(candidate)
                     return (candidate, workloads(OverloadRun(lab: lab, seconds: seconds)))
                 }
             }
-            return try comparison.rows(options)
+            return try comparison.table(name, heading: suite, options)
         }
-        print("\n" + markdown([suite] + columns.map(\.title) + ["up / Nebula"], rows))
+        return Table(name, parts[0].titles, parts.flatMap(\.rows))
     }
 
     private var cores: String {
@@ -110,8 +123,10 @@ struct OverloadRun {
     }
 
     private func withoutOffload(_ workload: Workload) -> Workload {
-        let label = workload.label.replacing(",", with: " without UDP offload,", maxReplacements: 1)
-        return Workload(label: label, decimals: workload.decimals) {
+        let rows = workload.rows.map { label, decimals in
+            (label.replacing(",", with: " without UDP offload,", maxReplacements: 1), decimals)
+        }
+        return Workload(rows: rows) {
             try lab.setUDPSegmentation("off")
             let rate = try workload.sample($0)
             try lab.setUDPSegmentation("on")

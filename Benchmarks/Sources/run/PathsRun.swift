@@ -30,9 +30,10 @@ enum PathsRun {
             let gigabits = try lab.throughput(candidate, seconds: seconds) * Double(seconds)
             return gigabits / (candidate.cpuSeconds() - before)
         }
-        let rows = try labels.enumerated().map { index, label in
-            try Workload(label: label, decimals: 2, sample: cost)
-                .row(for: meshes.map { $0[index] }, rounds: rounds)
+        let rows = try labels.enumerated().flatMap { index, label in
+            let workload = Workload(label: label, decimals: 2, sample: cost)
+            return try Workload.compare(
+                meshes.map { (workload, $0[index]) }, with: [1], rounds: rounds)
         }
         print("\n" + markdown(["Gbit per CPU second", "edgevpn-swift", "Baseline", "Ratio"], rows))
     }

@@ -7,7 +7,7 @@ import Foundation
 ///
 /// Each node runs alone, so that it shares no memory with another one.
 enum ProcessRun {
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments, defaults: ["--nebula": "nebula", "--baseline": "", "--rounds": "5"])
         try prepareRun(needing: ["ip", options["--nebula"]])
@@ -32,7 +32,7 @@ enum ProcessRun {
                     median($0.compactMap { $0[row] }).map { String(format: "%.1f", $0) } ?? "-"
                 }
         }
-        print(markdown([""] + subjects.map(\.name), rows))
+        return [Table("process", [""] + subjects.map(\.name), rows)]
     }
 
     private static func measure(_ subject: SiteSubject, in site: Site) throws -> [Double?] {

@@ -44,12 +44,14 @@ struct Report {
     let missing: [String]
     /// The label and value of each one-off measurement.
     let facts: [(String, String)]
-    let processor: Int?
-    let seconds: Int
-    let congestionControl: String
 
-    var rounds: Int { columns[0].samples.count }
-    var place: String { processor.map { "everything on CPU \($0)" } ?? "all CPUs" }
+    var text: String {
+        [
+            table(), "As a percentage of the null cipher:\n", limits(), control(), relay(),
+            otherTunnels(), markdown(["", "Measured once"], facts.map { [$0.0, $0.1] }),
+            "Sample ranges:\n", spread(), disturbance(),
+        ].joined(separator: "\n") + missing.map { "\n- \($0)" }.joined()
+    }
 
     private var tunnel: Column { columns[0] }
     private var mesh: Column { columns[1] }
@@ -57,7 +59,7 @@ struct Report {
     private var limit: Column { columns[3] }
 
     /// How many times better than wireguard-go.
-    func ratio(_ metric: Metric, _ column: Column) -> Double? {
+    private func ratio(_ metric: Metric, _ column: Column) -> Double? {
         guard let larger = metric.isHigherBetter, let ours = column.value(metric),
             let theirs = reference.value(metric), ours > 0, theirs > 0
         else { return nil }
@@ -65,7 +67,7 @@ struct Report {
     }
 
     /// Medians and ratios, as Markdown.
-    func table() -> String {
+    private func table() -> String {
         let ratios = columns.prefix(2).map { "ratio, \($0.candidate.suite)" }
         let titles = [""] + columns.map(\.title) + ratios
         var rows: [[String]] = []
@@ -79,7 +81,7 @@ struct Report {
     }
 
     /// Returns each cipher's throughput as a percentage of the null cipher's.
-    func limits() -> String {
+    private func limits() -> String {
         let titles = [""] + [tunnel, mesh].map(\.title)
         var rows: [[String]] = []
         for metric in Metric.throughput {
@@ -89,11 +91,11 @@ struct Report {
         return markdown(titles, rows)
     }
 
-    func relay() -> String {
+    private func relay() -> String {
         beside(relayed, "relayed, % of direct") { ($0, mesh) }
     }
 
-    func control() -> String {
+    private func control() -> String {
         beside(bareEngine, "node, % of the engine alone") { (mesh, $0) }
     }
 
@@ -116,7 +118,7 @@ struct Report {
         return markdown(titles, rows)
     }
 
-    func otherTunnels() -> String {
+    private func otherTunnels() -> String {
         guard !others.isEmpty else { return "No other VPN was installed.\n" }
         let metrics: [Metric] = [
             .forward, .forwardWork, .reverse, .reverseWork, .floodSent, .floodDelivered,
@@ -129,7 +131,7 @@ struct Report {
     }
 
     /// Returns the range of the samples for each per-round metric.
-    func spread() -> String {
+    private func spread() -> String {
         let titles = [""] + columns.map(\.title)
         var rows: [[String]] = []
         for metric in Metric.allCases where !columns[0].values(metric).isEmpty {
@@ -145,7 +147,7 @@ struct Report {
     }
 
     /// Describes the load and CPU steal during the run.
-    func disturbance() -> String {
+    private func disturbance() -> String {
         let all = columns + others + [relayed, bareEngine].compactMap(\.self)
         let samples = all.flatMap(\.samples)
         let loads = samples.map(\.load)
@@ -159,10 +161,6 @@ struct Report {
             - Highest CPU steal in a sample that was kept: \(steal)%.
             - Samples repeated because steal exceeded 5%: \(repeats).
             - Samples kept although steal exceeded 5%: \(kept) of \(samples.count).
-
-            Samples are not repeated when other processes compete for the CPU. Such load affects
-            throughput, packet rate, ping and their ratios unevenly; see [Sample ranges](#sample-ranges).
-            Throughput per CPU second is the most stable figure.
             """
     }
 

@@ -6,15 +6,15 @@ import Foundation
 ///     sudo swift run -c release --package-path Benchmarks run
 ///         [--binary .build/release/edgevpn-swift] [--wireguard-go wireguard-go]
 ///         [--nebula nebula] [--edgevpn FILE] [--rounds 5] [--seconds 2] [--all-cpus]
-///         [--without-avx] [--write FILE.md]
+///         [--without-avx]
 ///
 /// benchmark-tools and packet-benchmarks must be in .build/release or beside the binary.
 /// Candidates take turns
 /// within each round, so that noise affects them equally. A sample with more than 5% CPU steal is
 /// repeated up to three times, and the one with the least steal counts. Ratios compare medians
-/// within one run; figures from different runs are not comparable. `--write` saves the results
-/// and a chart.
+/// within one run; figures from different runs are not comparable.
 ///
+/// ``FullRun`` measures and writes the benchmark pages.
 /// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, ``LinksRun`` TCP on slow and
 /// lossy links, ``AccessRun`` the cost of an access policy, ``OverloadRun`` the highest rates,
 /// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node,
@@ -28,20 +28,12 @@ enum Run {
         do {
             let arguments = Array(CommandLine.arguments.dropFirst())
             switch arguments.first {
-            case "names": try DNSBenchmarkRun.run(Array(arguments.dropFirst()))
-            case "pods": try PodsRun.run(Array(arguments.dropFirst()))
-            case "links": try LinksRun.run(Array(arguments.dropFirst()))
+            case "all": try FullRun.run(Array(arguments.dropFirst()))
             case "access": try AccessRun.run(Array(arguments.dropFirst()))
-            case "overload": try OverloadRun.run(Array(arguments.dropFirst()))
-            case "site": try SiteRun.run(Array(arguments.dropFirst()))
-            case "cluster": try ClusterRun.run(Array(arguments.dropFirst()))
-            case "process": try ProcessRun.run(Array(arguments.dropFirst()))
             case "paths": try PathsRun.run(Array(arguments.dropFirst()))
             case "idle": try IdleRun.run(Array(arguments.dropFirst()))
             case "history": try HistoryRun.run(Array(arguments.dropFirst()))
-            case "shops": try ShopsRun.run(Array(arguments.dropFirst()))
-            case "meetings": try MeetingsRun.run(Array(arguments.dropFirst()))
-            case "uplink": try UplinkRun.run(Array(arguments.dropFirst()))
+            case let name? where !name.hasPrefix("-"): try measure(arguments)
             default: try run(arguments)
             }
         } catch {
@@ -50,12 +42,34 @@ enum Run {
         }
     }
 
+    /// Runs a benchmark that has tables in the documentation, and prints them.
+    @discardableResult
+    static func measure(_ words: [String]) throws -> [Table] {
+        let arguments = Array(words.dropFirst())
+        let tables =
+            switch words[0] {
+            case "names": try DNSBenchmarkRun.run(arguments)
+            case "pods": try PodsRun.run(arguments)
+            case "links": try LinksRun.run(arguments)
+            case "overload": try OverloadRun.run(arguments)
+            case "site": try SiteRun.run(arguments)
+            case "cluster": try ClusterRun.run(arguments)
+            case "process": try ProcessRun.run(arguments)
+            case "shops": try ShopsRun.run(arguments)
+            case "meetings": try MeetingsRun.run(arguments)
+            case "uplink": try UplinkRun.run(arguments)
+            default: throw Failure("unknown benchmark \(words[0])")
+            }
+        report("\n" + tables.map(\.text).joined(separator: "\n"))
+        return tables
+    }
+
     private static func run(_ arguments: [String]) throws {
         let options = try Options(
             arguments,
             defaults: [
                 "--wireguard-go": "wireguard-go", "--edgevpn": "", "--rounds": "5",
-                "--seconds": "2", "--write": "", "--nebula": "nebula",
+                "--seconds": "2", "--nebula": "nebula",
             ], flags: ["--all-cpus", "--without-avx"])
         let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
         let (other, edgevpn) = (options["--wireguard-go"], options["--edgevpn"])
@@ -67,12 +81,10 @@ enum Run {
         let programs = try BenchmarkBinaries(binary: options["--binary"])
         let lab = try Lab(processor: options.has("--all-cpus") ? nil : 0, tools: programs.tools)
         defer { lab.remove() }
-        let report = try lab.compare(
+        let results = try lab.compare(
             programs, other: other, nebula: options["--nebula"], edgevpn: edgevpn, rounds: rounds,
             seconds: seconds)
-        print("\n" + report.table())
-        if !report.others.isEmpty { print(report.otherTunnels()) }
-        if options.has("--write") { try report.write(to: options["--write"], arguments: arguments) }
+        print("\n" + results.text)
     }
 }
 
@@ -145,14 +157,11 @@ extension Lab {
         guard try meshSuite(binary: programs.binary) == mesh.suite else {
             throw Failure("the mesh changed its suite on the way; nothing is reported")
         }
-        let control = try execute(
-            inside(.a, ["sysctl", "-n", "net.ipv4.tcp_congestion_control"]))
         return Report(
             columns: Array(columns.prefix(candidates.count)), relayed: columns[candidates.count],
             bareEngine: columns[candidates.count + 1],
             others: Array(columns.dropFirst(candidates.count + 2)), missing: missing,
-            facts: try facts(programs), processor: processor, seconds: seconds,
-            congestionControl: control.output.firstLine)
+            facts: try facts(programs))
     }
 
     /// Adds a sample to `column` and returns a progress note.

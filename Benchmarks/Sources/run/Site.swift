@@ -20,7 +20,7 @@ struct SiteSubject {
     static func all(_ options: Options) -> [SiteSubject] {
         [
             SiteSubject(name: "edgevpn-swift", binary: options["--binary"]),
-            SiteSubject(name: "Baseline", binary: options["--baseline"]),
+            SiteSubject(name: Comparison.baseline, binary: options["--baseline"]),
             SiteSubject(name: "Nebula", binary: options["--nebula"], isOurs: false),
         ].filter { !$0.binary.isEmpty }
     }

@@ -14,7 +14,7 @@ enum SiteRun {
     /// Nodes that start together also probe together, so a short window sees all probes or none.
     private static let idleWindow: TimeInterval = 120
 
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
             defaults: [
@@ -46,7 +46,7 @@ enum SiteRun {
         let rows = labels.indices.map { row in
             [labels[row]] + columns.map { $0.dropFirst(row).first ?? "-" }
         }
-        print(markdown(["\(count) nodes"] + subjects.map(\.name), rows))
+        return [Table("site", ["\(count) nodes"] + subjects.map(\.name), rows)]
     }
 
     private static func measure(_ vpn: SiteVPN, in site: Site, limit: Int, rest: Int?) throws

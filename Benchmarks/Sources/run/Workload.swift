@@ -1,39 +1,54 @@
 import Foundation
 
-/// One row of a comparison.
+/// One measurement of a comparison, which gives the figures for one or more rows.
 struct Workload {
-    let label: String
-    var decimals: Int = 0
-    /// Takes one sample, or returns `nil` if the row does not apply to the candidate.
-    let sample: (Candidate) throws -> Double?
+    let rows: [(label: String, decimals: Int)]
+    /// Takes one sample for each row, or returns `nil` if the rows do not apply to the candidate.
+    let sample: (Candidate) throws -> [Double]?
 
-    /// Returns the label, each candidate's median, and the first median divided by the second, with
-    /// the range of that ratio over the rounds. The candidates take turns within each round.
-    func row(for candidates: [Candidate], rounds: Int) throws -> [String] {
-        var samples: [[Double]] = candidates.map { _ in [] }
-        for _ in 0..<rounds {
-            for (index, candidate) in candidates.enumerated() {
-                if let value = try sample(candidate) { samples[index].append(value) }
+    /// Returns rows with the label, each column's median, and the first median divided by that of
+    /// each reference column, with the range of that ratio over the rounds.
+    ///
+    /// The columns take turns. Each round starts with another one, so that none is always the first
+    /// after the previous workload.
+    static func compare(
+        _ columns: [(workload: Workload, candidate: Candidate)], with references: [Int], rounds: Int
+    ) throws -> [[String]] {
+        var samples: [[[Double]]] = columns.map { _ in [] }
+        for round in 0..<rounds {
+            for index in columns.indices.map({ ($0 + round) % columns.count }) {
+                let (workload, candidate) = columns[index]
+                if let values = try workload.sample(candidate) { samples[index].append(values) }
             }
         }
-        func text(_ value: Double?) -> String {
-            value.map { String(format: "%.\(decimals)f", $0) } ?? "-"
+        return columns[0].workload.rows.enumerated().map { index, row in
+            let values = samples.map { $0.map { $0[index] } }
+            let text = { (value: Double) in String(format: "%.\(row.decimals)f", value) }
+            let lists = values.map { $0.map(text).joined(separator: " ") }
+            report("\(row.label): \(lists.joined(separator: " | "))")
+            return [row.label] + values.map { median($0).map(text) ?? "-" }
+                + references.map { ratio(of: values[0], to: values[$0]) }
         }
-        let ranges = samples.map { "\(text($0.min())) to \(text($0.max()))" }
-        print("\(label): \(ranges.joined(separator: ", "))")
-        let medians = samples.map(median)
-        let ratio = (medians[0] ?? .nan) / (medians[1] ?? .nan)
-        let ratios = zip(samples[0], samples[1]).map(/)
-        let comparison = String(
-            format: "%.2f (%.2f to %.2f)", ratio, ratios.min() ?? .nan, ratios.max() ?? .nan)
-        return [label] + medians.map(text) + [comparison]
+    }
+
+    private static func ratio(of ours: [Double], to theirs: [Double]) -> String {
+        let ratio = (median(ours) ?? .nan) / (median(theirs) ?? .nan)
+        guard ratio.isFinite else { return "-" }
+        return String(format: "%.2f", ratio)
+            + " (\(span(of: zip(ours, theirs).map(/), decimals: 2)))"
+    }
+}
+
+extension Workload {
+    init(label: String, decimals: Int = 0, sample: @escaping (Candidate) throws -> Double?) {
+        self.init(rows: [(label, decimals)]) { try sample($0).map { [$0] } }
     }
 }
 
 extension Lab {
     /// Starts nginx with one worker, which responds with 1 kB.
     func startWebServer(in space: String) throws {
-        let base = "\(directory)/nginx"
+        let base = "\(directory)/nginx-\(space)"
         let text = """
             daemon off; master_process off; pid \(base).pid; events {}
             http {
@@ -42,7 +57,8 @@ extension Lab {
             }
             """
         try write(text, to: "\(base).conf")
-        _ = try start(inside(space, ["nginx", "-e", "stderr", "-c", "\(base).conf"]), log: "nginx")
+        _ = try start(
+            inside(space, ["nginx", "-e", "stderr", "-c", "\(base).conf"]), log: "nginx-\(space)")
     }
 
     /// Returns the HTTP requests per second that wrk completes.

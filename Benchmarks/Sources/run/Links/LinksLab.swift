@@ -1,17 +1,5 @@
 import Foundation
 
-/// TCP throughput and latency on an emulated link.
-struct LinkSample: CustomStringConvertible {
-    /// Mbit/s that the receiver counted, for each flow.
-    let flows: [Double]
-    /// The median ping time under load, in milliseconds.
-    let roundTrip: Double
-
-    var megabits: Double { flows.reduce(0, +) }
-    var slowestShare: Double { (flows.min() ?? 0) / megabits * 100 }
-    var description: String { String(format: "%.1f Mbit/s, %.1f ms", megabits, roundTrip) }
-}
-
 extension Lab {
     /// Replaces the veth pair with a router that forwards through the link emulator while it runs:
     ///
@@ -53,27 +41,5 @@ extension Lab {
         try execute(
             inside(.a, "tc qdisc replace dev to-r root \(queue)".components(separatedBy: " ")))
         return try body()
-    }
-
-    /// Saturates the link from a to b with TCP and measures ping times under that load.
-    func load(_ candidate: Candidate, flows: Int, seconds: Int, congestion: String) throws
-        -> LinkSample
-    {
-        // Use a new server: an earlier one may have lost its final control messages.
-        let server = try start(inside(.b, ["iperf3", "-s", "-p", "5202"]), log: "iperf3-link")
-        defer { kill(server, SIGKILL) }
-        Thread.sleep(forTimeInterval: 0.2)
-        let ping = ["ping", "-n", "-i", "0.05", "-w", "\(seconds)", candidate.target]
-        let pings = try CapturedProcess(inside(.a, ping))
-        let end = try iperf(
-            candidate, ["-p", "5202", "-C", congestion, "-P", "\(flows)"], seconds: seconds)
-        let rates = (end["streams"] as? [[String: Any]] ?? []).compactMap {
-            ($0["receiver"] as? [String: Any])?["bits_per_second"] as? NSNumber
-        }
-        let times = roundTrips(inPing: String(decoding: try pings.end(), as: UTF8.self))
-        guard rates.count == flows, let microseconds = median(times) else {
-            throw Failure("\(candidate.name) carried nothing\n" + logs())
-        }
-        return LinkSample(flows: rates.map { $0.doubleValue / 1e6 }, roundTrip: microseconds / 1000)
     }
 }

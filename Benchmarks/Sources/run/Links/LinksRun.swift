@@ -15,72 +15,81 @@ struct Link {
     static let megabitsPerSecond = 100
 
     static let all = [
-        Link(name: "50 ms", roundTrip: 50),
-        Link(name: "200 ms", roundTrip: 200, buffer: 200),
-        Link(name: "0.1 % loss", lossPerMillion: 1_000),
-        Link(name: "1 % loss", lossPerMillion: 10_000),
-        Link(name: "buffer of 5 ms", buffer: 5),
-        Link(name: "buffer of 1 s", buffer: 1_000),
-        Link(name: "buffer of 1 s in the sender", buffer: 1_000, isLocal: true),
-        Link(name: "jitter of 20 ms", roundTrip: 4, jitter: 10),
-        Link(name: "two flows", buffer: 20, flows: 2),
+        Link(name: "Round trip of 50 ms", roundTrip: 50),
+        Link(name: "Round trip of 200 ms", roundTrip: 200, buffer: 200),
+        Link(name: "0.1% loss", lossPerMillion: 1_000),
+        Link(name: "1% loss", lossPerMillion: 10_000),
+        Link(name: "Buffer of 5 ms", buffer: 5),
+        Link(name: "Buffer of 1 s", buffer: 1_000),
+        Link(name: "Buffer of 1 s in the sender", buffer: 1_000, isLocal: true),
+        Link(name: "Jitter of 20 ms", roundTrip: 4, jitter: 10),
+        Link(name: "Two flows", buffer: 20, flows: 2),
     ]
 }
 
-/// Compares TCP with and without the mesh, on links with delay, loss and queues.
+/// Compares TCP through the mesh, through Nebula and without a tunnel, on links with delay, loss and
+/// queues. Small HTTP requests share the link with the transfer.
 ///
 ///     sudo swift run -c release --package-path Benchmarks run links
-///         [--binary .build/release/edgevpn-swift] [--rounds 5] [--seconds 6]
+///         [--binary .build/release/edgevpn-swift] [--nebula nebula] [--rounds 5] [--seconds 6]
 ///         [--congestion cubic] [--only PART-OF-A-NAME]
 enum LinksRun {
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
-            defaults: ["--rounds": "5", "--seconds": "6", "--congestion": "cubic", "--only": ""])
-        let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
-        let links = Link.all.filter {
-            !options.has("--only") || $0.name.contains(options["--only"])
-        }
-        guard !links.isEmpty else {
+            defaults: [
+                "--nebula": "nebula", "--rounds": "5", "--seconds": "6", "--congestion": "cubic",
+                "--only": "",
+            ])
+        let seconds = try options.count("--seconds")
+        guard
+            !options.has("--only")
+                || Link.all.contains(where: { $0.name.contains(options["--only"]) })
+        else {
             throw Failure("--only fits none of: " + Link.all.map(\.name).joined(separator: "; "))
         }
-        try prepareRun(needing: ["ip", "tc", "iperf3", "ping"])
+        try prepareRun(needing: ["ip", "tc", "iperf3", "nginx", "ping", "wrk", options["--nebula"]])
         let programs = try BenchmarkBinaries(binary: options["--binary"])
-        let lab = try Lab(processor: nil, tools: programs.tools)
-        defer { lab.remove() }
-        try lab.insertRouter()
-        let version = try versionNumber(of: programs.binary)
-        let candidates = [lab.bareVeth(), try lab.mesh(binary: programs.binary, version: version)]
-        var rows: [[String]] = []
-        for link in links {
-            var samples: [[LinkSample]] = [[], []]
-            for round in 1...rounds {
-                for (index, candidate) in candidates.enumerated() {
-                    let sample = try lab.emulating(link, seed: round) {
-                        try lab.load(
-                            candidate, flows: link.flows, seconds: seconds,
-                            congestion: options["--congestion"])
-                    }
-                    samples[index].append(sample)
-                    print("\(link.name), round \(round) of \(rounds), \(candidate.name): \(sample)")
-                }
-            }
-            rows.append(row(link, samples))
-        }
-        let titles = [
-            "link", "Mbit/s beside", "through", "through, %", "ping under load, ms, beside",
-            "through", "slower flow's share, %, beside", "through",
+        let comparison = Comparison(processor: nil, tools: programs.tools)
+        defer { comparison.remove() }
+        let columns: [(title: String, start: (Lab) throws -> Candidate)] = [
+            ("`up`", { try $0.mesh(binary: programs.binary, version: "") }),
+            ("Nebula", { try $0.nebula(binary: options["--nebula"]) }),
+            ("No tunnel", { $0.bareVeth() }),
         ]
-        print("\n" + markdown(titles, rows))
+        for column in columns {
+            try comparison.add(column.title) { lab in
+                try lab.addPair()
+                try lab.insertRouter()
+                try lab.startWebServer(in: "b")
+                let candidate = try column.start(lab)
+                try lab.waitUntilReachable(candidate)
+                let workloads = Link.all.map {
+                    workload($0, in: lab, seconds: seconds, congestion: options["--congestion"])
+                }
+                return (candidate, workloads)
+            }
+        }
+        return [try comparison.table("links", options)]
     }
 
-    /// - Parameter samples: without the tunnel and through it, each in round order.
-    private static func row(_ link: Link, _ samples: [[LinkSample]]) -> [String] {
-        let text = { (values: [Double]) in median(values).map { String(format: "%.1f", $0) } ?? "-"
+    private static func workload(_ link: Link, in lab: Lab, seconds: Int, congestion: String)
+        -> Workload
+    {
+        var rows = [("TCP, Mbit/s", 1)] + BulkTransfer.requestLabels.map { ($0, 0) }
+        if link.flows > 1 { rows.append(("slower flow's share, %", 0)) }
+        // Each candidate meets the same losses in the same round.
+        var round = 0
+        return Workload(rows: rows.map { ("\(link.name): \($0)", $1) }) { candidate in
+            round += 1
+            let transfer = try lab.emulating(link, seed: round) {
+                try BulkTransfer(
+                    candidate, in: lab, ["-C", congestion, "-P", "\(link.flows)"], seconds: seconds)
+            }
+            let total = transfer.flows.reduce(0, +)
+            return [total / 1e6] + transfer.requestTimes + [
+                (transfer.flows.min() ?? 0) / total * 100
+            ]
         }
-        var cells = [link.name] + samples.map { text($0.map(\.megabits)) }
-        cells.append(text(zip(samples[0], samples[1]).map { $1.megabits / $0.megabits * 100 }))
-        cells += samples.map { text($0.map(\.roundTrip)) }
-        return cells + samples.map { text(link.flows > 1 ? $0.map(\.slowestShare) : []) }
     }
 }

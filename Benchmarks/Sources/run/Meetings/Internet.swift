@@ -16,8 +16,8 @@ final class Internet: @unchecked Sendable {
     static let roundTripMilliseconds: Int = 50
     static let lossPerMillion: Int = 20_000
 
-    init(dhtNodes: Int, tools: String) throws {
-        lab = try Lab(suffix: "-net", tools: tools)
+    init(suffix: String, dhtNodes: Int, tools: String) throws {
+        lab = try Lab(suffix: suffix, tools: tools)
         hostsFile = "\(lab.directory)/hosts"
         do {
             try startCore()

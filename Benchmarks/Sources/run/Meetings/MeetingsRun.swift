@@ -6,7 +6,7 @@ import Synchronization
 ///
 ///     sudo swift run -c release --package-path Benchmarks run meetings [--binary FILE]
 ///         [--baseline FILE] [--runs 20] [--baseline-runs 3] [--parallel 40] [--seconds 2400]
-///         [--dht-nodes 100] [--only latecomer,address,...,idle] [--logs DIR]
+///         [--dht-nodes 100] [--only events,idle,latecomer,address,...] [--logs DIR]
 ///
 /// Each run has a mesh of its own. `--seconds` is the length of the idle sample, and `--logs` saves the
 /// logs of the runs that miss their deadline.
@@ -26,7 +26,6 @@ struct MeetingsRun: Sendable {
     /// A run that never finishes counts as infinite.
     private final class Samples: Sendable {
         let values: Mutex<[Cell: [Double]]> = Mutex([:])
-        let labCount: Atomic<Int> = Atomic(0)
     }
 
     private static let idleRows: [(title: String, router: Homes.Router, options: [String])] = [
@@ -35,20 +34,22 @@ struct MeetingsRun: Sendable {
         ("Router with random ports, `--metered`", .randomPorts, ["--metered"]),
     ]
     private static let settlingSeconds: Double = 180
+    /// Numbers the labs of all runs in this process, which may overlap.
+    private static let labCount: Atomic<Int> = Atomic(0)
 
     private let internet: Internet
     private let subjects: [Subject]
     private let logs: String
     private let samples: Samples = Samples()
 
-    static func run(_ arguments: [String]) throws {
-        let names = MeetingScenario.allCases.map(\.rawValue) + ["idle"]
+    static func run(_ arguments: [String]) throws -> [Table] {
+        let names = ["events", "idle"] + MeetingScenario.allCases.map(\.rawValue)
         let options = try Options(
             arguments,
             defaults: [
                 "--baseline": "", "--runs": "20", "--baseline-runs": "3", "--parallel": "40",
                 "--seconds": "2400", "--dht-nodes": "100", "--logs": "",
-                "--only": names.joined(separator: ","),
+                "--only": "events,idle",
             ])
         let selected = options["--only"].split(separator: ",").map(String.init)
         guard selected.allSatisfy(names.contains) else {
@@ -59,24 +60,26 @@ struct MeetingsRun: Sendable {
                 name: "edgevpn-swift", binary: options["--binary"],
                 runs: try options.count("--runs")),
             Subject(
-                name: "Baseline", binary: options["--baseline"],
+                name: Comparison.baseline, binary: options["--baseline"],
                 runs: try options.count("--baseline-runs")),
         ].filter { !$0.binary.isEmpty }
         let (parallel, seconds) = (try options.count("--parallel"), try options.count("--seconds"))
         try prepareRun(needing: ["ip", "nft", "ping"] + subjects.map(\.binary))
         let internet = try Internet(
-            dhtNodes: min(try options.count("--dht-nodes"), 250),
+            suffix: "-net\(nextLabNumber())", dhtNodes: min(try options.count("--dht-nodes"), 250),
             tools: try BenchmarkBinaries(binary: options["--binary"]).tools)
         defer { internet.lab.remove() }
         let run = MeetingsRun(internet: internet, subjects: subjects, logs: options["--logs"])
-        let scenarios = selected.compactMap(MeetingScenario.init)
+        let scenarios = MeetingScenario.allCases.filter {
+            selected.contains("events") || selected.contains($0.rawValue)
+        }
         let group = DispatchGroup()
         if selected.contains("idle") { run.startIdleHomes(seconds: seconds, in: group) }
         run.measure(scenarios, parallel: parallel, in: group)
         group.wait()
         guard !isInterrupted else { throw Failure("interrupted") }
-        run.printTimes(scenarios)
-        if selected.contains("idle") { run.printTraffic() }
+        return (scenarios.isEmpty ? [] : [run.times(scenarios), run.summary(scenarios)])
+            + (selected.contains("idle") ? [try run.traffic()] : [])
     }
 
     private func measure(_ scenarios: [MeetingScenario], parallel: Int, in group: DispatchGroup) {
@@ -115,6 +118,8 @@ struct MeetingsRun: Sendable {
         }
     }
 
+    private static func nextLabNumber() -> Int { labCount.add(1, ordering: .relaxed).newValue }
+
     /// Takes one sample in a lab and on a thread of its own.
     private func start(
         _ row: String, _ subject: Subject, in group: DispatchGroup,
@@ -123,7 +128,7 @@ struct MeetingsRun: Sendable {
         group.enter()
         Thread.detachNewThread {
             defer { group.leave() }
-            let number = samples.labCount.add(1, ordering: .relaxed).newValue
+            let number = Self.nextLabNumber()
             var lab: Lab?
             var result: (value: Double, isMiss: Bool) = (.infinity, true)
             var note = ""
@@ -159,7 +164,7 @@ struct MeetingsRun: Sendable {
         samples.values.withLock { $0[Cell(row: row, subject: subject.name)] ?? [] }.sorted()
     }
 
-    private func printTimes(_ scenarios: [MeetingScenario]) {
+    private func times(_ scenarios: [MeetingScenario]) -> Table {
         let rows = scenarios.map { scenario in
             [scenario.title]
                 + subjects.flatMap { subject in
@@ -171,14 +176,40 @@ struct MeetingsRun: Sendable {
                     ]
                 }
         }
-        let titles = subjects.flatMap { ["\($0.name): in time", "Median, s", "Slowest, s"] }
-        if !rows.isEmpty { print(markdown(["Event"] + titles, rows)) }
+        let titles = subjects.flatMap { subject in
+            ["Runs in time", "Median, s", "Slowest, s"].map {
+                subject.name == Comparison.baseline ? "\(subject.name): \($0)" : $0
+            }
+        }
+        return Table("meetings-events", ["Event"] + titles, rows)
     }
 
-    private func printTraffic() {
-        let rows = Self.idleRows.map { row in
-            [row.title] + subjects.map { Self.text(values(row.title, $0).first) }
+    /// Combines the events that have the same deadline.
+    private func summary(_ scenarios: [MeetingScenario]) -> Table {
+        let rows = [false, true].compactMap { isMetered -> [String]? in
+            let own = scenarios.filter { ($0 == .metered) == isMetered }
+            guard let deadline = own.first?.deadline else { return nil }
+            let times = own.map { values($0.title, subjects[0]) }
+            let all = times.joined()
+            return [
+                "\(deadline) s" + (isMetered ? ", with `--metered`" : ""),
+                "\(all.count { $0 <= Double(deadline) }) of \(all.count)",
+                span(of: times.compactMap(median), decimals: 1), Self.text(all.max()),
+            ]
         }
-        print(markdown(["MB a day in the DHT"] + subjects.map(\.name), rows))
+        return Table("meetings", ["Promise", "Runs in time", "Medians, s", "Slowest, s"], rows)
+    }
+
+    private func traffic() throws -> Table {
+        let rows = try Self.idleRows.map { row in
+            try [row.title]
+                + subjects.map { subject in
+                    guard let value = values(row.title, subject).first, value.isFinite else {
+                        throw Failure("the idle sample failed: \(row.title)")
+                    }
+                    return Self.text(value)
+                }
+        }
+        return Table("dht", ["MB a day in the DHT"] + subjects.map(\.name), rows)
     }
 }

@@ -4,14 +4,13 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run names
 ///         [--binary .build/release/edgevpn-swift] [--rounds 3] [--seconds 3]
-///         [--write docs/development/benchmarks-dns.md]
 ///
 /// All three have the same records and the same upstream. They take turns within each round, so
 /// that noise affects them equally.
 enum DNSBenchmarkRun {
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
-            arguments, defaults: ["--rounds": "3", "--seconds": "3", "--write": ""])
+            arguments, defaults: ["--rounds": "3", "--seconds": "3"])
         let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
         try prepareRun(needing: ["ip", "dnsperf", "unbound", "dnsmasq", "taskset"])
         let path = URL(fileURLWithPath: options["--binary"]).path
@@ -22,21 +21,17 @@ enum DNSBenchmarkRun {
         defer { lab.remove() }
         let servers = [try lab.ours(binary: path), try lab.unbound(), try lab.dnsmasq()]
         for server in servers { try lab.warmUp(server) }
-        var report = DNSBenchmarkReport(
-            rounds: rounds, seconds: seconds, servers: servers.map(\.name))
+        var results = DNSBenchmarkReport(servers: servers.map(\.name))
         for round in 1...rounds {
             for questions in DNSQuerySet.allCases {
                 for server in servers {
                     let sample = try lab.sample(server, questions, seconds: seconds)
-                    report.add(sample, of: server.name, questions)
-                    print("round \(round) of \(rounds), \(server.name): \(questions.words)")
+                    results.add(sample, of: server.name, questions)
+                    report("round \(round) of \(rounds), \(server.name): \(questions.words)")
                 }
             }
         }
-        print("\n" + report.table())
-        if case let document = options["--write"], !document.isEmpty {
-            try report.write(to: document, arguments: ["names"] + arguments)
-        }
+        return [results.medians(), results.ranges()]
     }
 }
 

@@ -16,7 +16,7 @@ struct ShopsRun {
     /// The laptop has its own copy, so that it shares no memory with the shops.
     private var laptopBinary: String { "\(home)/edgevpn-swift" }
 
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
             defaults: ["--shops": "30", "--clusters": "4", "--seconds": "40", "--settle": "120"])
@@ -47,18 +47,14 @@ struct ShopsRun {
         }
         idle.append(try run.measureIdle("After the visits", hubs: hubs, for: seconds))
         visits.append(try run.measureDoctor(1...count, expecting: run.addFaults()))
-        print(
-            markdown(
-                [
-                    "Meshes", "Faults", "Time, s", "CPU time, s", "Peak memory (PSS), MB",
-                    "Uplink, kB a shop",
-                ], visits))
-        print(
-            markdown(
-                [
-                    "For each shop", "Uplink, MB a day", "Hub's memory (PSS), MB",
-                    "Hub's CPU, % of a core",
-                ], idle))
+        let visitTitles = [
+            "Meshes", "Faults", "Time, s", "CPU time, s", "Peak memory (PSS), MB",
+            "Uplink, kB a shop",
+        ]
+        let idleTitles = [
+            "For each shop", "Uplink, MB a day", "Hub's memory (PSS), MB", "Hub's CPU, % of a core",
+        ]
+        return [Table("shops-doctor", visitTitles, visits), Table("shops-idle", idleTitles, idle)]
     }
 
     private func addLaptop(binary: String) throws {

@@ -43,7 +43,7 @@ enum UplinkRun {
     /// Lets the previous ping's effects subside before the next event.
     private static let pauseBetweenEvents: Double = 15
 
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
             defaults: [
@@ -96,7 +96,6 @@ enum UplinkRun {
         let traffic = zip(scenarios, table).map { scenario, row in
             [scenario.title] + row.map { String(format: "%.1f", $0.megabytesPerDay) }
         }
-        report("\n" + markdown(["MB a day"] + titles, traffic))
         try measureResponses(Array(cells.values), limit: limit)
         let responses = zip(scenarios, table).flatMap { scenario, row in
             scenario.events.map { event in
@@ -104,7 +103,10 @@ enum UplinkRun {
                     + row.map { $0.responseTimes[event] ?? "-" }
             }
         }
-        report(markdown(["First response, s"] + titles, responses))
+        return [
+            Table("uplink", ["MB a day"] + titles, traffic),
+            Table("uplink-responses", ["First response, s"] + titles, responses),
+        ]
     }
 
     private static func measureTraffic(_ cells: [Cell], after settlingTime: Int, for seconds: Int)
@@ -144,10 +146,5 @@ enum UplinkRun {
                 }
             }
         }
-    }
-
-    /// Unlike `print`, this is not buffered when the output is a file.
-    private static func report(_ text: String) {
-        FileHandle.standardOutput.write(Data((text + "\n").utf8))
     }
 }
