@@ -32,6 +32,27 @@ struct ClusterAdviceTests {
         #expect(try findings(in: world).contains { $0.has(.peerOffline) })
     }
 
+    @Test("Traffic to a removed server is a problem unless it uses the datastore's ports")
+    func trafficToRemovedServer() throws {
+        let world = Simulation(
+            options: SimulationOptions(seed: 1, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+        try world.require("the servers join", within: 240) { $0.clusterMembers.servers == 3 }
+        let server = try world.id(of: 2)
+        let key = try #require(world.node(of: 0)?.members[server]?.certificate.staticKey)
+        world.crash(2)
+        world.run(until: world.now + .seconds(60))
+        let name = try #require(world.node(of: 0)?.members[server]?.record?.hostname)
+        try world.perform(on: 0) { _ = try $0.cluster.remove(name, &$0.context) }
+        world.run(until: world.now + .seconds(30))
+        world.inject(.sessionWanted(key), into: 0)
+        for ports: [UInt16] in [[40_000, 2380], [2379, 40_000]] {
+            world.inject(.packetSampled(key, tcpPorts: ports), into: 0)
+        }
+        #expect(try !findings(in: world).contains { $0.has(.peerOffline) })
+        world.sendWithoutResponse(from: 0, to: server)
+        #expect(try findings(in: world).contains { $0.has(.peerOffline) })
+    }
+
     @Test("A machine that has just started is not advised to replace the cluster")
     func newMachine() throws {
         let world = Simulation(

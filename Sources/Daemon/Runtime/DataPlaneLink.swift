@@ -37,6 +37,8 @@ final class DataPlaneLink {
                 step(.sessionWanted(peer))
             case .bulkSent(let peer):
                 step(.bulkSent(peer))
+            case .packetSampled(let peer, let ports):
+                step(.packetSampled(peer, tcpPorts: ports))
             case .sessionConfirmed(_, let index):
                 step(.sessionConfirmed(localIndex: index))
             case .endpointMoved(let peer, let address):

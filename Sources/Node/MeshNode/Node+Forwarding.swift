@@ -85,7 +85,8 @@ extension Node {
             channel: member.endpoint?.relayChannel ?? 0, address: member.endpoint,
             pathLimit: member.pathMTU?.limit, reassemblesFragments: member.reassemblesFragments,
             usesSegmentation: member.segmentation.isUsable,
-            propagatesECN: member.propagatesECN)
+            propagatesECN: member.propagatesECN,
+            isSampled: settings.runsDatastore && member.state != .alive)
     }
 
     /// Returns the filter to publish together with ``forwarding``, or `nil` without a policy.

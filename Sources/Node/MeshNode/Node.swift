@@ -162,6 +162,9 @@ package struct Node {
             guestMoved(key, to: address)
         case .bulkSent(let key):
             membership.bulkSent(to: key, &context)
+        case .packetSampled(let key, let ports):
+            guard !ports.contains(where: cluster.kind.listens(onTCP:)) else { return }
+            membership.applicationPacketSent(to: key, at: context.now.boot)
         case .denied(let denial):
             guard access.recordDenial(denial, at: context.now.boot) else { return }
             context.log(.notice, "the access policy denied \(accessRoster.describe(denial))")

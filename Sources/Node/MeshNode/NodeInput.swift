@@ -17,6 +17,9 @@ package enum NodeInput: Sendable {
     case sessionWanted(StaticPublicKey)
     /// Bulk traffic is being sent to this peer. Reported once per second.
     case bulkSent(StaticPublicKey)
+    /// A sample of the packets to a peer whose forwarding entry has `isSampled`. A TCP packet has its
+    /// source and destination port.
+    case packetSampled(StaticPublicKey, tcpPorts: [UInt16])
     /// The first authenticated packet came in on this session.
     case sessionConfirmed(localIndex: UInt32)
     /// An authenticated packet of this peer came from another address.

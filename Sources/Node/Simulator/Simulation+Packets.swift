@@ -95,6 +95,7 @@ extension Simulation {
                 service: .ping)
             return step(machine, .denied(denial))
         }
+        defer { if peer.isSampled { step(machine, .packetSampled(peer.key, tcpPorts: [])) } }
         guard let endpoint = peer.endpoint,
             let datagram = peer.sending?.seal(packet.encoded, at: machine.clock.local(now))
         else { return step(machine, .sessionWanted(peer.key)) }

@@ -13,6 +13,8 @@ enum EventKind: UInt8 {
     case endpointMoved
     /// The payload is a `ParsedPacket`, and `localIndex` is its direction.
     case denied
+    /// The payload is a `ParsedPacket`.
+    case packetSampled
 }
 
 /// The fixed part of a ring entry; a payload may follow it.

@@ -34,6 +34,9 @@ package enum DataPlaneEvent: Hashable, Sendable {
     case sessionWanted(peer: StaticPublicKey)
     /// Bulk traffic is being sent to the peer. Repeated at most once a second while it lasts.
     case bulkSent(peer: StaticPublicKey)
+    /// A packet to a peer with `isSampled`, with its source and destination port if it is TCP. Each
+    /// worker reports at most ten per second and peer.
+    case packetSampled(peer: StaticPublicKey, tcpPorts: [UInt16])
     /// An authenticated packet arrived on a session newer than the sending session. May repeat
     /// until a snapshot sends on that session.
     case sessionConfirmed(peer: StaticPublicKey, localIndex: UInt32)

@@ -106,6 +106,7 @@ struct PeerEntry: BitwiseCopyable {
     var usesSegmentation = true
     var isGuest = false
     var propagatesECN = false
+    var isSampled = false
 
     init() {}
 
@@ -130,6 +131,7 @@ struct PeerEntry: BitwiseCopyable {
         usesSegmentation = peer.usesSegmentation
         isGuest = peer.isGuest
         propagatesECN = peer.propagatesECN
+        isSampled = peer.isSampled
     }
 }
 

@@ -335,6 +335,11 @@ package final class PacketPlane: Sendable {
         case .controlFrame: return .controlFrame(peer: key, bytes, from: source)
         case .sessionWanted: return .sessionWanted(peer: key)
         case .bulkSent: return .bulkSent(peer: key)
+        case .packetSampled:
+            let packet = bytes.withUnsafeBytes { $0.loadUnaligned(as: ParsedPacket.self) }
+            let isTCP = packet.transport == TransportProtocol.tcp
+            return .packetSampled(
+                peer: key, tcpPorts: isTCP ? [packet.sourcePort, packet.destinationPort] : [])
         case .sessionConfirmed:
             return .sessionConfirmed(peer: key, localIndex: header.localIndex)
         case .endpointMoved: return .endpointMoved(peer: key, source)

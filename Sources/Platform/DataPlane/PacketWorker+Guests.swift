@@ -45,6 +45,7 @@ extension PacketWorker {
         if view.access != nil, !isAllowed(packet, count: count, from: current.slot, to: slot) {
             return true
         }
+        if view.peers[Int(slot)].isSampled { sample(packet, count: count, to: slot) }
         let limit = view.peers[Int(slot)].innerLimit
         clampMSS(packet, count: count, to: limit, hasFullChecksum: true)
         guard count <= limit else {

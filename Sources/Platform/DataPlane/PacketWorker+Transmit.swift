@@ -1,3 +1,4 @@
+import AccessPolicy
 import CLinux
 import Glibc
 import LinuxIO
@@ -49,6 +50,7 @@ extension PacketWorker {
         if view.access != nil, !isAllowed(packet, count: length, from: RouteTable.none, to: slot) {
             return
         }
+        if view.peers[Int(slot)].isSampled { sample(packet, count: length, to: slot) }
         if readBuffer[1] == VirtioHeader.none {
             transmitWhole(packet, count: length, to: slot)
         } else {
@@ -226,6 +228,24 @@ extension PacketWorker {
             tail.storeBytes(of: saved, as: SIMD16<UInt8>.self)
         }
         return total
+    }
+
+    // MARK: - Sampling
+
+    /// Short enough that a datastore's retransmissions do not hide an application's packets.
+    private static var sampleInterval: UInt64 { 100_000_000 }
+
+    @inline(never)
+    mutating func sample(_ packet: UnsafePointer<UInt8>, count: Int, to slot: Int32) {
+        let state = peers + Int(slot)
+        guard now &- state.pointee.sampledAt >= Self.sampleInterval else { return }
+        state.pointee.sampledAt = now
+        let header = EventHeader(
+            .packetSampled, peer: PeerSlot(index: slot, generation: state.pointee.generation),
+            count: MemoryLayout<ParsedPacket>.size)
+        withUnsafeBytes(of: ParsedPacket(packet, count: count)) {
+            _ = report(header, $0.baseAddress?.assumingMemoryBound(to: UInt8.self))
+        }
     }
 
     // MARK: - Waiting for a session

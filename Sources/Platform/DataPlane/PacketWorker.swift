@@ -217,6 +217,8 @@ struct PeerState: BitwiseCopyable {
     var wantedAt: UInt64 = 0
     /// When `bulkSent` was last reported, or 0 for never.
     var bulkAt: UInt64 = 0
+    /// When `packetSampled` was last reported, or 0 for never.
+    var sampledAt: UInt64 = 0
     /// The peer's datagrams have carried ECN bits, so it also decapsulates ours.
     var peerSendsECN = false
     var confirmedIndex: UInt32 = 0

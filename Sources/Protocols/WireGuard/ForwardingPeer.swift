@@ -39,6 +39,8 @@ package struct ForwardingPeer: Equatable, Sendable {
     package var guestDestinations: [IPPrefix]
     /// Whether the peer copies ECN marks from outer datagrams to inner packets.
     package var propagatesECN: Bool
+    /// Whether the packet threads report samples of the packets to the peer.
+    package var isSampled: Bool
 
     package init(
         key: StaticPublicKey, endpoint: SocketAddress? = nil, endpointSerial: UInt32 = 0,
@@ -46,7 +48,8 @@ package struct ForwardingPeer: Equatable, Sendable {
         sending: TransportSession? = nil,
         receiving: [TransportSession] = [], channel: UInt32 = 0, address: SocketAddress? = nil,
         pathLimit: Int? = nil, reassemblesFragments: Bool = false, usesSegmentation: Bool = true,
-        isGuest: Bool = false, guestDestinations: [IPPrefix] = [], propagatesECN: Bool = false
+        isGuest: Bool = false, guestDestinations: [IPPrefix] = [], propagatesECN: Bool = false,
+        isSampled: Bool = false
     ) {
         self.key = key
         self.endpoint = endpoint
@@ -64,6 +67,7 @@ package struct ForwardingPeer: Equatable, Sendable {
         self.isGuest = isGuest
         self.guestDestinations = guestDestinations
         self.propagatesECN = propagatesECN
+        self.isSampled = isSampled
     }
 
     /// Whether the peers differ at most in their endpoints, sessions and path properties.

@@ -211,7 +211,7 @@ struct TunnelControl {
                 case .endpointMoved(let peer, let address):
                     device.endpointMoved(peer, to: address)
                 // A plain WireGuard peer has no control frames, and cannot report what it receives.
-                case .controlFrame, .bulkSent, .denied: break
+                case .controlFrame, .bulkSent, .packetSampled, .denied: break
                 }
             }
             // The packet threads have already roamed; a later snapshot must not revert the

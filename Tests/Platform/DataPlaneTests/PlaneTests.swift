@@ -221,6 +221,23 @@ struct PlaneTests {
         #expect(frames == [.controlFrame(peer: Tunnel.keyA, padded, from: tunnel.a.address)])
     }
 
+    @Test(
+        "A packet is reported with its TCP ports only if its peer is sampled",
+        arguments: [false, true], [false, true])
+    func samplesPackets(isSampled: Bool, isTCP: Bool) throws {
+        let tunnel = try Tunnel()
+        var peer = tunnel.peerOfA
+        peer.isSampled = isSampled
+        tunnel.a.plane.publish(ForwardingSnapshot(peers: [peer]))
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        for _ in 0..<3 { tunnel.a.submit(PacketTemplate(isTCP: isTCP).packet(pattern(50))) }
+        run(&a, &b) { tunnel.b.plane.traffic(with: Tunnel.keyA).receivedPackets == 3 }
+        let sample = DataPlaneEvent.packetSampled(
+            peer: Tunnel.keyB, tcpPorts: isTCP ? [1000, 2000] : [])
+        #expect(tunnel.a.events() == (isSampled ? [sample] : []))
+    }
+
     @Test("Packets wait for a session, request it once, and are then sent in order")
     func packetsQueueUntilSession() throws {
         let tunnel = try Tunnel()

@@ -31,6 +31,19 @@ struct FoundFailureTests {
         expectPasses(deployment, through: .events)
     }
 
+    @Test(
+        "A server reports its failing traffic to a server that was removed or left out of a restore",
+        arguments: [DeploymentRun.Drill.retired, .inPlace])
+    func trafficToFormerServer(drill: DeploymentRun.Drill) {
+        let servers = (0..<3).map { Machine($0, pings: ($0 + 1) % 3) }
+        // With fewer members, the cut-off server soon reports that all of them are dead.
+        let others = (3..<12).map { Machine($0, role: .none) }
+        let deployment = Deployment(
+            seed: 1, token: .counted, machines: servers + others,
+            events: [.init(.abandonedDrill, 1, drill.union(.onServer).rawValue)])
+        expectPasses(deployment, through: .events)
+    }
+
     @Test("Members keep no path open to a configured peer that is metered")
     func meteredConfiguredPeer() {
         let deployment = Deployment(

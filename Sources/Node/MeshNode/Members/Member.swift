@@ -46,6 +46,8 @@ package struct Member: Sendable {
     var hasQueuedPackets = false
     /// When a packet thread last requested a session for an IP packet.
     var packetQueuedAt: BootInstant?
+    /// When a packet thread last sampled a packet that did not use one of the datastore's ports.
+    var applicationPacketAt: BootInstant?
     /// The bytes received through the tunnel when the member was last declared dead.
     var receivedBeforeDeath: UInt64?
     /// When a long-absent neighbor is next searched for.

@@ -97,6 +97,11 @@ extension Members {
         segmentationProber.bulkSent(to: member, in: &known, &context)
     }
 
+    mutating func applicationPacketSent(to key: StaticPublicKey, at now: BootInstant) {
+        guard let member = keys.holder(of: key) else { return }
+        known[member]?.applicationPacketAt = now
+    }
+
     mutating func receivePathAnswer(
         _ number: UInt32, from member: NodeID, _ context: inout StepContext
     ) {

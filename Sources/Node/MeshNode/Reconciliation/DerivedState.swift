@@ -168,5 +168,6 @@ extension Member {
             && pathMTU?.limit == other.pathMTU?.limit && propagatesECN == other.propagatesECN
             && reassemblesFragments == other.reassemblesFragments
             && segmentation.isUsable == other.segmentation.isUsable
+            && (state == .alive) == (other.state == .alive)
     }
 }

@@ -16,13 +16,9 @@ extension Node {
 
     func evidence(in status: NodeStatus, _ health: ClusterHealthState) -> [Diagnostic] {
         let cluster = status.clusterEvidence(pendingFor: health.timePending)
-        var reported = Set(cluster.filter { $0.level >= .problem }.compactMap(\.machine?.id))
-        if status.cluster.role == .server {
-            // etcd keeps dialing a removed server until it restarts.
-            reported.formUnion(health.machines.filter { $1.role == .server }.keys)
-        }
+        let reported = Set(cluster.filter { $0.level >= .problem }.compactMap(\.machine?.id))
         return [
-            tunnelEvidence(status), offlineDestinations(status, except: reported),
+            tunnelEvidence(status), offlineDestinations(status, health, except: reported),
             status.dhtProblem, status.exitProblem,
         ].compactMap(\.self) + status.unreachableRoutes + cluster
     }
@@ -67,9 +63,9 @@ extension Node {
         "if no peer with a public address reaches both")
 
     /// An offline member is a problem only while this machine sends packets to it.
-    private func offlineDestinations(_ status: NodeStatus, except reported: Set<NodeID>)
-        -> Diagnostic?
-    {
+    private func offlineDestinations(
+        _ status: NodeStatus, _ health: ClusterHealthState, except reported: Set<NodeID>
+    ) -> Diagnostic? {
         let offline = status.peers.filter { peer in
             let isOffline =
                 switch peer.state {
@@ -82,7 +78,14 @@ extension Node {
             else {
                 return false
             }
-            return [member.packetQueuedAt, member.activity?.packetSent].contains { sent in
+            // The datastore's connections to a server keep retransmitting after its removal.
+            let areServers =
+                status.cluster.role == .server && health.machines[peer.id]?.role == .server
+            let times =
+                areServers
+                ? [member.applicationPacketAt]
+                : [member.packetQueuedAt, member.activity?.packetSent]
+            return times.contains { sent in
                 sent.map { $0 > member.lastPresent && status.takenAt - $0 < Self.sendingLimit }
                     ?? false
             }

@@ -68,6 +68,11 @@ extension DatastoreKind {
         return shortened.description
     }
 
+    /// Whether a server of this kind may listen on the port.
+    package func listens(onTCP port: UInt16) -> Bool {
+        serverPorts.contains(port) || optionalPorts.contains(port)
+    }
+
     /// Returns the ports that other machines must be able to reach for `role`.
     ///
     /// - Parameter usesVXLAN: whether this machine receives flannel's VXLAN traffic.
