@@ -120,6 +120,7 @@ import Testing
         var fact = Layout(servers: ["a1"])["a1"]
         (fact.name, fact.nat, fact.lanPeers, fact.relays) = ("x", .open, [id("a2")], [id("p1")])
         fact.links[id("b1")] = .init(isRelayed: true, milliseconds: 300)
+        fact.hasLeftCluster = true
         #expect(try SiteFact(decoding: fact.encoded + [7]) == fact)
         for count in 0..<fact.encoded.count {
             #expect((try? SiteFact(decoding: Array(fact.encoded.prefix(count)))) == nil)

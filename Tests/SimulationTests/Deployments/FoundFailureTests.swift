@@ -44,6 +44,18 @@ struct FoundFailureTests {
         expectPasses(deployment, through: .events)
     }
 
+    @Test("A metered machine becomes quiet after it has left a cluster at another site")
+    func meteredMachineLeavesCluster() {
+        let deployment = Deployment(
+            seed: 1, token: .counted, sites: [Site(nat: nil), Site(nat: .portRestricted)],
+            machines: [
+                Machine(0, [.hub]), Machine(1), Machine(2, site: 1, [.metered]),
+                Machine(3, role: .none),
+            ],
+            events: [.init(.clusterLeave, 2)])
+        expectPasses(deployment)
+    }
+
     @Test("Members keep no path open to a configured peer that is metered")
     func meteredConfiguredPeer() {
         let deployment = Deployment(

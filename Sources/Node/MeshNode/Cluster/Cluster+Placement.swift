@@ -21,6 +21,7 @@ extension Cluster {
         var fact = SiteFact(preference: settings.runsDatastore ? settings.clusterRole : .none)
         fact.name = settings.site
         fact.rejectsRemoteChanges = settings.remoteAccess != .write
+        fact.hasLeftCluster = coordinator.hasLeftCluster
         fact.isUnsuitable = settings.isMetered || settings.isEphemeral
         let networks = reachability.interfaces.filter(\.isAnnounced).flatMap(\.prefixes)
             .filter { !$0.address.isLoopback && ($0.address.isIPv4 || !$0.address.isLinkLocal) }

@@ -15,7 +15,7 @@ extension MachineFacts {
 struct MemberLinks: Equatable, Sendable {
     /// The members whose selected path does not leave the LAN.
     var local: Set<NodeID> = []
-    /// The other machines of the cluster; empty unless this node runs a datastore.
+    /// The other machines of the cluster; empty unless this node is in it.
     var cluster: Set<NodeID> = []
 
     func contains(_ member: NodeID) -> Bool { local.contains(member) || cluster.contains(member) }
@@ -40,14 +40,15 @@ struct Metering: Sendable {
         _ coordinator: ClusterCoordinator
     ) {
         var current = MemberLinks()
+        let runsDatastore = settings.runsDatastore && !coordinator.hasLeftCluster
         for (id, member) in known.all {
             if member.endpoint.map(paths.isLocal) == true, !member.isBehindPublicNAT {
                 current.local.insert(id)
             }
-            guard settings.runsDatastore else { continue }
+            guard runsDatastore else { continue }
             // An earlier release may run a datastore without publishing its role.
             let isInCluster =
-                coordinator.siteFact(of: id).map { $0.preference != .none }
+                coordinator.siteFact(of: id).map { $0.preference != .none && !$0.hasLeftCluster }
                 ?? (member.facts.release < .closesLAN)
             if isInCluster { current.cluster.insert(id) }
         }

@@ -60,6 +60,7 @@ struct DerivationInputs: Sendable {
     let discoveryRole: DiscoveryRole?
     let soughtMembers: Set<NodeID>?
     let isHeld: Bool
+    let hasLeftCluster: Bool
     let isLogSaved: Bool
     let host: Host
     let forwarding: Forwarding
@@ -95,6 +96,7 @@ struct DerivationInputs: Sendable {
         discoveryRole = node.reachability.dht?.duty.role
         soughtMembers = node.reachability.dht?.sought
         isHeld = node.cluster.hold != nil
+        hasLeftCluster = node.cluster.coordinator.hasLeftCluster
         isLogSaved = node.trust.isLogSaved
         host = Host(
             outside: node.routes.outside, pods: node.routes.pods.local,

@@ -136,6 +136,7 @@ extension StaleState {
         if old.host != new.host { insert(.ownFacts, .routes, .forwarding) }
         if old.lacksIPv6 != new.lacksIPv6 { insert(.names, .ownFacts) }
         if old.interfaces != new.interfaces || old.isHeld != new.isHeld { insert(.site) }
+        if old.hasLeftCluster != new.hasLeftCluster { insert(.links, .site) }
         if old.isLinkCrowded != new.isLinkCrowded || old.isDHTOnline != new.isDHTOnline
             || old.revisions.paths != new.revisions.paths
         {

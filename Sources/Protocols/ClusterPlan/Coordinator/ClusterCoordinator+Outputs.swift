@@ -8,6 +8,12 @@ extension ClusterCoordinator {
     /// Whether this node participates in the cluster.
     package var isParticipating: Bool { mesh.isParticipating }
 
+    /// Whether this machine has left the cluster. Until its disk is inspected, its last fact applies.
+    package var hasLeftCluster: Bool {
+        guard case .inspecting = lifecycle.stage else { return lifecycle.stage == .retired }
+        return mesh.siteFacts[mesh.configuration.node]?.hasLeftCluster == true
+    }
+
     /// The nodes last passed to ``revocationsChanged(_:at:random:into:)``.
     package var revoked: Set<NodeID> { mesh.revoked }
     package var forgotten: Set<NodeID> { mesh.forgotten }

@@ -5,7 +5,7 @@ import NetAddress
 ///
 ///     1      layout version, 1
 ///     1      role preference
-///     1      flags; 1 = metered or ephemeral, 2 = rejects remote changes
+///     1      flags; 1 = metered or ephemeral, 2 = rejects remote changes, 4 = has left the cluster
 ///     1      NAT
 ///     1 + n  the value of `--site`, or empty
 ///     1 + n  the public IPv4 address, or empty
@@ -44,6 +44,8 @@ package struct SiteFact: Hashable, Sendable {
     package var isUnsuitable: Bool = false
     /// Whether `remote-access` is `read` or `off`.
     package var rejectsRemoteChanges: Bool = false
+    /// Whether the machine has left the cluster, which does not change its ``preference``.
+    package var hasLeftCluster: Bool = false
     package var nat: NAT = .ordinary
     /// The value of `--site`.
     package var name: String?
@@ -82,7 +84,8 @@ extension SiteFact {
             writer.write(UInt8(clamping: min(items.count, Self.listLimit)))
             for item in items.prefix(Self.listLimit) { write(&writer, item) }
         }
-        let flags: UInt8 = (isUnsuitable ? 1 : 0) | (rejectsRemoteChanges ? 2 : 0)
+        let flags: UInt8 =
+            (isUnsuitable ? 1 : 0) | (rejectsRemoteChanges ? 2 : 0) | (hasLeftCluster ? 4 : 0)
         writer.write(raw: [1, preference.rawValue, flags, nat.rawValue])
         writer.write(shortText: name ?? "")
         writer.write(short: publicAddress?.bytes ?? [])
@@ -112,6 +115,7 @@ extension SiteFact {
         let flags = try reader.readByte()
         isUnsuitable = flags & 1 != 0
         rejectsRemoteChanges = flags & 2 != 0
+        hasLeftCluster = flags & 4 != 0
         nat = NAT(rawValue: try reader.readByte()) ?? .ordinary
         let text = try reader.readShortText()
         guard text.isEmpty || Self.isValidName(text) else { throw .field("name") }
