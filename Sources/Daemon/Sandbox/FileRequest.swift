@@ -5,7 +5,7 @@ import Storage
 ///
 /// The state directory stays root's, so the network process cannot create links in it or reach the
 /// datastore's files, and a release without the sandbox finds the directory as it expects.
-package enum FileRequest: Codable, Sendable {
+package enum FileRequest: Equatable, Sendable {
     case status(String)
     case makeDirectory(String, mode: UInt32)
     case restrict(String, mode: UInt32)

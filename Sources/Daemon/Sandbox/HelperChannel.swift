@@ -6,14 +6,24 @@ import Synchronization
 
 /// One end of the stream socket between the network process and the root helper.
 ///
-///     length of the body (4), call number (4), is a failure (1), body (JSON)
+///     length of the body (4), call number (4), kind (1), body
 ///
 /// Descriptors travel with the first byte. Both ends are the same binary, so there is no version.
 package final class HelperChannel: Sendable {
+    /// What a message's body contains.
+    package enum Kind: UInt8, Sendable {
+        /// A ``HelperRequest`` or a ``HelperEvent`` in JSON, or the response to a request.
+        case regular
+        /// A ``HelperFailure`` in JSON.
+        case failure
+        /// An encoded ``FileRequest``.
+        case fileRequest
+    }
+
     package struct Message: Sendable {
         /// Pairs a response with its request; 0 if none is expected.
         package var call: UInt32
-        package var isFailure: Bool = false
+        package var kind: Kind = .regular
         package var body: Data
         /// The receiver owns them.
         package var descriptors: [Int32] = []
@@ -59,7 +69,7 @@ package final class HelperChannel: Sendable {
         var writer = ByteWriter(capacity: Self.headerSize)
         writer.write(UInt32(clamping: message.body.count))
         writer.write(message.call)
-        writer.write(UInt8(message.isFailure ? 1 : 0))
+        writer.write(message.kind.rawValue)
         var rest = (writer.bytes + Array(message.body))[...]
         var descriptors = message.descriptors
         return sending.withLock { _ in
@@ -83,17 +93,17 @@ package final class HelperChannel: Sendable {
 
     /// Blocks until a message arrives. Only one thread may call it.
     ///
-    /// - Returns: `nil` if the other process has exited or has exceeded ``bodyLimit``.
+    /// - Returns: `nil` if the other process has exited, or has sent an invalid header.
     package func receive() -> Message? {
         var descriptors: [Int32] = []
         guard let header = read(Self.headerSize, &descriptors) else { return nil }
         var reader = ByteReader(header)
         guard let length = try? reader.readUInt32(), length <= Self.bodyLimit,
-            let call = try? reader.readUInt32(), let kind = try? reader.readByte(),
+            let call = try? reader.readUInt32(), let kind: Kind = try? reader.readCase("kind"),
             let body = read(Int(length), &descriptors)
         else { return nil }
         var message = Message(call: call, body: Data(body), descriptors: descriptors)
-        message.isFailure = kind != 0
+        message.kind = kind
         return message
     }
 

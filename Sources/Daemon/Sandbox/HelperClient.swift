@@ -59,6 +59,18 @@ final class HelperClient: Sendable {
     func call(
         _ request: HelperRequest, descriptors: [Int32] = []
     ) throws(HelperFailure) -> HelperChannel.Message {
+        try exchange(HelperChannel.Message(call: 0, request, descriptors: descriptors))
+    }
+
+    func call(file request: FileRequest) throws(HelperFailure) -> HelperChannel.Message {
+        var message = HelperChannel.Message(call: 0, body: Data(request.encoded))
+        message.kind = .fileRequest
+        return try exchange(message)
+    }
+
+    private func exchange(
+        _ request: HelperChannel.Message
+    ) throws(HelperFailure) -> HelperChannel.Message {
         let arrival = DispatchSemaphore(value: 0)
         let number = calls.withLock { calls -> UInt32? in
             guard !calls.hasHelperExited else { return nil }
@@ -67,15 +79,15 @@ final class HelperClient: Sendable {
             return calls.last
         }
         guard let number else { throw .unreachable }
-        if channel.send(HelperChannel.Message(call: number, request, descriptors: descriptors)) {
-            arrival.wait()
-        }
+        var request = request
+        request.call = number
+        if channel.send(request) { arrival.wait() }
         let response = calls.withLock { calls in
             calls.waiting[number] = nil
             return calls.responses.removeValue(forKey: number)
         }
         guard let response else { throw .unreachable }
-        guard !response.isFailure else { throw response.value() ?? HelperFailure.rejected }
+        guard response.kind != .failure else { throw response.value() ?? HelperFailure.rejected }
         return response
     }
 

@@ -16,7 +16,8 @@ struct HelperFileSystem: FileSystem {
     var processID: Int { local.processID }
 
     func status(of path: String) throws(FileSystemError) -> FileStatus? {
-        try call(.status(path), .status, path).value()
+        let body = try call(.status(path), .status, path).body
+        return try? FileStatus(decoding: Array(body))
     }
 
     func makeDirectory(_ path: String, mode: UInt32) throws(FileSystemError) {
@@ -75,7 +76,7 @@ struct HelperFileSystem: FileSystem {
         _ request: FileRequest, _ operation: FileSystemError.Operation, _ path: String
     ) throws(FileSystemError) -> HelperChannel.Message {
         do throws(HelperFailure) {
-            return try client.call(.file(request))
+            return try client.call(file: request)
         } catch {
             throw failure(operation, path, error.code)
         }

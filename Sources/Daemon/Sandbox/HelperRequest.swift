@@ -9,9 +9,9 @@ import MeshBase
 import NetAddress
 import Runtime
 
-/// Everything that the network process can request of root. The helper treats each request as hostile.
+/// Everything besides a ``FileRequest`` that the network process can request of root. The helper treats
+/// each request as hostile.
 package enum HelperRequest: Codable, Sendable {
-    case file(FileRequest)
     case host(HostRequest)
     case datastore(DatastoreRequest)
     case checkDatastore
@@ -43,7 +43,7 @@ package enum HelperRequest: Codable, Sendable {
     case isServiceRestarting
 
     /// Whether the helper finishes the request before it reads the next one. These requests must
-    /// take effect in order. A file request must not be one of them, because its disk can stall.
+    /// take effect in order.
     var isOrdered: Bool {
         switch self {
         case .datastore(.execute), .host(.update), .host(.setDNSServers): true

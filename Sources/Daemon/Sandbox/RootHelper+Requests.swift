@@ -32,7 +32,6 @@ extension RootHelper {
 
     func perform(_ request: HelperRequest, descriptors: [Int32]) throws -> HelperChannel.Message {
         switch request {
-        case .file(let request): return try perform(request)
         case .host(let request): return try perform(request)
         case .datastore(let request): return try perform(request)
         case .checkDatastore: return value(launch.obstacle(setup.loader, setup.inputs))
@@ -93,11 +92,12 @@ extension RootHelper {
         return done
     }
 
-    private func perform(_ request: FileRequest) throws -> Response {
+    func perform(_ request: FileRequest) throws -> HelperChannel.Message {
         guard policy.allows(request) else { throw rejection("access to a file") }
         let files = own.fileSystem
         switch request {
-        case .status(let path): return value(try files.status(of: path))
+        case .status(let path):
+            return Response(call: 0, body: Data(try files.status(of: path)?.encoded ?? []))
         case .makeDirectory(let path, let mode): try files.makeDirectory(path, mode: mode)
         case .restrict(let path, let mode): try files.restrict(path, to: mode)
         case .names(let path): return value(try files.names(in: path))

@@ -22,6 +22,9 @@ package final class RootHelper: Sendable {
     /// A node has about ten threads that can each wait for one response.
     private static let callLimit: Int = 256
 
+    /// Performs a request, and returns its response.
+    private typealias Work = @Sendable () throws -> HelperChannel.Message
+
     /// What the node has started.
     struct Session {
         var host: (any HostControl)?
@@ -37,7 +40,7 @@ package final class RootHelper: Sendable {
     let logger: Logger
     let channel: HelperChannel
     let session: Mutex<Session> = Mutex(Session())
-    private let runningCalls: Atomic<Int> = Atomic(0)
+    private let threads: RequestThreads = RequestThreads(limit: callLimit)
 
     package static func run() -> Never {
         csandbox_set_name("evpn-helper")
@@ -79,32 +82,34 @@ package final class RootHelper: Sendable {
     func send(_ event: HelperEvent) { channel.send(HelperChannel.Message(call: 0, event)) }
 
     private func accept(_ message: HelperChannel.Message) {
-        let request: HelperRequest? = message.value()
-        guard let request, !request.isOrdered else { return respond(to: message, request) }
-        guard runningCalls.load(ordering: .relaxed) < Self.callLimit else {
-            return respond(to: message, nil)
+        let work: Work
+        switch message.kind {
+        case .fileRequest:
+            guard let request = try? FileRequest(decoding: Array(message.body)) else {
+                return reject(message)
+            }
+            work = { [self] in try perform(request) }
+        case .regular:
+            guard let request: HelperRequest = message.value() else { return reject(message) }
+            work = { [self] in try perform(request, descriptors: message.descriptors) }
+            if request.isOrdered { return respond(to: message, with: work) }
+        case .failure: return reject(message)
         }
-        runningCalls.wrappingAdd(1, ordering: .relaxed)
-        let work: @Sendable () -> Void = { [self] in
-            respond(to: message, request)
-            runningCalls.wrappingSubtract(1, ordering: .relaxed)
-        }
-        do throws(SystemCallError) {
-            try WorkerThread(name: "evpn-request", work).detach()
-        } catch {
-            work()
-        }
+        // A request can block, for example on a stalled disk.
+        if !threads.start({ [self] in respond(to: message, with: work) }) { reject(message) }
     }
 
-    /// - Parameter request: `nil` to reject the message.
-    private func respond(to message: HelperChannel.Message, _ request: HelperRequest?) {
+    private func reject(_ message: HelperChannel.Message) {
+        respond(to: message) { [self] in throw rejection("a request") }
+    }
+
+    private func respond(to message: HelperChannel.Message, with work: Work) {
         var response: HelperChannel.Message
         do {
-            guard let request else { throw rejection("a request") }
-            response = try perform(request, descriptors: message.descriptors)
+            response = try work()
         } catch {
             response = HelperChannel.Message(call: 0, HelperFailure(converting: error))
-            response.isFailure = true
+            response.kind = .failure
         }
         // The node may bind a socket's port again as soon as it has the response.
         for descriptor in message.descriptors { close(descriptor) }
@@ -112,7 +117,7 @@ package final class RootHelper: Sendable {
         if message.call != 0, !channel.send(response) {
             // The node must not wait forever for a response that is too large.
             var failure = HelperChannel.Message(call: message.call, HelperFailure.rejected)
-            failure.isFailure = true
+            failure.kind = .failure
             channel.send(failure)
         }
         for descriptor in response.descriptors { close(descriptor) }

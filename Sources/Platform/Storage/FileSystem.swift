@@ -8,7 +8,7 @@ package struct FileHandle: Hashable, Sendable {
 }
 
 /// How a file is opened. New files get mode 0600.
-package enum FileAccess: Codable, Sendable {
+package enum FileAccess: UInt8, Sendable {
     case read
     case readWrite
     /// Creates the file if it is missing.
@@ -18,8 +18,8 @@ package enum FileAccess: Codable, Sendable {
 }
 
 /// The result of stat(2).
-package struct FileStatus: Codable, Hashable, Sendable {
-    package enum Kind: Codable, Hashable, Sendable { case file, directory, other }
+package struct FileStatus: Hashable, Sendable {
+    package enum Kind: UInt8, Hashable, Sendable { case file, directory, other }
 
     package var kind: Kind
     /// The permission bits, 0...0o7777.
