@@ -6,6 +6,20 @@ import Prerequisites
 import Testing
 
 @Suite("Tables in the kernel (needs root)", .needsRoot, .needs("nft")) struct KernelTableTests {
+    @Test("Another program's table is read, also when it appears next to only our own")
+    func foreignTable() async throws {
+        let flow = Flow.input(toUDPPort: 7_000)
+        let (before, after) = try await inNewNamespace {
+            try nft("add table inet edgevpn-swift-mesh0")
+            let before = HostFirewall.read()?.remedies(for: flow).isEmpty
+            try nft(
+                "table inet other { chain input { type filter hook input priority 0; policy drop; }; }"
+            )
+            return (before, HostFirewall.read()?.remedies(for: flow).isEmpty)
+        }
+        #expect(before == true && after == false)
+    }
+
     @Test("nft lists our tables exactly as if it had loaded them")
     func matchesNFT() async throws {
         var host = try HostState.home(routes: "10.42.3.0/24 via 10.1.0.3 dev evpn")

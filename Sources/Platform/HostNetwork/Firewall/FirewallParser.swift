@@ -24,10 +24,7 @@ extension HostFirewall {
                 (family, table) = (words[1], words[2])
                 maps = [:]
             case "chain" where words.count >= 3:
-                let isOurs = NFTable.prefixes.contains {
-                    table.hasPrefix($0)
-                }
-                guard ["inet", "ip", "ip6"].contains(family), !isOurs,
+                guard ["inet", "ip", "ip6"].contains(family), !NFTable.isOwn(table),
                     !skipped.contains("\(family) \(table)")
                 else { continue }
                 chain = FirewallChain(table: .nftables(family: family, name: table), name: words[1])

@@ -41,10 +41,7 @@ extension HostFirewall {
     /// Reads the rules with nft and iptables. Returns `nil` if neither can show them.
     package static func read() -> HostFirewall? {
         var firewall = HostFirewall()
-        // Old versions have no -t, which leaves out the elements of sets.
-        let ruleset =
-            output(of: ["nft", "-a", "-t", "list", "ruleset"])
-            ?? output(of: ["nft", "-a", "list", "ruleset"])
+        let ruleset = listRuleset()
         var isKnown = ruleset != nil
         let existing = NFTable.allNames().map(\.description)
         var readThroughIPTables: Set<String> = []
@@ -79,6 +76,15 @@ extension HostFirewall {
             firewall.savedRules[path] = SystemFile.text(path)
         }
         return isKnown ? firewall : nil
+    }
+
+    /// Does not run nft if it would list only the node's own tables, which the parser skips.
+    private static func listRuleset() -> String? {
+        guard ChildCommand.find("nft") != nil else { return nil }
+        if NFTable.allNamesSatisfy({ NFTable.isOwn($0.table) }) { return "" }
+        // Old versions have no -t, which leaves out the elements of sets.
+        return output(of: ["nft", "-a", "-t", "list", "ruleset"])
+            ?? output(of: ["nft", "-a", "list", "ruleset"])
     }
 
     /// Legacy iptables sends no events.

@@ -7,6 +7,9 @@ extension NFTable {
     static let ingressPrefix: String = "edgevpn-ingress-"
     static let prefixes: [String] = [mainPrefix, exitPrefix, ingressPrefix]
 
+    /// Whether a table with this name belongs to any node on this machine.
+    static func isOwn(_ table: String) -> Bool { prefixes.contains { table.hasPrefix($0) } }
+
     /// The names of all tables that may belong to an interface.
     static func names(for interface: String) -> [String] { prefixes.map { $0 + interface } }
 }

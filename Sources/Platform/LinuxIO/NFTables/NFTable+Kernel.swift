@@ -25,6 +25,16 @@ extension NFTable {
     /// The names of all IP tables; empty if the kernel has no nftables.
     package static func allNames() -> [Name] { request(NFT_MSG_GETTABLE).compactMap(\.tableName) }
 
+    /// Whether the name of every IP table satisfies `predicate`; `false` if they cannot be listed.
+    package static func allNamesSatisfy(_ predicate: (Name) -> Bool) -> Bool {
+        var isSatisfied = true
+        let request = NetlinkRequest(NFT_MSG_GETTABLE, flags: NLM_F_DUMP, nil, [])
+        let error = request.send(to: NETLINK_NETFILTER) {
+            if NFMessage(payload: $0).tableName.map(predicate) == false { isSatisfied = false }
+        }
+        return error == 0 && isSatisfied
+    }
+
     /// Reads the tables with these names, in all families.
     package static func outlines(of names: [String]) -> [Name: Outline] {
         var outlines: [Name: Outline] = [:]

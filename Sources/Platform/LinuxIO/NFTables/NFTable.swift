@@ -60,11 +60,17 @@ package struct NFTable: Hashable, Sendable {
 
     package let name: Name
     package let chains: [Chain]
+    /// A fingerprint of the requests that create the table.
+    package private(set) var digest: String = ""
 
     /// Omits the chains without rules.
     package init(_ family: Family, _ table: String, _ chains: [Chain]) {
         name = Name(family, table)
         self.chains = chains.filter { !$0.rules.isEmpty }
+        var (transaction, fingerprint) = (NFTransaction(), Fingerprint())
+        transaction.add(self, comment: "")
+        for request in transaction.requests { fingerprint.mix(request.payload) }
+        digest = String(fingerprint.value, radix: 16)
     }
 
     /// The table with each rule replaced, or omitted for `nil`.
@@ -78,15 +84,6 @@ package struct NFTable: Hashable, Sendable {
 
     /// What the kernel reports for this table while it is unchanged.
     package var outline: Outline {
-        let comment = digest
-        return Outline(
-            comments: Dictionary(chains.map { ($0.name, $0.rules.map { _ in comment }) }) { $1 })
-    }
-
-    package var digest: String {
-        var (transaction, fingerprint) = (NFTransaction(), Fingerprint())
-        transaction.add(self, comment: "")
-        for request in transaction.requests { fingerprint.mix(request.payload) }
-        return String(fingerprint.value, radix: 16)
+        Outline(comments: Dictionary(chains.map { ($0.name, $0.rules.map { _ in digest }) }) { $1 })
     }
 }
