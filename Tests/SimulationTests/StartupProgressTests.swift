@@ -25,7 +25,7 @@ struct StartupProgressTests {
             let now = world.clock(of: index).boot
             guard let node = world.node(of: index), progress.nextPoll <= now else { continue }
             var status = node.status(at: now)
-            node.addFindings(to: &status)
+            if progress.needsFindings(at: now) { node.addFindings(to: &status) }
             told += progress.observe(status, at: now).map { Told(at: now, report: $0) }
         }
         return told
@@ -58,6 +58,14 @@ struct StartupProgressTests {
         var progress = StartupProgress(wantsCluster: false, at: world.clock(of: 0).boot)
         let told = listen(to: 0, &progress, in: world, for: .seconds(60))
         #expect(steps(told) == [.address, .member, .ready])
+    }
+
+    @Test("Without a cluster, the findings are needed only when a wait can be reported")
+    func findingsOnDemand() {
+        let progress = StartupProgress(wantsCluster: false, at: .zero)
+        #expect(!progress.needsFindings(at: .zero + .seconds(1)))
+        #expect(progress.needsFindings(at: .zero + StartupProgress.silenceLimit))
+        #expect(StartupProgress(wantsCluster: true, at: .zero).needsFindings(at: .zero))
     }
 
     @Test("A node outside the cluster does not wait for one while its first handshake is slow")

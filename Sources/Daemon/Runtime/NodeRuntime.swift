@@ -180,7 +180,8 @@ package actor NodeRuntime {
         var deadline = node.peek { $0.deadline }
         deadline = earlier(deadline, replies.deadline)
         deadline = earlier(deadline, ledgerWatches.deadline)
-        deadline = earlier(deadline, progress.reportStartup(statusWithFindings()))
+        deadline = earlier(
+            deadline, progress.reportStartup { $0 ? statusWithFindings() : status() })
         deadline = earlier(deadline, followUp.deadline)
         if followUp.deadline == nil, stopAt == nil {
             deadline = earlier(deadline, progress.reportClusterChanges(of: &node))

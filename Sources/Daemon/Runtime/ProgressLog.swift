@@ -16,13 +16,13 @@ final class ProgressLog {
         startup = StartupProgress(wantsCluster: wantsCluster, at: SystemClock.boot())
     }
 
-    /// - Parameter status: must include the findings. It is evaluated only when a check is due.
+    /// - Parameter status: returns the status, with the findings if they are requested.
     /// - Returns: when to check again; `nil` once startup is complete.
-    func reportStartup(_ status: @autoclosure () -> NodeStatus) -> BootInstant? {
+    func reportStartup(_ status: (_ needsFindings: Bool) -> NodeStatus) -> BootInstant? {
         let now = SystemClock.boot()
         guard var progress = startup else { return nil }
         guard progress.nextPoll <= now else { return progress.nextPoll }
-        for report in progress.observe(status(), at: now) {
+        for report in progress.observe(status(progress.needsFindings(at: now)), at: now) {
             for line in report.lines { logger.notice("\(line)") }
         }
         startup = progress.isDone ? nil : progress

@@ -74,9 +74,17 @@ package struct StartupProgress: Sendable {
     /// Whether startup is complete.
     package var isDone: Bool { reached.contains(.ready) }
 
+    /// Whether a status that is taken at `now` must include the findings. Without a cluster, only the
+    /// report of a wait uses them.
+    package func needsFindings(at now: BootInstant) -> Bool { wantsCluster || isSilent(at: now) }
+
+    private func isSilent(at now: BootInstant) -> Bool {
+        now - lastReport >= StartupProgress.silenceLimit
+    }
+
     /// Compares the node's status with what was already reported.
     ///
-    /// - Parameter status: must include the cluster's findings.
+    /// - Parameter status: see ``needsFindings(at:)``.
     /// - Returns: the new reports, in display order.
     package mutating func observe(_ status: NodeStatus, at now: BootInstant) -> [Report] {
         // Poll quickly at first, and back off for a node that waits a long time.
@@ -87,9 +95,7 @@ package struct StartupProgress: Sendable {
             reached.insert(step)
             reports.append(Report(.reached(step), [line]))
         }
-        if reports.isEmpty, !isDone, now - lastReport >= StartupProgress.silenceLimit,
-            let report = remind(status, at: now)
-        {
+        if reports.isEmpty, !isDone, isSilent(at: now), let report = remind(status, at: now) {
             reports.append(report)
         }
         if !reports.isEmpty { lastReport = now }
