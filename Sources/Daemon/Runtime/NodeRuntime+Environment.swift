@@ -79,8 +79,11 @@ extension NodeRuntime {
 
     /// Call this only after the packet threads know the node's addresses and routes.
     func updateHost() {
-        hostLink.update(options, node)
-        if node.configuration.exitNode != nil { names.setExit(node.internetPath) }
+        let options = options
+        node.peek { node in
+            hostLink.update(options, node)
+            if node.configuration.exitNode != nil { names.setExit(node.internetPath) }
+        }
     }
 
     /// Passes what the reconciler observed to the node, which advertises only what the host can forward.

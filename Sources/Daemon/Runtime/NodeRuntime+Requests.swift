@@ -30,7 +30,9 @@ extension NodeRuntime {
     }
 
     /// Reads a value from the node.
-    package func read<Value: Sendable>(_ body: @Sendable (Node) -> Value) -> Value { body(node) }
+    package func read<Value: Sendable>(_ body: @Sendable (Node) -> Value) -> Value {
+        node.peek { body($0) }
+    }
 
     /// Passes the result of a host command to the node.
     package func report(_ report: HostReport) {

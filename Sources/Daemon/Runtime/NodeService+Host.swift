@@ -74,23 +74,24 @@ extension HostIntent {
         from options: DaemonOptions, _ node: Node, _ dependencies: HostDependencies
     ) {
         var forwarding = forwarding ?? ForwardingIntent()
-        forwarding.subnets = options.offeredNetworks.map {
-            PrefixMapping(lan: options.mappedNetworks[$0] ?? $0, advertised: $0)
+        forwarding.subnets = options.settings.offeredNetworks.map {
+            PrefixMapping(lan: options.settings.mappedNetworks[$0] ?? $0, advertised: $0)
         }
-        forwarding.masquerades = options.masqueradesRoutes
-        forwarding.offersExit = options.offersExit
+        forwarding.masquerades = options.settings.masqueradesRoutes
+        forwarding.offersExit = options.settings.offersExit
         forwarding.servesDNS = options.dns == .overlay
-        forwarding.managesPods = options.clusterKind.needsPodNetwork && node.podPlugin == nil
+        forwarding.managesPods =
+            options.settings.clusterKind.needsPodNetwork && node.podPlugin == nil
         forwarding.opensForOtherPods = options.opensFirewall
         self.forwarding = forwarding
         ingress = IngressIntent(options, node)
         ingress?.outsideServers = dependencies.outsideServers(options, node)
         addresses = interfaceAddresses(of: node)
         routes = node.routedSubnets
-        opensMulticastDNS = options.opensFirewall && options.usesLocalDiscovery
-        exit = options.exitNode.map { _ in
+        opensMulticastDNS = options.opensFirewall && options.settings.usesLocalDiscovery
+        exit = options.settings.exitNode.map { _ in
             var exit = ExitIntent(
-                path: node.internetPath, blocks: options.exitFallback == .block,
+                path: node.internetPath, blocks: options.settings.exitFallback == .block,
                 port: node.configuration.listenPort)
             exit.listensTLS = options.listensTLS
             let chosen = (options.dnsUpstreams ?? []) + options.dnsRoutes.map(\.upstream)
@@ -101,13 +102,13 @@ extension HostIntent {
 }
 
 extension IngressIntent {
-    package init(_ options: DaemonOptions, _ node: Node) {
+    package init(_ options: DaemonOptions, _ node: borrowing Node) {
         self.init(ranges: node.machines.meshPrefixes)
         overlap = node.rangeOverlap(trusted: options.trustedNetworks)
         trusted = options.trustedNetworks
         dnsClients = options.dnsClients.networks
-        guard options.clusterRole != .none else { return }
-        let kind = options.clusterKind
+        guard options.settings.clusterRole != .none else { return }
+        let kind = options.settings.clusterKind
         (hasKubernetes, serviceRange) = (kind.isKubernetes, kind.serviceRange)
         if node.cluster.closesPorts(
             options.clusterPorts, servesLAN: options.servesClusterOnLAN, node.trust)

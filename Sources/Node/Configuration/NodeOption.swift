@@ -171,9 +171,10 @@ extension NodeOption: CaseIterable {
     package var isSettableByPolicy: Bool { authority >= .policy }
 
     package init?(rawValue: String) {
-        guard let option = NodeOption.allCases.first(where: { $0.names.contains(rawValue) }) else {
-            return nil
+        let isNamed = { (option: NodeOption) in
+            option.rawValue == rawValue || option.formerName == rawValue
         }
+        guard let option = NodeOption.allCases.first(where: isNamed) else { return nil }
         self = option
     }
 
@@ -193,6 +194,7 @@ extension NodeOption: CaseIterable {
     private func foldingCase(_ text: String) -> String {
         let keyword = text.prefix { $0 != "/" }
         let folded = keyword.lowercased() + text[keyword.endIndex...]
+        guard folded != text else { return text }
         // `None` would also be valid as an interface name.
         guard let isValid, folded != booleanValues?.off else { return folded }
         return !isValid(text) && isValid(folded) ? folded : text

@@ -26,8 +26,9 @@ package struct StartSettings: Sendable {
         -> DaemonOptions?
     {
         let history = OptionHistory(in: directory) ?? OptionHistory()
-        let active = resolved.following(
-            effective(policy: policy, history).resolved, except: .hostname)
+        let desired = effective(policy: policy, history).resolved
+        guard !desired.differences(from: resolved).isEmpty else { return nil }
+        let active = resolved.following(desired, except: .hostname)
         guard !active.differences(from: resolved).isEmpty else { return nil }
         var shared = logger
         shared.logLevel = active.options.logLevel

@@ -129,6 +129,7 @@ package struct OptionHistory: Codable, Hashable, Sendable {
         var result: [NodeOption: [String]] = [:]
         for option in Self.connectivityOptions {
             let (proven, current) = (baselines[option.rawValue]?.values ?? [], options[option])
+            guard proven != current else { continue }
             if option == .dhtBootstrap, proven.isEmpty, !current.isEmpty {
                 // Any list replaces the well-known nodes.
                 result[option] = []

@@ -23,8 +23,9 @@ package struct MemberTable: Sendable {
         _modify {
             if originals.index(forKey: id) == nil { originals.updateValue(all[id], forKey: id) }
             yield &all[id]
-            if all[id]?.isConnected == true { connected.insert(id) } else { connected.remove(id) }
-            if all[id]?.sending != nil { withSession.insert(id) } else { withSession.remove(id) }
+            let member = all[id]
+            if member?.isConnected == true { connected.insert(id) } else { connected.remove(id) }
+            if member?.sending != nil { withSession.insert(id) } else { withSession.remove(id) }
         }
     }
 

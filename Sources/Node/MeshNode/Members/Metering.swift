@@ -42,7 +42,7 @@ struct Metering: Sendable {
         var current = MemberLinks()
         let runsDatastore = settings.runsDatastore && !coordinator.hasLeftCluster
         for (id, member) in known.all {
-            if member.endpoint.map(paths.isLocal) == true, !member.isBehindPublicNAT {
+            if let endpoint = member.endpoint, paths.isLocal(endpoint), !member.isBehindPublicNAT {
                 current.local.insert(id)
             }
             guard runsDatastore else { continue }

@@ -53,7 +53,7 @@ extension Reachability {
         to membership: Members, _ log: AdminLogInstance, _ context: inout StepContext
     ) {
         (isIsolated, isFullMesh) = (membership.connected.isEmpty, membership.isFullMesh)
-        hasUnmeteredConnection = !membership.connected.allSatisfy(paths.isMetered)
+        hasUnmeteredConnection = membership.connected.contains { !paths.isMetered($0) }
         dht?.agent.setIsolated(isIsolated, at: context.now.boot)
         guard log.discoverySecret != nil || secrets.rotated != nil, !membership.isLeaving else {
             return

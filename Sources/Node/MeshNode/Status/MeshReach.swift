@@ -20,6 +20,7 @@ extension Node {
     /// The online members at the addresses in `peer` and in the token.
     package func configuredPeers(at now: BootInstant) -> [NodeID] {
         let configured = reachability.configured.peers
+        guard !configured.isEmpty else { return [] }
         let responding = reachability.paths.members(
             at: configured, now: now, within: Self.responseAge)
         // A metered node sends no hellos, so the members' own records count too.
@@ -41,18 +42,17 @@ extension Node {
     }
 
     package var reach: MeshReach {
-        guard members.values.contains(where: { $0.state == .alive && $0.isConnected }) else {
+        guard membership.connected.contains(where: { members[$0]?.state == .alive }) else {
             return .noMember
         }
         let paths = reachability.paths
-        if members.contains(where: { $1.state == .alive && paths.address(of: $0)?.isStream == true }
-        ) {
-            return .tcpPeers
-        }
-        let hasRemote = members.contains { id, member in
-            let addresses = paths.address(of: id).map { [$0] } ?? member.record?.endpoints ?? []
-            return member.state == .alive && !addresses.isEmpty
-                && !addresses.contains(where: paths.isOnLink)
+        var hasRemote = false
+        for (id, member) in members where member.state == .alive {
+            let selected = paths.address(of: id)
+            if selected?.isStream == true { return .tcpPeers }
+            guard !hasRemote else { continue }
+            let addresses = selected.map { [$0] } ?? member.record?.endpoints ?? []
+            hasRemote = !addresses.isEmpty && !addresses.contains { paths.isOnLink($0) }
         }
         return hasRemote ? .otherSites : .lan
     }

@@ -112,7 +112,7 @@ extension Members {
         return MemberStatus(
             id: node, hostname: hostname, ipv4: member.ipv4, ipv6: member.certificate.ipv6,
             state: member.state, stateChangedAt: member.lastPresent,
-            endpoint: member.endpoint.map(paths.remote),
+            endpoint: member.endpoint.map { paths.remote(of: $0) },
             lastSeen: [swim.lastHeard(from: node), member.activity?.received].compactMap { $0 }
                 .max(),
             sinceHandshake: tunnel?.lastHandshake.map { now - $0 },

@@ -47,7 +47,7 @@ struct OverheadMeter: Sendable {
     ) {
         let hasIPv6Header = path.map { !$0.isVirtual && !$0.ip.isIPv4 } == true
         let bytes = payload + (hasIPv6Header ? 48 : 28)
-        if path.map(paths.isLocal) == true {
+        if let path, paths.isLocal(path) {
             lan.add(bytes, at: now)
         } else {
             uplink.add(bytes, at: now)

@@ -19,6 +19,7 @@ package enum DatastoreFault {
 
     /// Classifies the datastore's error message; `nil` if the cause is not recognized.
     init?(message: String) {
+        guard !message.isEmpty else { return nil }
         // Go writes system errors in lowercase, but the C library capitalizes the node's own.
         let message = message.lowercased()
         if message.hasPrefix(Self.pauseText) {

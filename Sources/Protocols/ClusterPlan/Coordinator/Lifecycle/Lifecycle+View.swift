@@ -81,6 +81,7 @@ extension Lifecycle {
 
     private func viewMembers(_ members: MemberView) -> [ClusterMember] {
         let list = members.knownMembers
+        guard !list.isEmpty else { return [] }
         let byAddress = members.mesh.nodesByAddress
         let owners = members.owners
         return list.map { member in
