@@ -34,13 +34,6 @@ extension RecoveryPlan {
                     "if the previous lease voters are only cut off, both sides can grant a lease until they meet",
                     fix: "the new holders have higher fencing numbers"))
         }
-        if server != state.node {
-            risks.append(
-                AdminRisk(
-                    .none,
-                    "if \(state.label(server)) has just failed, it still counts as online, and no lease can be granted",
-                    fix: "run this command on a server, which appoints itself"))
-        }
         warnOfMembersWithoutAppointments(state)
         orders.append(
             .appointment(
@@ -67,7 +60,7 @@ extension RecoveryPlan {
 
 extension RecoveryState {
     /// The server that begins a new chain of lease voters. This node comes first, because another
-    /// server still counts as online for some seconds after it fails.
+    /// server can fail between its response and the order.
     func firstVoter(among onlineServers: [NodeID]) -> NodeID? {
         onlineServers.contains(node) ? node : onlineServers.first
     }

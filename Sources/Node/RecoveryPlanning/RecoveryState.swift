@@ -9,7 +9,7 @@ package struct RecoveryState: Sendable {
     package struct Member: Sendable {
         package let id: NodeID
         package let hostname: String?
-        package let isOnline: Bool
+        package fileprivate(set) var isOnline: Bool
         package let release: ProtocolRelease
         /// The role in the datastore now, and the highest that the machine has ever had.
         package var role: DatastoreRole?
@@ -64,6 +64,20 @@ package struct RecoveryState: Sendable {
             members: members, log: node.adminLog, revoked: Set(report.revoked.map(\.id)))
     }
 
+    /// The state that the node reaches once it has noticed that `machines` are gone.
+    func marking(offline machines: Set<NodeID>) -> RecoveryState {
+        var (duties, members) = (duties, members)
+        duties.cluster = duties.cluster.marking(offline: machines)
+        duties.rivals = duties.rivals.map { $0.marking(offline: machines) }
+        duties.onlineServers.removeAll(where: machines.contains)
+        duties.possibleServers.removeAll(where: machines.contains)
+        for index in members.indices where machines.contains(members[index].id) {
+            members[index].isOnline = false
+        }
+        return RecoveryState(
+            node: node, duties: duties, members: members, log: log, revoked: revoked)
+    }
+
     func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }
 
     /// Whether this node's release reads a ``Supersession`` and restores the mesh from a backup.
@@ -80,6 +94,17 @@ package struct RecoveryState: Sendable {
 
     static func label(_ id: NodeID, hostname: String?) -> String {
         hostname.map { "\($0.printable) (\(id.short))" } ?? id.short
+    }
+}
+
+extension KnownCluster {
+    /// A report of a quorum can predate the loss, so it holds only if most servers remain.
+    fileprivate func marking(offline machines: Set<NodeID>) -> KnownCluster {
+        guard onlineServers.contains(where: machines.contains) else { return self }
+        var result = self
+        result.onlineServers.removeAll(where: machines.contains)
+        result.hasQuorum = hasQuorum && result.onlineServers.count * 2 > servers.count
+        return result
     }
 }
 

@@ -308,7 +308,7 @@ extension Simulation {
     package var wakes: [Int] { machines.map(\.allWakes) }
 
     /// Returns the number of ping replies that the machine received.
-    package func pongs(of index: Int) -> Int { machines[index].pongs }
+    package func pongs(of index: Int) -> Int { machines[index].pongs.count }
 }
 
 /// What a node would pass to its packet threads.

@@ -56,7 +56,8 @@ final class SimulatedMachine {
     var maintenance: SubmittedMaintenance?
     /// Whether the node has been told that it cannot write lease votes.
     var hasStoppedVoting: Bool = false
-    var pongs = 0
+    /// The ID of each requested ping that has got a response.
+    var pongs: [UInt32] = []
     var traffic = SimulatedTraffic()
     var inbox = SimulatedInbox()
     /// The total number of timer wakeups across all runs.

@@ -288,8 +288,8 @@ package final class Simulation {
                 execute(output, of: machine)
             case .log(let level, let text):
                 if level != .debug || options.tracesPaths { tell("\(machine.name): \(text)") }
-            case .pong:
-                machine.pongs += 1
+            case .pong(let id, _):
+                machine.pongs.append(id)
             case .call(let output): execute(output, of: machine)
             case .forwardingChanged(let change):
                 forwardingChanged = true

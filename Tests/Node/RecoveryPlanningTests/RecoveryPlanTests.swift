@@ -49,6 +49,18 @@ struct RecoveryPlanTests {
         try RecoveryPlan(intent, state)
     }
 
+    /// Runs a whole procedure, in which `responds` decides the result of each ping.
+    private func submittedPlan(_ intent: RecoveryIntent, responds: (NodeID) -> Bool)
+        throws(RecoveryRefusal) -> RecoveryPlan
+    {
+        var procedure = try RecoveryProcedure(intent, state)
+        while let step = try procedure.next(state) {
+            guard case .ping(let machines) = step else { continue }
+            for machine in machines where responds(machine) { procedure.noteResponse(of: machine) }
+        }
+        return procedure.plan
+    }
+
     /// A history with a quorum on one server.
     private func running(_ history: KnownCluster, on server: NodeID) -> KnownCluster {
         var result = history
@@ -112,6 +124,58 @@ struct RecoveryPlanTests {
         }
     }
 
+    @Test("A plan lists no data of a server that counts as online but does not respond")
+    mutating func unresponsiveServers() throws {
+        duties.cluster = running(production, on: new)
+        duties.cluster.servers = [old, new, keeper]
+        duties.cluster.onlineServers = duties.cluster.servers
+        let intents: [RecoveryIntent] = [
+            backup(), .rebuildFromSnapshot(path: "snapshot"), .adopt(steps: []),
+            .reset(founder: nil, evenIfReady: true), .reset(founder: new, evenIfReady: true),
+        ]
+        for intent in intents {
+            let alone = try submittedPlan(intent) { _ in false }
+            #expect(replaced(by: alone) == [production.copyID(on: new)], "\(intent)")
+            #expect(alone.risks.contains { $0.text.contains("do not respond") })
+            let majority = try submittedPlan(intent) { $0 == keeper }
+            #expect(replaced(by: majority) == [production.historyID], "\(intent)")
+        }
+    }
+
+    @Test("A lost ping is repeated, and a response counts only for the plan that follows it")
+    mutating func repeatedPings() throws {
+        duties.cluster = running(production, on: keeper)
+        func replacedIDs(ifResponding attempts: Set<Int>) throws -> [BootstrapID] {
+            var attempt = 0
+            let plan = try submittedPlan(backup()) { _ in
+                attempt += 1
+                return attempts.contains(attempt)
+            }
+            return replaced(by: plan)
+        }
+        #expect(try replacedIDs(ifResponding: [2, 4]) == [production.historyID])
+        #expect(try replacedIDs(ifResponding: [1]).isEmpty)
+    }
+
+    @Test("A reset refuses a founder that does not respond")
+    mutating func unresponsiveFounder() throws {
+        duties.possibleServers = [keeper]
+        let reset = RecoveryIntent.reset(founder: keeper, evenIfReady: true)
+        #expect(try !submittedPlan(reset) { _ in true }.orders.isEmpty)
+        #expect(throws: RecoveryRefusal.self) { try submittedPlan(reset) { _ in false } }
+    }
+
+    @Test("Keeping a history whose server does not respond needs a confirmation")
+    mutating func keepsUnresponsiveHistory() throws {
+        duties.cluster = running(production, on: keeper)
+        duties.rivals = [drill(on: new)]
+        duties.needsSupersession = true
+        for responds in [false, true] {
+            let plan = try submittedPlan(.keep(.id(production.name))) { _ in responds }
+            #expect(plan.risks.contains { $0.requires == .confirmation } != responds)
+        }
+    }
+
     @Test("A rebuild's generation follows both the backup's and the survivors'")
     mutating func generation() throws {
         #expect(try #require(try plan(backup(generation: 500_000)).ownGeneration) > 500_000)
@@ -160,16 +224,13 @@ struct RecoveryPlanTests {
         #expect(throws: RecoveryRefusal.self) { try plan(.reset(founder: nil, evenIfReady: false)) }
     }
 
-    @Test(
-        "A server appoints itself as the lease voter, and an agent warns that its choice may be dead"
-    )
+    @Test("A server appoints itself as the lease voter, and an agent appoints one that responds")
     mutating func appointedVoter() throws {
         duties.hasLeaseQuorum = false
-        for (online, voter) in [([old, new], new), ([old], old)] {
+        for (online, voter) in [([old, keeper, new], new), ([old, keeper], keeper)] {
             duties.onlineServers = online
-            let plan = try plan(.appoint)
+            let plan = try submittedPlan(.appoint) { $0 == keeper }
             #expect(plan.orders == [.appointment(.leaseVoter, subject: voter.bytes, generation: 2)])
-            #expect(plan.risks.contains { $0.text.contains("has just failed") } == (voter != new))
         }
     }
 
@@ -251,6 +312,7 @@ struct RecoveryPlanTests {
         var steps: [String] = []
         while let step = try procedure.next(state) {
             if case .contactSurvivors = step { duties.cluster = running(production, on: keeper) }
+            if case .ping = step { procedure.noteResponse(of: keeper) }
             if case .approveRisks(let risks) = step {
                 #expect(risks.map(\.requires) == [.confirmation])
             }
@@ -258,7 +320,7 @@ struct RecoveryPlanTests {
         }
         #expect(
             steps == [
-                "verify", "approve", "contactSurvivors", "approveRisks", "replaceSponsors",
+                "verify", "approve", "contactSurvivors", "ping", "approveRisks", "replaceSponsors",
                 "loadData",
                 "submitOrders", "awaitCluster",
             ])

@@ -53,12 +53,18 @@ extension DeploymentRun {
         var procedure = try plan(on: index) { state throws(RecoveryRefusal) in
             try RecoveryProcedure(intent, state)
         }
+        var present: Set<NodeID> = [id(of: index)]
         while let step = try plan(
             on: index, { state throws(RecoveryRefusal) in try procedure.next(state) })
         {
             switch step {
             // The operator agrees to every plan, and the run converges afterward.
             case .verify, .approve, .approveRisks, .awaitCluster: break
+            case .ping(let machines):
+                for machine in try responders(among: machines, on: index) {
+                    procedure.noteResponse(of: machine)
+                    present.insert(machine)
+                }
             case .contactSurvivors: try contactSurvivors(intent, on: index)
             case .forget(let nodes): try forgetAgain(nodes, on: index)
             case .replaceSponsors: try replaceSponsors(on: index)
@@ -66,7 +72,7 @@ extension DeploymentRun {
                 guard case .restoreInPlace(_, let names) = intent else { break }
                 try maintain(on: index) { simulation.restore(on: $0, excluding: names) }
             case .submitOrders:
-                noteEffects(of: procedure.plan, intent, on: index)
+                noteEffects(of: procedure.plan, intent, present: present, on: index)
                 try submit(procedure.plan, on: index)
             case .revoke(let nodes): try revokeAndWipe(nodes, on: index)
             // In every other run, the owner key is not on this server.
@@ -89,6 +95,23 @@ extension DeploymentRun {
         } catch {
             throw DeploymentFailure(.command, error.text)
         }
+    }
+
+    private func responders(among machines: [NodeID], on index: Int) throws(DeploymentFailure)
+        -> [NodeID]
+    {
+        let pings = Array(zip(nextPing..., machines))
+        nextPing += UInt32(pings.count)
+        for (id, machine) in pings {
+            simulation.inject(.command(.ping(id: id, machine)), into: index)
+        }
+        let end = simulation.now + RecoveryProcedure.pingTimeout
+        var found: [NodeID] = []
+        while found.count < pings.count, simulation.now < end {
+            try run(seconds: 1)
+            found = pings.filter { simulation.machines[index].pongs.contains($0.0) }.map(\.1)
+        }
+        return found
     }
 
     private func contactSurvivors(_ intent: RecoveryIntent, on index: Int) throws(DeploymentFailure)
@@ -127,7 +150,12 @@ extension DeploymentRun {
 
     /// Records what the operator has seen and named. It does not read the orders' lists, so that a
     /// list which covers more is a violation.
-    private func noteEffects(of plan: RecoveryPlan, _ intent: RecoveryIntent, on index: Int) {
+    ///
+    /// - Parameter present: the machines that have responded to the command. A node's own list of
+    ///   online servers excuses no loss.
+    private func noteEffects(
+        of plan: RecoveryPlan, _ intent: RecoveryIntent, present: Set<NodeID>, on index: Int
+    ) {
         guard let (own, rivals) = simulation.node(of: index)?.knownClusters else { return }
         for case .appointment(let duty, _, let generation, _) in plan.orders where duty.isFounder {
             simulation.datastores.noteAppointment(generation)
@@ -139,10 +167,9 @@ extension DeploymentRun {
             case .keep(.id(let kept)): isNamed = known.name != kept
             case .keep(.founder(let kept)): isNamed = known.founder != kept
             case .rebuild, .rebuildFromSnapshot, .adopt, .reset:
-                for server in known.onlineServers {
-                    simulation.datastores.histories.name(copyOn: server)
-                }
-                isNamed = known.hasQuorum
+                let shown = known.onlineServers.filter(present.contains)
+                for server in shown { simulation.datastores.histories.name(copyOn: server) }
+                isNamed = known.hasQuorum && shown.count * 2 > known.onlineServers.count
             }
             guard isNamed else { continue }
             for history in simulation.histories(matching: known) {

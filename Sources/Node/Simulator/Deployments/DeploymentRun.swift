@@ -59,6 +59,7 @@ package final class DeploymentRun {
     var flows: [MonitoredFlow] = []
     var connections: [OpenConnection] = []
     var nextFlow: UInt32 = 0
+    var nextPing: UInt32 = 1
     let token: NetworkToken
     let adminKey: SigningKey
     /// The fencing number of the last lease that the run has acquired.

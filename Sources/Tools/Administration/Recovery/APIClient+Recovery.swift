@@ -32,6 +32,28 @@ extension APIClient {
         return try RecoveryState(trust, duties: duties, entries: entries)
     }
 
+    /// Carries out ``RecoveryProcedure/Step/ping(_:)``.
+    func responders(among machines: [NodeID]) async throws -> [NodeID] {
+        try await withThrowingTaskGroup(of: NodeID?.self) { group in
+            for machine in machines {
+                group.addTask { try await responds(machine) ? machine : nil }
+            }
+            var found: [NodeID] = []
+            for try await case let machine? in group { found.append(machine) }
+            return found
+        }
+    }
+
+    private func responds(_ machine: NodeID) async throws(APIClientError) -> Bool {
+        let timeout = Int(RecoveryProcedure.pingTimeout / .milliseconds(1))
+        do throws(APIClientError) {
+            return try await ask(PingMachine(node: "\(machine)", timeoutMs: timeout)).rttMs != nil
+        } catch {
+            if case .answered(let problem) = error, problem.kind == .notFound { return false }
+            throw error
+        }
+    }
+
     func submit(_ plan: RecoveryPlan, signedWith key: AdminKey) async throws {
         for order in plan.orders(signedWith: key.signingKey, meshID: key.meshID) {
             _ = try await ask(CommandFounding(order))

@@ -42,6 +42,10 @@ package struct Recovery {
         while let step = try planned({ try procedure.next(state) }) {
             let plan = procedure.plan
             switch step {
+            case .ping(let machines):
+                for machine in try await client.responders(among: machines) {
+                    procedure.noteResponse(of: machine)
+                }
             case .verify:
                 if !plan.orders.isEmpty { _ = try key(for: plan, intent) }
                 try await load(true)
