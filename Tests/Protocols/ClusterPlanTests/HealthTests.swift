@@ -63,6 +63,29 @@ struct HealthTests {
         #expect(evidence.findings.first?.remedy.text.contains("cluster rejoin") == hasQuorum)
     }
 
+    @Test(
+        "Voters that have given up their data cost the quorum, and a restore excludes them",
+        arguments: [MachinePresence.here, .silent])
+    func emptyVoters(third: MachinePresence) throws {
+        var evidence = Self.healthy()
+        for index in [2, 3] {
+            evidence.machines[Self.node(index)]?.role = nil
+            evidence.machines[Self.node(index)]?.standing = .init(
+                preference: .auto, obstacle: .postponed)
+        }
+        evidence.machines[Self.node(3)]?.presence = third
+        // While a server works, these facts only lag behind a join.
+        #expect(evidence.hasQuorum)
+
+        evidence.machines[Self.node(1)]?.isReady = false
+        evidence.condition = .failing
+        evidence.isRestorable = true
+        let finding = try #require(evidence.findings.first { $0.code == "quorum-lost" })
+        for text in ["cluster restore", "--without n2", "--without n3"] {
+            #expect(finding.remedy.text.contains(text))
+        }
+    }
+
     static let situations = [
         Situation("Everything works", []) { _ in },
         Situation(

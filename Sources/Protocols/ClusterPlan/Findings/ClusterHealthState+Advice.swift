@@ -262,11 +262,18 @@ extension ClusterHealthState {
     private var quorumRecovery: Remedy? {
         // A revoked or forgotten server is no longer in the mesh, but still counts as a voter.
         let unknown = voters.filter { $0.node == nil }.map { Remedy.Machine(nil, name: $0.name) }
-        let lost = unreachableServers.map(named) + unknown
-        guard discardGuard.mayDropServers, isMajorityUnreachable, !lost.isEmpty else { return nil }
+        let absent = unreachableServers.map(named) + unknown
+        let empty = voters.filter(isEmpty).compactMap(\.node)
+        let lost = absent + empty.map(named)
+        let remaining = voters.compactMap(\.node).filter {
+            machines[$0]?.presence == .here && !empty.contains($0)
+        }
+        guard discardGuard.mayDropServers, remaining.count * 2 <= voters.count, !lost.isEmpty
+        else { return nil }
         let condition =
-            "if \(lost.names(joinedBy: "and")) \(lost.count == 1 ? "is" : "are") permanently lost"
-        let remaining = voters.compactMap(\.node).filter { machines[$0]?.presence == .here }
+            absent.isEmpty
+            ? "if the data on \(lost.names(joinedBy: "and")) is gone"
+            : "if \(absent.names(joinedBy: "and")) \(absent.count == 1 ? "is" : "are") permanently lost"
         guard !remaining.isEmpty else { return Remedy(.run(.doctor, on: .server)) }
         guard isRestorable else {
             return Remedy(

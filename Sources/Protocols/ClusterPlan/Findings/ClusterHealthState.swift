@@ -35,6 +35,12 @@ package struct ClusterHealthState: Hashable, Sendable {
         /// Whether it has asked to be removed, which the member list shows later. It votes until then.
         package var isLeaving: Bool = false
 
+        /// Only a machine without data requests its admission.
+        fileprivate var isWaitingForAdmission: Bool {
+            presence == .here && !mayBeBooting
+                && (standing?.obstacle == .noServer || standing?.obstacle == .postponed)
+        }
+
         package init(
             name: String, presence: MachinePresence = .here, role: DatastoreRole? = nil,
             isReady: Bool = true, standing: ClusterJoinStatus? = nil, mayServe: Bool = true,
@@ -148,8 +154,19 @@ extension ClusterHealthState {
     /// Whether the member's node is reachable and has not reported a datastore failure.
     package func answers(_ member: Member) -> Bool {
         guard let machine = member.node.flatMap({ machines[$0] }) else { return false }
-        return machine.presence == .here
+        return machine.presence == .here && !isEmpty(member)
             && (machine.isReady || machine.isLeaving || machine.role != .server)
+    }
+
+    /// Whether the member's machine has given up its data, and no server can admit it again. While
+    /// a server works, the same facts may only lag behind a join.
+    func isEmpty(_ member: Member) -> Bool {
+        func machine(_ member: Member) -> Machine? { member.node.flatMap { machines[$0] } }
+        return machine(member)?.isWaitingForAdmission == true
+            && !voters.compactMap(machine).contains {
+                $0.presence == .here && $0.role == .server && $0.isReady
+                    && !$0.isWaitingForAdmission
+            }
     }
 
     /// The number of responsive voters.
