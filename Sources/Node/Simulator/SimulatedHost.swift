@@ -146,10 +146,11 @@ extension Simulation {
             return report
         }
         switch command {
-        case .probe where lacksQuorum:
+        case .probe where lacksQuorum(on: machine):
             return datastores.probeWithoutQuorum(on: node, data: machine.disk.datastore)
         case .probe: electLeaderIfLost(machine)
-        case .admit where lacksQuorum, .expel where lacksQuorum: return .failed(reason: "no quorum")
+        case .admit where lacksQuorum(on: machine), .expel where lacksQuorum(on: machine):
+            return .failed(reason: "no quorum")
         case .found(let identity, _, _, _): machine.disk.clusterAddress = identity.ipv4
         case .startJoined(let delivery), .startAgent(let delivery):
             machine.disk.clusterAddress = delivery.identity.ipv4

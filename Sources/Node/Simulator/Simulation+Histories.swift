@@ -8,10 +8,23 @@ extension Simulation {
     /// reinstalled server replace its previous member. Partitions have no effect on the majority.
     package func requireDatastoreQuorum() { datastores.needsQuorum = true }
 
-    package var lacksQuorum: Bool {
-        guard datastores.needsQuorum, let cluster = datastores.released.last else { return false }
+    /// Whether the cluster that the operator wants has no quorum.
+    package var lacksQuorum: Bool { datastores.released.last.map(lacksQuorum(in:)) ?? false }
+
+    /// The same for the cluster whose data `machine` has, which a drill or a rebuild makes another.
+    func lacksQuorum(on machine: SimulatedMachine) -> Bool {
+        switch machine.disk.datastore {
+        case .server(let cluster), .agent(let cluster): lacksQuorum(in: cluster)
+        case .founding: false
+        case .none, .foreign, .retired: lacksQuorum
+        }
+    }
+
+    private func lacksQuorum(in cluster: ClusterIdentity) -> Bool {
+        guard datastores.needsQuorum else { return false }
         let voters = datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
-        let running = included.filter(\.host.isRunning).compactMap(\.id)
+        let running = included.filter { $0.host.isRunning && $0.disk.datastore == .server(cluster) }
+            .compactMap(\.id)
             .filter { !datastores.isOutdated($0) && $0 != datastores.cutOff }.map(\.bytes.prefix64)
         return voters.count { running.contains($0.id) } * 2 <= voters.count
     }

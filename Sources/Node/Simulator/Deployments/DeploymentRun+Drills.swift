@@ -30,7 +30,11 @@ extension DeploymentRun {
         let index =
             drill.contains(.onServer) && !servers.isEmpty
             ? server(selectedBy: selection) : selection
-        guard backup != nil, mayRebuild(on: index), !servers.contains(index) || servers.count >= 3,
+        // One of two servers cannot remove the other. It also has no later writes, so it rightly
+        // follows a restore in place.
+        let neededServers = drill.subtracting(.withReboots) == .onServer ? 2 : 3
+        guard backup != nil, mayRebuild(on: index),
+            !servers.contains(index) || servers.count >= neededServers,
             model.deployment.machine(index)?.has(.hub) == false
         else { return }
         let others = servers.filter { $0 != index }

@@ -56,10 +56,9 @@ extension DeploymentRun {
     }
 
     private var brokenDatastores: [Breakage] {
-        let lacksQuorum = simulation.lacksQuorum
-        return model.clusterMachines.map { simulation.machines[$0.index] }.filter { machine in
+        model.clusterMachines.map { simulation.machines[$0.index] }.filter { machine in
             machine.isUp && machine.settings.runsDatastore && machine.disk.datastore != .retired
-                && (lacksQuorum || !machine.host.isRunning)
+                && (!machine.host.isRunning || simulation.lacksQuorum(on: machine))
         }.map { Breakage(machine: $0.index, dependency: .datastore) }
     }
 
