@@ -142,7 +142,9 @@ package struct PathMTUSearch: Sendable {
                 // A dead path also loses every probe, so a size below the base needs proof.
                 use(min(limit, Self.base), into: &actions)
                 let next = probe.size > Self.base ? Self.base : minimum
-                self.probe(next, low: nil, high: probe.size - 1, at: now, into: &actions)
+                // A short outage may have lost the probes, so the full size stays a candidate.
+                let high = probe.size == full ? full : probe.size - 1
+                self.probe(next, low: nil, high: high, at: now, into: &actions)
             } else {
                 sentBefore = bytesSent
                 actions.append(.unusable)
@@ -179,9 +181,11 @@ package struct PathMTUSearch: Sendable {
     ) {
         if high - low >= PathMTUSearch.precision {
             probe(low + (high - low + 1) / 2, low: low, high: high, at: now, into: &actions)
-            return
+        } else if high == full, low < full {
+            probe(full, low: low, high: full, at: now, into: &actions)
+        } else {
+            rest(at: now)
         }
-        rest(at: now)
     }
 
     private mutating func rest(at now: BootInstant) {

@@ -120,6 +120,16 @@ struct PathMTUTests {
         #expect(world.limits == [1232, 1452])
     }
 
+    @Test("The full size returns after an outage that loses only its probes")
+    func shortOutage() {
+        var world = SimulatedPath(carries: 0)
+        world.begin()
+        world.run(for: .milliseconds(1_200))
+        world.carries = 1452
+        world.run(for: .seconds(1))
+        #expect(world.limits.first == 1232 && world.search.limit == 1452)
+    }
+
     @Test("A black hole is detected within 20 s of traffic, and recovery within 10 minutes")
     func blackHole() {
         var world = SimulatedPath(carries: 1452)
