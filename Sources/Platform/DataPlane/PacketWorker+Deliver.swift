@@ -17,6 +17,7 @@ extension PacketWorker {
             isTCP || (kind == TransportProtocol.udp && offloadsUDP)
         else {
             writeUncoalesced(packet, count: count)
+            if kind == TransportProtocol.udp { pace(datagrams: 1) }
             return
         }
         gatherTransport(packet, count: count, isIPv6: isIPv6, isTCP: isTCP, transport: transport)
@@ -64,6 +65,7 @@ extension PacketWorker {
                     hasFullChecksum: true)
             }
             writeUncoalesced(packet, count: count)
+            if !isTCP { pace(datagrams: 1) }
             return
         }
         if flows.count == FlowTable.capacity { writeFlows() }
@@ -176,6 +178,7 @@ extension PacketWorker {
     private mutating func writeFlow(_ index: Int) {
         let flow = flows.flows + index
         let header = flows.header(index)
+        defer { if !flow.pointee.isTCP { pace(datagrams: flow.pointee.vectorCount &- 1) } }
         if flow.pointee.vectorCount == 2 {
             VirtioHeader.writePlain(header)
             write(flows.vectors(index), count: 2)

@@ -32,6 +32,12 @@ extension PacketWorker {
         }
     }
 
+    /// Lets the receiving application run after each burst of UDP datagrams.
+    @inline(__always)
+    mutating func pace(datagrams: Int) {
+        if moderation.completesBurst(datagrams: datagrams) { sched_yield() }
+    }
+
     private mutating func busyPoll() -> Inputs? {
         let start = SystemClock.bootNanoseconds()
         while true {

@@ -31,6 +31,8 @@ package struct WakeModeration: BitwiseCopyable {
     package private(set) var isExchange: Bool = false
     /// The packets since the last wait.
     private var packets = 0
+    /// The UDP datagrams that were written to the interface since the last wait or yield.
+    private var delivered = 0
     private var isPausing = false
     private var retryAt: UInt64 = 0
     private var retryDelay = WakeModeration.window
@@ -45,6 +47,8 @@ package struct WakeModeration: BitwiseCopyable {
     /// A pause must collect this many packets to be repeated.
     package static var usefulBatch: Int { 4 }
     package static var longestRetryDelay: UInt64 { 64_000_000 }
+    /// A UDP socket's default buffer holds about 256 small datagrams, or 90 large ones.
+    package static var burst: Int { 64 }
 
     package init() {}
 
@@ -57,9 +61,20 @@ package struct WakeModeration: BitwiseCopyable {
         current.bytes &+= bytes
     }
 
+    /// Counts UDP datagrams that were written to the interface, and returns whether the thread must
+    /// yield. It delivers faster than an application reads, and UDP has no flow control.
+    @inline(__always)
+    package mutating func completesBurst(datagrams: Int) -> Bool {
+        delivered &+= datagrams
+        guard delivered >= Self.burst else { return false }
+        delivered = 0
+        return true
+    }
+
     package mutating func nextWait(at now: UInt64) -> Wait {
         let collected = packets
         packets = 0
+        delivered = 0
         let age = now &- current.start
         if age > Self.window {
             isExchange = current.isExchange && age < 2 &* Self.window

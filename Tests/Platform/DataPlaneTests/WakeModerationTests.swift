@@ -74,4 +74,14 @@ struct WakeModerationTests {
         let polls = simulate(gap: 80, awaitsResponse: true, pollTime: microseconds).polls
         #expect((1...50_000).contains(polls * microseconds))
     }
+
+    @Test("The thread yields after 64 UDP datagrams, unless it has slept between them")
+    func bursts() {
+        var moderation = WakeModeration()
+        let yields = [64, 40, 23, 1, 63].map { moderation.completesBurst(datagrams: $0) }
+        #expect(yields == [true, false, false, true, false])
+        _ = moderation.nextWait(at: 0)
+        let afterSleep = moderation.completesBurst(datagrams: 63)
+        #expect(!afterSleep)
+    }
 }
