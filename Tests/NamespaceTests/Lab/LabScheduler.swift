@@ -39,7 +39,7 @@ actor LabScheduler {
     static let shared: LabScheduler = {
         let cores: Int = ProcessInfo.processInfo.activeProcessorCount
         let scheduler = LabScheduler(
-            cores: cores, maximumExtra: setting("LAB_EXTRA", default: 6 * cores))
+            cores: cores, maximumExtra: setting("LAB_EXTRA", default: 8 * cores))
         Task { await scheduler.followCPUUsage() }
         return scheduler
     }()
