@@ -123,6 +123,34 @@ func twoStreams() {
     #expect(attempts.count == 2)
 }
 
+@Test(
+    "Only a metered node slows down when a host keeps closing its streams without a response",
+    arguments: [true, false])
+func ignoredStreams(isMetered: Bool) {
+    var bench = Bench()
+    bench.finder.setCapabilities(
+        isMetered ? PathCapability.isMetered : 0, at: bench.now, into: &bench.actions)
+    var port: UInt16 = 40_000
+    // The attempts in the first twelve minutes, and in the ten after those.
+    var (early, later) = (0, 0)
+    for second in stride(from: 0, to: 22 * 60, by: 5) {
+        var opened: [SocketAddress] = []
+        _ = bench.pass(.seconds(5)) { remote, kind in
+            port += 1
+            let address = SocketAddress(ip: .streamHost, port: port)
+            opened.append(address)
+            return .connected(address, to: remote, kind)
+        }
+        for address in opened {
+            bench.finder.handle(
+                .ended(address), at: bench.now, random: &bench.random, into: &bench.actions)
+        }
+        if second < 12 * 60 { early += opened.count } else { later += opened.count }
+    }
+    #expect(early > 100)
+    #expect(isMetered ? (5...11).contains(later) : later > 100)
+}
+
 @Test("No stream is opened if the caller cannot open sockets")
 func noSockets() {
     var bench = Bench(canOpenSockets: false)

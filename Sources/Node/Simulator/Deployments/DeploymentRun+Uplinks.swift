@@ -9,12 +9,20 @@ extension DeploymentRun {
     /// Sessions expire, the search for the dead member ends, and an hourly query may open a path.
     private static let sampleLimit: Int = 6
 
+    /// The machines that use a site's uplink. A revoked machine keeps running.
+    private func uplinkUsers(at site: Int) -> [Deployment.Machine] {
+        model.deployment.machines.filter {
+            $0.site == site
+                && (!model.absent.contains($0.index) || simulation.machines[$0.index].isUp)
+        }
+    }
+
     /// The sites whose machines are all metered, and whose cluster does not span sites.
     private var meteredSites: [Int] {
         let clusterSites = Set(model.clusterMachines.map(\.site))
         return Set(model.present.map(\.site)).sorted().filter { site in
             (clusterSites.count == 1 || !clusterSites.contains(site))
-                && model.present.allSatisfy { $0.site != site || $0.has(.metered) }
+                && uplinkUsers(at: site).allSatisfy { $0.has(.metered) }
         }
     }
 
@@ -40,8 +48,7 @@ extension DeploymentRun {
                 dailyBytes[site] = bytes * 86_400 / Self.sampleSeconds
             }
             loud.removeAll { site in
-                dailyBytes[site, default: 0] <= Self.dailyBudget
-                    * model.present.count { $0.site == site }
+                dailyBytes[site, default: 0] <= Self.dailyBudget * uplinkUsers(at: site).count
             }
         }
         guard let site = loud.first else { return }

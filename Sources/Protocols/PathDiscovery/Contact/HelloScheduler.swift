@@ -22,9 +22,9 @@ struct HelloScheduler {
 
     /// The end of a link that pays for each hello.
     enum MeteredEnd {
-        case sender, receiver
+        case sender, ignoredSender, receiver
 
-        /// A metered sender still keeps its NAT mapping open.
+        /// A metered sender still keeps its NAT mapping open, unless no member would use it.
         fileprivate var pause: Duration { self == .sender ? .seconds(25) : .seconds(90) }
     }
 

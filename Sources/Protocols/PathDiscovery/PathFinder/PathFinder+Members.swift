@@ -183,7 +183,7 @@ extension PathFinder {
         to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        let metered = meteredEnd(of: address)
+        let metered = meteredEnd(of: address, at: now)
         guard
             let transaction = firstContact.nextHello(
                 to: address, metered: metered, at: now, random: &random),
@@ -204,7 +204,10 @@ extension PathFinder {
     }
 
     /// A node that members ignore, such as a revoked one, never stops greeting its configured peers.
-    private func meteredEnd(of address: SocketAddress) -> HelloScheduler.MeteredEnd? {
+    private func meteredEnd(of address: SocketAddress, at now: BootInstant)
+        -> HelloScheduler.MeteredEnd?
+    {
+        if isMeteredAndIgnored(at: now) { return .ignoredSender }
         let isMeteredPeer =
             configured.contains(address)
             && peers.contains { isMetered($0.key) && $0.value.paths[address] != nil }

@@ -20,8 +20,9 @@ extension PathFinder {
                 return
             }
             // The remote side of a stream must still present a certificate.
-            addTarget(address, source: .lan, at: now)
-            streams.checkSoon(at: now)
+            addTarget(address, source: streamSource(at: now), at: now)
+            streams.awaitResponse(at: now)
+            checkAfterStreamChange(at: now)
         case .failed(let remote, let kind):
             streams.endAttempt(at: remote, kind)
         case .accepted(let address, let remote):
@@ -52,7 +53,16 @@ extension PathFinder {
             if let peer = peers[node], peer.keepAliveUntil > now { peers[node]?.nextCheck = now }
             selectPath(to: node, at: now, into: &actions)
         }
-        streams.checkSoon(at: now)
+        checkAfterStreamChange(at: now)
+    }
+
+    /// Members close a stream from a node that they ignore, which must not start the next round.
+    private mutating func checkAfterStreamChange(at now: BootInstant) {
+        if isMeteredAndIgnored(at: now) {
+            streams.checkIfIdle(at: now)
+        } else {
+            streams.checkSoon(at: now)
+        }
     }
 
     // MARK: - Streams
@@ -104,15 +114,21 @@ extension PathFinder {
         if hasUDP, !lacksHub {
             commands = streams.close(at: now)
         } else {
-            for address in streams.retryByUDP(at: now) {
+            let isSparing = isMeteredAndIgnored(at: now)
+            for address in streams.retryByUDP(at: now) where !isSparing {
                 addTarget(address, source: .lan, at: now)
             }
             // A stream's hellos can end before this node is a member, and no second stream is opened.
-            for address in streams.addresses
-            where streams.kind(of: address) != nil
-                && !peers.values.contains(where: { $0.paths[address] != nil })
-            {
-                addTarget(address, source: .lan, at: now)
+            var silent = streams.addresses.filter { address in
+                streams.kind(of: address) != nil
+                    && !peers.values.contains { $0.paths[address] != nil }
+            }
+            if isSparing, !silent.isEmpty {
+                let minute = Int((now - .zero).components.seconds / 60)
+                silent = [silent[minute % silent.count]]
+            }
+            for address in silent {
+                addTarget(address, source: streamSource(at: now), at: now)
             }
             let targets = firstContact.addresses.filter {
                 !localEndpoints.local.contains($0.address)
@@ -123,6 +139,15 @@ extension PathFinder {
         }
         commands += streams.closeBroken(among: peers, at: now)
         actions += commands.map { .socket($0) }
+    }
+
+    /// Such a node greets one stream at each check, with a single hello.
+    func isMeteredAndIgnored(at now: BootInstant) -> Bool {
+        hasMeteredUplink && streams.isIgnored(at: now)
+    }
+
+    private func streamSource(at now: BootInstant) -> CandidateSource {
+        isMeteredAndIgnored(at: now) ? .absentMember : .lan
     }
 
     private func hostsReachedByUDP(at now: BootInstant) -> Set<IPAddress> {

@@ -42,6 +42,8 @@ struct StreamFallback {
     private var udpWorkingSince: BootInstant?
     /// When the members reached over TCP were last retried over UDP.
     private var lastRetry: BootInstant?
+    /// When a host first accepted a stream, unless a member on another network has responded since.
+    private var ignoredSince: BootInstant?
 
     /// The runtime that executes the socket commands has its own, much lower limits.
     private static let streamLimit = 1_024
@@ -94,7 +96,18 @@ struct StreamFallback {
     }
 
     /// Resets the backoff after a path over a stream closed.
-    mutating func resetBackoff(at now: BootInstant) { (rounds, turns, lostAt) = (0, (0, 0), now) }
+    mutating func resetBackoff(at now: BootInstant) {
+        (rounds, turns, lostAt) = (0, (0, 0), now)
+        ignoredSince = nil
+    }
+
+    /// Records that a host has accepted a stream, and is now expected to respond to a hello.
+    mutating func awaitResponse(at now: BootInstant) { ignoredSince = ignoredSince ?? now }
+
+    /// Whether hosts accept streams but have long ignored the hellos, as members do with a revoked node.
+    func isIgnored(at now: BootInstant) -> Bool {
+        ignoredSince.map { now - $0 >= Self.outageTime } ?? false
+    }
 
     /// Schedules a check of a stream whose path has lost its probes. Silence alone proves nothing,
     /// because an idle stream's last datagram needs no response.
@@ -143,6 +156,12 @@ struct StreamFallback {
     ) -> Bool {
         deadline = nil
         attempts = attempts.filter { now - $0.value < Self.attemptTime }
+        if let since = ignoredSince {
+            let hasResponse = peers.values.contains { peer in
+                peer.paths.contains { !isOnLink($0) && $1.lastResponse ?? .zero >= since }
+            }
+            if hasResponse { ignoredSince = nil }
+        }
         return peers.values.contains { peer in
             peer.paths.contains { address, path in
                 !address.isVirtual && !address.ip.isInternal && !isOnLink(address)
@@ -204,8 +223,13 @@ struct StreamFallback {
         guard !all.isEmpty else { return [] }
         // Members behind NATs let attempts time out, which must not delay those to a returning hub.
         let hubs = Set(configured.map(\.ip))
-        let toHubs = start(all, from: turns.configured, at: now) { hubs.contains($0.address.ip) }
-        let toOthers = start(all, from: turns.others, at: now) { !hubs.contains($0.address.ip) }
+        let width = isMetered && isIgnored(at: now) ? 1 : Self.attemptLimit
+        let toHubs = start(all, from: turns.configured, limit: width, at: now) {
+            hubs.contains($0.address.ip)
+        }
+        let toOthers = start(all, from: turns.others, limit: width, at: now) {
+            !hubs.contains($0.address.ip)
+        }
         turns = (turns.configured + toHubs.count, turns.others + toOthers.count)
         rounds += 1
         // The other relay may only be starting later.
@@ -218,10 +242,11 @@ struct StreamFallback {
 
     /// Starts the attempts of one group in rotation, up to its limit.
     private mutating func start(
-        _ all: [Attempt], from turn: Int, at now: BootInstant, where isInGroup: (Attempt) -> Bool
+        _ all: [Attempt], from turn: Int, limit: Int, at now: BootInstant,
+        where isInGroup: (Attempt) -> Bool
     ) -> [SocketCommand] {
         let group = all.filter(isInGroup)
-        let free = max(0, Self.attemptLimit - attempts.keys.count(where: isInGroup))
+        let free = max(0, limit - attempts.keys.count(where: isInGroup))
         let next = group.indices.map { group[(turn + $0) % group.count] }.filter {
             attempts[$0] == nil
         }.prefix(free)
