@@ -50,22 +50,40 @@ private let cluster = ClusterIdentity(
             datastore.members[index].node = nil
         }
         let view = MaintenanceView(node: own, cluster: datastore, at: .zero)
+        #expect(try reply(without: ["n1", "n2"], view) == .reply(nil))
+        #expect(try reply(without: ["n1"], view) != .reply(nil))
+    }
+
+    @Test(
+        "--without accepts the hostname of an offline server to which the mesh has added a suffix")
+    func excludesRenamedServerByHostname() throws {
+        let datastore = SimulatedMesh.threeServers(of: 3).view(0)
+        let nodes = try (0..<3).map { index in
+            try #require(datastore.members.first { $0.name.hasPrefix("n\(index)-") }?.node)
+        }
+        var view = MaintenanceView(node: nodes[0], cluster: datastore, at: .zero)
+        view.hostnames = [nodes[0]: "n0", nodes[1]: "n1-1a67", nodes[2]: "n2"]
+        #expect(try reply(without: ["n1", "n2"], view) == .reply(nil))
+
+        // A name in the mesh selects only the server that has it.
+        view.hostnames[nodes[2]] = "n1"
+        #expect(try reply(without: ["n1"], view) != .reply(nil))
+        #expect(try reply(without: ["n1", "n1-1a67"], view) == .reply(nil))
+    }
+
+    private func reply(without names: [String], _ view: MaintenanceView) throws
+        -> MaintenanceAction?
+    {
         var inspection = RestoreInspection()
         inspection.cluster = cluster
-
-        func reply(without names: [String]) throws -> MaintenanceAction? {
-            var coordinator = RestoreCoordinator()
-            var actions: [MaintenanceAction] = []
-            try coordinator.submit(
-                RestoreCommand(snapshot: nil, without: names, allowsForeign: false))
-            for _ in 0..<20 {
-                coordinator.advance(view, into: &actions)
-                coordinator.finishTask(.inspected(inspection), into: &actions)
-            }
-            return actions.first { if case .reply = $0 { true } else { false } }
+        var coordinator = RestoreCoordinator()
+        var actions: [MaintenanceAction] = []
+        try coordinator.submit(RestoreCommand(snapshot: nil, without: names, allowsForeign: false))
+        for _ in 0..<20 {
+            coordinator.advance(view, into: &actions)
+            coordinator.finishTask(.inspected(inspection), into: &actions)
         }
-        #expect(try reply(without: ["n1", "n2"]) == .reply(nil))
-        #expect(try reply(without: ["n1"]) != .reply(nil))
+        return actions.first { if case .reply = $0 { true } else { false } }
     }
 
     private func note(

@@ -44,18 +44,28 @@ extension RestoreCoordinator {
         }
         var unused = Set(command.without)
         var machines: [RestoreRun.Machine] = []
-        for member in members
-        where member.node != view.node && member.ipv4 != view.addresses[view.node] {
-            let hostname = member.node.flatMap { view.hostnames[$0] }
-            // The mesh no longer has the hostname of a revoked or forgotten server.
-            let lastHostname = hostname ?? MemberName(member.name)?.hostname
-            let matching = [member.name, lastHostname, member.node?.description].compactMap { $0 }
+        let others = members.filter { $0.node != view.node && $0.ipv4 != view.addresses[view.node] }
+        let requested = others.map { MemberName($0.name)?.hostname }
+        let hostnames = others.map { $0.node.flatMap { view.hostnames[$0] } }
+        for (index, member) in others.enumerated() {
+            let (hostname, ownName) = (hostnames[index], requested[index])
+            let isAlive = member.node.map(view.alive.contains) ?? false
+            // The mesh no longer has the hostname of a revoked or forgotten server, and adds a suffix
+            // to that of a reinstalled one while it knows the previous installation.
+            let isKnownByOwnName =
+                hostname == nil
+                || !isAlive && !hostnames.contains(ownName)
+                    && requested.count { $0 == ownName } == 1
+            let names = [
+                member.name, hostname, isKnownByOwnName ? ownName : nil, member.node?.description,
+            ]
+            let matching = names.compactMap { $0 }
                 .filter { command.without.contains($0) }
             unused.subtract(matching)
             machines.append(
                 RestoreRun.Machine(
                     node: member.node, name: hostname ?? member.name,
-                    isAlive: member.node.map(view.alive.contains) ?? false,
+                    isAlive: isAlive,
                     isExcluded: !matching.isEmpty))
             guard let name = matching.first, let address = member.ipv4 else { continue }
             let failure = Failure.reject(
