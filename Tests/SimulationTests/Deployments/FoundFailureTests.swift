@@ -56,6 +56,38 @@ struct FoundFailureTests {
         expectPasses(deployment)
     }
 
+    @Test("A revoked machine that keeps running stays within the budget of its metered site")
+    func revokedMeteredMachine() {
+        let deployment = Deployment(
+            seed: 1, token: .counted, sites: [Site(nat: nil), Site(nat: .symmetric)],
+            machines: [
+                Machine(0, [.hub]), Machine(1, site: 1, role: .none, [.metered]),
+                Machine(2, site: 1, role: .none, [.metered]), Machine(3), Machine(4),
+                Machine(5, role: .none),
+            ],
+            events: [.init(.revoke, 2)])
+        expectPasses(deployment)
+    }
+
+    @Test("A restore leaves out a reinstalled server by its hostname")
+    func restoreWithoutReinstalledServer() {
+        let deployment = Deployment(
+            seed: 9_200_329, token: .edgevpn, machines: (0..<3).map { Machine($0, role: .server) },
+            events: [
+                .init(.reinstallInTurn, 0),
+                .init(.serversReturn, 0, DeploymentRun.Drill.inPlace.rawValue),
+            ])
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test("No rebuild is advised on a machine that has left the cluster")
+    func rebuildAfterLeaving() {
+        let deployment = Deployment(
+            seed: 1, token: .counted, machines: [Machine(0, [.hub])] + (1..<4).map { Machine($0) },
+            events: [.init(.clusterLeave, 0), .init(.reinstallServers, 0)])
+        expectPasses(deployment, through: .events)
+    }
+
     @Test("Members keep no path open to a configured peer that is metered")
     func meteredConfiguredPeer() {
         let deployment = Deployment(

@@ -92,6 +92,7 @@ extension Node {
         let waiting: [NodeID] = machines.presentMembers.filter { member in
             let preference = cluster.coordinator.siteFact(of: member)?.preference
             return founding.readyCAHash == nil && (preference == .auto || preference == .server)
+                && !hasLeftCluster(member)
         }
         report.possibleServers =
             Set(health.configuredMachines.willing + waiting).sorted().filter(mayBeServer)
@@ -107,6 +108,10 @@ extension Node {
 
     /// Whether the token and the access policy allow a machine to be a server.
     func mayBeServer(_ node: NodeID) -> Bool { cluster.coordinator.peers[node]?.mayServe ?? false }
+
+    func hasLeftCluster(_ node: NodeID) -> Bool {
+        cluster.coordinator.siteFact(of: node)?.hasLeftCluster == true
+    }
 
     /// See docs/development/decisions/0007-votes-of-withdrawn-voters.md.
     var isCertificateVerifiable: Bool { unendorsedCertificate == nil || !remainingVoters.isEmpty }

@@ -173,8 +173,10 @@ struct BootstrapAdvice {
 
     /// The appointment makes the machine on which the command runs a server.
     private var candidateFounders: [NodeID] {
-        let allowed = online.filter { mayServe($0) && node.mayBeServer($0) }
-        return allowed.isEmpty ? online.filter(mayServe) : allowed
+        let willing = online.filter(mayServe)
+        // A machine that has left the cluster refuses the command until it rejoins.
+        let staying = willing.filter { !node.hasLeftCluster($0) }
+        return [staying.filter(node.mayBeServer), staying].first { !$0.isEmpty } ?? willing
     }
 
     private func reset(appointing founder: NodeID) -> Remedy.Action {

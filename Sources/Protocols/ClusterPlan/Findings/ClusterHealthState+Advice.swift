@@ -240,6 +240,12 @@ extension ClusterHealthState {
         let allowed = willing.filter { online[$0]?.mayServe == true }
         let able = (allowed.isEmpty ? willing : allowed).map(named)
         guard let founder = able.first else {
+            let departed = online.keys.sorted().filter { siteFacts[$0]?.hasLeftCluster == true }
+            if configured.isEmpty, !departed.isEmpty {
+                return Remedy(.addMachines(1), condition).or(
+                    .run(.clusterRejoin, on: .oneOf(departed.map(named))),
+                    "to rebuild there; interrupt the command when it waits for a server")
+            }
             guard let first = configured.first.map(named) else {
                 let text =
                     "add a machine that can be a server, and run `edgevpn-swift doctor` there to rebuild the cluster"

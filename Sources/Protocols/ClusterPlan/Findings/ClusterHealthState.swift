@@ -196,6 +196,7 @@ extension ClusterHealthState {
         let all = machines.keys.sorted().filter {
             machines[$0]?.presence == .here && machines[$0]?.standing != nil
                 && siteFacts[$0]?.preference != RolePreference.none
+                && siteFacts[$0]?.hasLeftCluster != true
         }
         return (all, all.filter { [.auto, .server].contains(machines[$0]?.standing?.preference) })
     }
