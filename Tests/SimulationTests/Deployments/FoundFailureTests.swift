@@ -88,6 +88,16 @@ struct FoundFailureTests {
         expectPasses(deployment, through: .events)
     }
 
+    @Test("A reinstalled machine's guessed address yields to a guest", arguments: UInt64(1)...8)
+    func guessedAddressOfGuest(seed: UInt64) {
+        let deployment = Deployment(
+            seed: seed, token: .counted,
+            machines: (0..<3).map { Machine($0) } + [Machine(3, role: .none, [.hub])],
+            options: [.smallAddressRange],
+            events: [.init(.addGuest, 3), .init(.reinstallServers, 0)])
+        expectPasses(deployment, through: .reachability)
+    }
+
     @Test("Members keep no path open to a configured peer that is metered")
     func meteredConfiguredPeer() {
         let deployment = Deployment(
