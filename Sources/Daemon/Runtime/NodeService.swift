@@ -287,6 +287,8 @@ package final class NodeService: Service {
                         done.resume(throwing: NodeServiceError.system(error))
                     }
                 }
+                // The group waits for its tasks, which may be calling the runtime.
+                thread.retire()
                 group.cancelAll()
                 return failure
             }

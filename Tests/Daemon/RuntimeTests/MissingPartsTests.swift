@@ -75,6 +75,24 @@ struct MissingPartsTests {
     }
 
     @Test(
+        "A node stops while one of its tasks calls the runtime after the control thread has exited")
+    func stopsDuringRetry() async throws {
+        let hasResponse = Mutex(false)
+        try await withNode { runtime, _ in
+            let attempts = AsyncStream<Void>.makeStream()
+            runtime.missingParts.note(.api, Diagnostic(.apiUnavailable, .problem, "busy")) {
+                attempts.continuation.finish()
+                try? await Task.sleep(for: .seconds(3_600))
+                _ = await runtime.status()
+                hasResponse.withLock { $0 = true }
+                return nil
+            }
+            for await _ in attempts.stream {}
+        }
+        #expect(hasResponse.withLock { $0 })
+    }
+
+    @Test(
         "A node that cannot run its datastore rejects `cluster init`", arguments: [nil, "no etcd"])
     func noBootstrap(obstacle: String?) async throws {
         try await withNode(obstacle: obstacle) {
