@@ -232,7 +232,3 @@ struct FoundingSimulationTests {
         Issue.record("10,000 seeds did not notice")
     }
 }
-
-func setting(_ name: String, default value: Int) -> Int {
-    ProcessInfo.processInfo.environment[name].flatMap(Int.init) ?? value
-}

@@ -2,6 +2,7 @@
 //
 //     machines 192.168.60.1, .2, ... ---- switch
 
+import Prerequisites
 import Foundation
 import Testing
 

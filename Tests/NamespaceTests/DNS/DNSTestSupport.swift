@@ -115,6 +115,7 @@ func startProgram(_ arguments: [String]) throws -> RunningProgram {
     posix_spawn_file_actions_adddup2(&actions, output[1], 2)
     posix_spawn_file_actions_addclose(&actions, output[1])
     posix_spawn_file_actions_addclose(&actions, input[0])
+    closeOtherDescriptors(&actions)
     defer { posix_spawn_file_actions_destroy(&actions) }
     // The thread blocks signals; its children must not.
     var attributes = posix_spawnattr_t()

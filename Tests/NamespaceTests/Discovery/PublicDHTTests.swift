@@ -7,6 +7,7 @@
 //
 //     MEETINGS=10 .scripts/test --filter RendezvousTimeTests
 
+import Prerequisites
 import Foundation
 import Kademlia
 import MeshBase

@@ -4,6 +4,7 @@
 // Lab names include the owner's PID and start time. If the owner is killed, a separate process
 // removes its labs, or else the next run does. A lab owns every process in its namespaces.
 
+import Prerequisites
 import Foundation
 import Glibc
 import Synchronization

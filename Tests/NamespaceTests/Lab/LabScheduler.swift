@@ -1,3 +1,4 @@
+import Prerequisites
 import Foundation
 
 /// The load of a running lab. All tests start at once, so without scheduling a two-core machine

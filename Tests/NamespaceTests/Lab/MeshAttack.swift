@@ -1,3 +1,4 @@
+import Prerequisites
 import Foundation
 import Glibc
 import Testing

@@ -250,11 +250,6 @@ struct MeshStatus: Decodable, Sendable {
 
 // MARK: - Measuring
 
-/// Reads an integer from the environment, to scale a test up.
-func setting(_ name: String, default usual: Int) -> Int {
-    ProcessInfo.processInfo.environment[name].flatMap(Int.init) ?? usual
-}
-
 /// Prints the median and range of `durations`. The figures are informational and never asserted.
 func report(_ what: String, _ durations: [Duration]) {
     let sorted = durations.sorted()

@@ -9,6 +9,7 @@
 //     sysctl -w net.ipv4.neigh.default.gc_thresh3=16384 net.ipv6.neigh.default.gc_thresh3=16384
 //     IDLE_NODES=50 IDLE_SECONDS=60 IDLE_BYTES=200 .scripts/test --filter IdleCostTests
 
+import Prerequisites
 import Foundation
 import Testing
 

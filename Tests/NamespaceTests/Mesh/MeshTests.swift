@@ -4,6 +4,7 @@
 //     bert 192.168.60.2 ---+--- switch
 //     carl 192.168.60.3 ---+
 
+import Prerequisites
 import Foundation
 import Testing
 

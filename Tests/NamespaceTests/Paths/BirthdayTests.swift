@@ -9,6 +9,7 @@
 //
 //     HARD_TRIES=20 .scripts/test --filter BirthdayTests
 
+import Prerequisites
 import Foundation
 import Testing
 

@@ -8,6 +8,7 @@
 //
 //     .scripts/matrix all 20
 
+import Prerequisites
 import Foundation
 import Testing
 

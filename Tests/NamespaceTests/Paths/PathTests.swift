@@ -4,6 +4,7 @@
 //                                     +--- core --- rosa, public
 //     bert --- router of some kind ---+
 
+import Prerequisites
 import Foundation
 import Testing
 

@@ -8,6 +8,7 @@
 // disturbance. RECOVERY_SECONDS is the time allowed for each. Its default leaves room for a loaded
 // machine, but is shorter than the reconciler's poll.
 
+import Prerequisites
 import Foundation
 import Testing
 

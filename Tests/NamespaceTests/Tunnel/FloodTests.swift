@@ -4,6 +4,7 @@
 //       ^
 //       +------ carl 192.168.60.3, no node: FLOOD_DATAGRAMS datagrams, 200,000 unless set
 
+import Prerequisites
 import Foundation
 import LinuxIO
 import MeshBase

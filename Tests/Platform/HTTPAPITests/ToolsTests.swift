@@ -12,7 +12,8 @@ struct ToolsTests {
         let process = Process()
         process.executableURL = URL(filePath: "/usr/bin/curl")
         process.arguments =
-            ["--silent", "--max-time", "20", "--write-out", "\n%{http_code}"] + words
+            ["--silent", "--noproxy", "*", "--max-time", "20", "--write-out", "\n%{http_code}"]
+            + words
         let output = Pipe()
         process.standardOutput = output
         return try await withCheckedThrowingContinuation { continuation in

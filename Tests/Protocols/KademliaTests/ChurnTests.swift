@@ -11,10 +11,6 @@ import Testing
 ///     CHURN_NODES=1000 CHURN_HOURS=24 .scripts/test --filter ChurnTests
 @Suite("DHT churn", .needsReleaseBuild)
 struct ChurnTests {
-    private static func setting(_ name: String, _ usual: Int) -> Int {
-        getenv(name).flatMap { Int(String(cString: $0)) } ?? usual
-    }
-
     private let secret = SecretBytes(copying: [UInt8](repeating: 1, count: 32))
     private let signer = SigningKey(seed: SecretBytes(copying: [UInt8](repeating: 9, count: 32)))
 
@@ -28,8 +24,8 @@ struct ChurnTests {
     /// Each minute, 1% of the nodes are replaced by new ones with a single bootstrap address.
     @Test("The DHT stays connected and serves values at 1% churn per minute")
     func dhtSurvivesOnePercentChurn() throws {
-        let count = ChurnTests.setting("CHURN_NODES", 100)
-        let minutes = ChurnTests.setting("CHURN_HOURS", 1) * 60
+        let count = setting("CHURN_NODES", default: 100)
+        let minutes = setting("CHURN_HOURS", default: 1) * 60
         var dht = VirtualDHT(seed: 1)
         dht.connectsOnDiscovery = true
         var live: [SocketAddress] = []
