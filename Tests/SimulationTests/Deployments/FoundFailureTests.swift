@@ -88,7 +88,9 @@ struct FoundFailureTests {
         expectPasses(deployment, through: .events)
     }
 
-    @Test("A reinstalled machine's guessed address yields to a guest", arguments: UInt64(1)...8)
+    @Test(
+        "A guest works again after a reinstalled machine has guessed its address",
+        arguments: UInt64(1)...8)
     func guessedAddressOfGuest(seed: UInt64) {
         let deployment = Deployment(
             seed: seed, token: .counted,

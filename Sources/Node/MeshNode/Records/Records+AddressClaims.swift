@@ -133,13 +133,6 @@ extension Records {
     /// once, or two new machines could keep moving together.
     private func isWrongGuess(_ mesh: RecordInputs, at now: BootInstant) -> Bool {
         guard now < address.guessedUntil, let ipv4 = address.ipv4 else { return false }
-        // A guest's address is in its configuration file, so the guest cannot move.
-        if address.priority == .requested,
-            mesh.guests.book.guests.values.contains(where: { $0.ipv4 == ipv4 }),
-            freeAddress(for: node, mesh, at: now) != nil
-        {
-            return true
-        }
         return mesh.members.contains { id, member in
             guard member.isPresent, let record = member.record, record.ipv4 == ipv4,
                 !address.checkedMembers.contains(id)

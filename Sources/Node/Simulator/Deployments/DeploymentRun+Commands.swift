@@ -116,6 +116,19 @@ extension DeploymentRun {
         model.guestHost = index
     }
 
+    /// Follows the advice of `guest-no-ipv4`. A new machine that knows no member can guess a guest's
+    /// address, and keeps it, because any member could otherwise displace it with a guest.
+    func replaceGuestWithoutIPv4() throws(DeploymentFailure) {
+        guard let host = model.guestHost, let node = simulation.node(of: host),
+            model.present.contains(where: { address(of: .machine($0.index)) == guestAddress }),
+            node.guestStatus(at: simulation.machines[host].clock.local(simulation.now))
+                .contains(where: { !$0.addresses.contains(where: \.isIPv4) })
+        else { return }
+        try require(on: host) { _ = try $0.removeGuest("phone") }
+        try addGuest(on: host)
+        try converge()
+    }
+
     /// The machine keeps running, as a stolen one would.
     func revoke(_ index: Int, closingCredential: Bool) throws(DeploymentFailure) {
         let admin = member(among: model.present.filter { $0.index != index })

@@ -181,6 +181,7 @@ extension DeploymentRun {
 
     /// Exactly the pairs that the policy allows exchange packets and resolve each other.
     func checkReachability() throws(DeploymentFailure) {
+        try replaceGuestWithoutIPv4()
         simulation.tell("idle pairs start to ping")
         var pairs: [MonitoredFlow] = []
         for source in model.deployment.machines where simulation.machines[source.index].isUp {
