@@ -512,4 +512,15 @@ struct FoundFailureTests {
             ])
         expectPasses(deployment, through: .boot)
     }
+
+    @Test("A reinstalled router that the policy denies does not hide the loss of its subnet")
+    func deniedReplacementRouter() {
+        let deployment = Deployment(
+            seed: 9_400_033, token: .manualInit, sites: [Site(nat: .portRestricted, latency: 13)],
+            machines: [
+                Machine(0, [.acceptsRoutes]), Machine(2, [.branchRouter, .invited, .usesExit]),
+            ],
+            access: AccessMatrix(bits: 14003), events: [.init(.reinstallInTurn, 2)])
+        expectPasses(deployment, through: .events)
+    }
 }

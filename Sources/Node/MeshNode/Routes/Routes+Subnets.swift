@@ -93,7 +93,16 @@ extension Routes {
                 }
             }
         }
-        routers.merge(dead) { present, _ in present }
+        for (network, nodes) in dead {
+            let isAllowed = { machines.mayAdvertise(network, $0) }
+            let isServed = routers[network]?.contains { $0 == machines.id || isAllowed($0) }
+            // A router that the access policy denies must not hide the outage of an allowed one.
+            if isServed == nil {
+                routers[network] = nodes
+            } else if isServed == false, nodes.contains(where: isAllowed) {
+                routers[network] = nodes.filter(isAllowed)
+            }
+        }
         return routers.sorted { $0.key < $1.key }.map { network, routers in
             RouteStatus(
                 network: network, lan: machines.lan(of: network), offeredBy: routers,
@@ -147,7 +156,7 @@ package struct RouteStatus: Hashable, Sendable {
     package var network: IPPrefix
     /// The real LAN, if ``network`` is another prefix that it is advertised under.
     package var lan: IPPrefix?
-    /// The present routers, this machine first, or the dead ones if none is present.
+    /// The present routers, this machine first, or the dead ones if no allowed one is present.
     package var offeredBy: [NodeID]
     /// The other present machines that are configured to accept the route.
     package var acceptedBy: [NodeID]
