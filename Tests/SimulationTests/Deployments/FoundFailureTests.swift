@@ -523,4 +523,21 @@ struct FoundFailureTests {
             access: AccessMatrix(bits: 14003), events: [.init(.reinstallInTurn, 2)])
         expectPasses(deployment, through: .events)
     }
+
+    @Test(
+        "A metered hub selects another hub as its home relay, not a machine behind a firewall",
+        arguments: [[], [DeploymentEvent(.isolation, 0, seconds: 40)]])
+    func homeRelayBehindFirewall(events: [DeploymentEvent]) {
+        let deployment = Deployment(
+            seed: 9_400_096, token: .meshOnly,
+            sites: [
+                Site(nat: nil, latency: 42), Site(nat: nil, latency: 25),
+                Site(nat: .firewall, latency: 14), Site(nat: .symmetric, latency: 38),
+            ],
+            machines: [
+                Machine(0, [.hub]), Machine(1, site: 1, [.hub, .late, .metered]),
+                Machine(2, site: 2),
+            ] + (3..<9).map { Machine($0, site: 3) }, events: events)
+        expectPasses(deployment)
+    }
 }

@@ -66,7 +66,7 @@ struct Metering: Sendable {
         member.facts.homeRelay.flatMap { $0 == node || known[$0]?.isPresent == true ? $0 : nil }
     }
 
-    /// Keeps the home relay while it is connected, and otherwise selects another one.
+    /// Keeps the home relay while it is connected, unless a configured peer can replace another member.
     ///
     /// - Returns: whether the home relay has changed.
     mutating func selectHomeRelay(
@@ -110,19 +110,20 @@ struct Metering: Sendable {
         in known: MemberTable, _ reachability: Reachability, at now: BootInstant
     ) -> NodeID? {
         let paths = reachability.paths
-        if let current = homeRelay, known.connected.contains(current),
-            paths.isRelay(current)
-        {
-            return current
-        }
         let relays = paths.relays(at: now).filter(known.connected.contains)
-        // Prefer a relay that other members can reach without hole punching.
-        let preferred = relays.first { relay in
-            guard let found = known[relay], let address = found.endpoint else { return false }
-            return reachability.configured.peers.contains(address)
-                || !address.ip.isInternal && found.record?.endpoints.contains(address) == true
+        let current = homeRelay.flatMap {
+            known.connected.contains($0) && paths.isRelay($0) ? $0 : nil
         }
-        return preferred ?? relays.first
+        // Prefer a relay that other members can reach without hole punching. They all connect to a
+        // configured peer, but a public address may be behind a firewall.
+        let hubs = paths.members(at: reachability.configured.peers, now: now)
+        if let current, hubs.contains(current) { return current }
+        if let relay = relays.first(where: hubs.contains) ?? current { return relay }
+        let publicRelay = relays.first { relay in
+            guard let found = known[relay], let address = found.endpoint else { return false }
+            return !address.ip.isInternal && found.record?.endpoints.contains(address) == true
+        }
+        return publicRelay ?? relays.first
     }
 }
 
