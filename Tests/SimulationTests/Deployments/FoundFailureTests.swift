@@ -540,4 +540,16 @@ struct FoundFailureTests {
             ] + (3..<9).map { Machine($0, site: 3) }, events: events)
         expectPasses(deployment)
     }
+
+    @Test("The scans of a private DHT spare the uplink of a metered machine that is off")
+    func scansForMeteredMachine() {
+        let deployment = Deployment(
+            seed: 9_400_193, token: .meshOnly,
+            sites: [Site(nat: nil), Site(nat: nil), Site(nat: .symmetric, latency: 37)],
+            machines: [
+                Machine(0, [.hub]), Machine(1, site: 1, [.hub]), Machine(2, site: 2, [.metered]),
+            ],
+            options: [.dht], events: [.init(.isolation, 1, seconds: 25), .init(.withdraw, 0)])
+        expectPasses(deployment)
+    }
 }

@@ -132,10 +132,11 @@ extension Reachability {
         if dht?.envelope != nil { dht?.agent.addBootstrap(addresses, at: now) }
     }
 
-    /// Adds the address from which a member responded to a request.
+    /// Adds the address from which a member responded to a request. A metered member does not serve
+    /// the DHT.
     mutating func addMemberNode(_ introduction: PeerIntroduction, at now: BootInstant) {
-        guard introduction.isProven,
-            !introduction.address.isVirtual
+        guard introduction.isProven, !introduction.address.isVirtual,
+            introduction.capabilities & PathCapability.isMetered == 0
         else { return }
         addMemberNodes([introduction.address.routed], at: now)
     }
@@ -259,12 +260,21 @@ extension Reachability {
         let connected = Set(membership.connected.map(\.bytes.prefix64)).union([node.bytes.prefix64])
         let members = Set(membership.known.all.keys.map(\.bytes.prefix64))
         let strangers = records.filter { !connected.contains($0.tag) }
+        // A record outlives its node, whose uplink would pay for the hellos after every scan.
+        var absences: [UInt64: Duration] = [:]
+        for (id, member) in membership.known.all
+        where !isMetered && paths.isAbsent(id) && paths.isMetered(id) {
+            absences[id.bytes.prefix64] = now - member.lastPresent
+        }
         for record in strangers {
             if !members.contains(record.tag), dht?.sightings.add(record, at: context.now) == true {
                 requestMeetings(for: .stranger, at: now)
             }
+            let age: Duration = .seconds(context.now.wall.seconds - Int64(record.time))
+            if let absence = absences[record.tag], age > absence { continue }
+            let source: CandidateSource = absences[record.tag] == nil ? .member : .absentMember
             for address in record.endpoints {
-                paths.addCandidate(address, source: .member, at: now)
+                paths.addCandidate(address, source: source, at: now)
             }
         }
         if !strangers.isEmpty { context.emit(.pathTimersDue) }
