@@ -552,4 +552,29 @@ struct FoundFailureTests {
             options: [.dht], events: [.init(.isolation, 1, seconds: 25), .init(.withdraw, 0)])
         expectPasses(deployment)
     }
+
+    @Test("A new suspicion does not hide a failed tunnel")
+    func suspectWithFailedTunnel() {
+        let deployment = Deployment(
+            seed: 9_400_293, token: .counted,
+            sites: [
+                Site(nat: nil, latency: 16), Site(nat: .doubleNAT, latency: 1),
+                Site(nat: .symmetric, latency: 17), Site(nat: .firewall, latency: 35),
+                Site(nat: .symmetric, latency: 4),
+            ],
+            machines: [
+                Machine(0, [.growthToken, .hub], pings: 5),
+                Machine(1, site: 1, [.growthToken], pings: 5), Machine(2, site: 2, pings: 4),
+                Machine(3, site: 3, [.acceptsRoutes, .growthToken], pings: 5),
+                Machine(4, site: 4, [.acceptsRoutes], pings: 1),
+                Machine(5, site: 4, [.acceptsRoutes], pings: 2),
+            ],
+            options: [.birthdayPunching, .noBackup, .openRouters, .wrongClocks],
+            events: [
+                .init(.reinstallInTurn, 0), .init(.powerCut, 3, seconds: 25),
+                .init(.restart, 1, seconds: 8), .init(.dropClusterOption, 1),
+                .init(.oneWayCut, 0, 2, seconds: 40),
+            ])
+        expectPasses(deployment, through: .events)
+    }
 }

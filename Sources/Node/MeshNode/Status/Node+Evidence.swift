@@ -85,9 +85,10 @@ extension Node {
                 areServers
                 ? [member.applicationPacketAt]
                 : [member.packetQueuedAt, member.activity?.packetSent]
+            // A suspect's tunnel has failed, which a new suspicion must not hide until the next packet.
+            let since: BootInstant = peer.state == .suspect ? .zero : member.lastPresent
             return times.contains { sent in
-                sent.map { $0 > member.lastPresent && status.takenAt - $0 < Self.sendingLimit }
-                    ?? false
+                sent.map { $0 > since && status.takenAt - $0 < Self.sendingLimit } ?? false
             }
         }.map { status.machine($0.id) }
         guard !offline.isEmpty else { return nil }
