@@ -577,4 +577,12 @@ struct FoundFailureTests {
             ])
         expectPasses(deployment, through: .events)
     }
+
+    @Test("A guest gets the address of a forgotten installation if the range is full")
+    func guestInFullRange() {
+        let deployment = Deployment(
+            seed: 9_400_325, token: .meshOnly, machines: (0..<12).map { Machine($0) },
+            options: [.smallAddressRange], events: [.init(.reinstall, 6), .init(.addGuest, 6)])
+        expectPasses(deployment, through: .reachability)
+    }
 }

@@ -19,7 +19,10 @@ extension Diagnosis {
                 "\(guest.words) without IPv4: its address belongs to a node or is outside the "
                     + "mesh's address range",
                 remedy: Remedy(.local(.removeGuest(guest.name)))
-                    .then(.local(.addGuest(guest.name))))
+                    .then(.local(.addGuest(guest.name)))
+                    .or(
+                        .manual("forget a machine that is gone before you add the guest again"),
+                        "if the range is full"))
         }
     }
 

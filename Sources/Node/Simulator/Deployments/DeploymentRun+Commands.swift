@@ -120,11 +120,19 @@ extension DeploymentRun {
     /// address, and keeps it, because any member could otherwise displace it with a guest.
     func replaceGuestWithoutIPv4() throws(DeploymentFailure) {
         guard let host = model.guestHost, let node = simulation.node(of: host),
-            model.present.contains(where: { address(of: .machine($0.index)) == guestAddress }),
+            guestAddress == nil
+                || model.present.map({ address(of: .machine($0.index)) }).contains(guestAddress),
             node.guestStatus(at: simulation.machines[host].clock.local(simulation.now))
                 .contains(where: { !$0.addresses.contains(where: \.isIPv4) })
         else { return }
         try require(on: host) { _ = try $0.removeGuest("phone") }
+        if guestAddress == nil {
+            // The previous installations of machines have filled the range.
+            for member in node.members.keys.sorted() where index(of: member) == nil {
+                try forget(member)
+            }
+            try run(seconds: 10)
+        }
         try addGuest(on: host)
         try converge()
     }
