@@ -5,7 +5,7 @@
 services:
   # Connects the whole host to the mesh.
   node:
-    image: localhost/edgevpn-swift:0.5.0
+    image: localhost/edgevpn-swift:0.6.0
     restart: unless-stopped
     network_mode: host
     cap_add: [NET_ADMIN]
@@ -20,7 +20,7 @@ services:
   # Needs no privileges. Applications on the host reach members through the proxy.
   # The token must be readable by this user: chown 65532 token
   proxy:
-    image: localhost/edgevpn-swift:0.5.0
+    image: localhost/edgevpn-swift:0.6.0
     restart: unless-stopped
     network_mode: host
     user: "65532:65532"

@@ -22,7 +22,7 @@ spec:
         - operator: Exists
       containers:
         - name: node
-          image: localhost/edgevpn-swift:0.5.0
+          image: localhost/edgevpn-swift:0.6.0
           imagePullPolicy: Never
           env:
             - {name: EDGEVPN_TOKEN_FILE, value: /etc/edgevpn/token}
