@@ -239,11 +239,25 @@ struct SitesWithoutHubTests {
         }
     }
 
+    @Test("A hello on a flow of the previous installation does not stop the sites from listening")
+    func reinstalledBehindRouter() throws {
+        let world = simulate(Array(repeating: (.portRestricted, 1), count: 3), seed: 1)
+        start([1], in: world, after: 0)
+        try requireMeeting([1], [0], in: world)
+        world.run(until: world.now + .seconds(700))
+        world.crash(0, downTime: .seconds(1))
+        world.loseDisk(of: 0)
+        start([2], in: world, after: 120)
+        let roles = try #require(world.node(of: 1)).members.values.map(\.facts.discoveryRole)
+        #expect(!roles.contains { $0.contains(.reachableRelay) })
+        try requireMeeting([2], [0, 1], in: world)
+    }
+
     @Test("No site polls once strangers have reached a member, and a firewall does not count")
     func reachableMember() throws {
         for router in [nil, .firewall] as [SimulatedNAT?] {
             let world = simulate([(router, 1), (.portRestricted, 2)], seed: 4)
-            start([1, 2], in: world, after: 60)
+            start([1, 2], in: world, after: 360)
             try requireMeeting([1, 2], [0], in: world)
             world.run(until: world.now + .seconds(200))
             var polls = 0

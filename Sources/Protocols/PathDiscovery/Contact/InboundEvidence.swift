@@ -28,20 +28,15 @@ struct InboundEvidence {
         record(Flow(usedAt: now, isOutbound: true), with: ip)
     }
 
-    /// Records the hello of a new member, which cannot use a flow of the previous run.
+    /// Records the hello of an unknown member.
     mutating func recordHello(from ip: IPAddress, at now: BootInstant) {
-        guard flows.count < Self.flowLimit, flow(with: ip, at: now)?.isOutbound != true else {
-            return
-        }
+        guard knowsAllFlows(at: now), flow(with: ip, at: now)?.isOutbound != true else { return }
         provenUntil = now + Self.helloLifetime
     }
 
-    /// Records a DHT query. After a restart, one can still arrive on a flow of the previous run.
     mutating func recordQuery(from ip: IPAddress, at now: BootInstant) {
         let flow = flow(with: ip, at: now)
-        if flow == nil, flows.count < Self.flowLimit,
-            now - (firstContact ?? now) >= Self.flowAge / 2
-        {
+        if flow == nil, knowsAllFlows(at: now) {
             provenUntil = max(provenUntil, now + Self.queryLifetime)
         } else if !isProven(at: now) {
             record(Flow(usedAt: now, isOutbound: flow?.isOutbound ?? false), with: ip)
@@ -49,6 +44,11 @@ struct InboundEvidence {
     }
 
     mutating func forgetProof() { provenUntil = .zero }
+
+    /// The router keeps the flows of the previous run, also if the machine has been reinstalled.
+    private func knowsAllFlows(at now: BootInstant) -> Bool {
+        flows.count < Self.flowLimit && now - (firstContact ?? now) >= Self.flowAge / 2
+    }
 
     private func flow(with ip: IPAddress, at now: BootInstant) -> Flow? {
         flows[ip].flatMap { now - $0.usedAt < Self.flowAge ? $0 : nil }
