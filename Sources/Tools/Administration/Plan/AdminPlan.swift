@@ -14,6 +14,13 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
         var isExcluded: Bool {
             before.status == .member && [.pending, .revoked].contains(after.status)
         }
+
+        /// See ``AdminOutcome/Machine``.
+        package static func == (left: Machine, right: Machine) -> Bool {
+            left.id == right.id && left.before == right.before && left.after == right.after
+        }
+
+        package func hash(into hasher: inout Hasher) { hasher.combine(id) }
     }
 
     /// The IDs in a set, sorted.

@@ -4,11 +4,16 @@ import ProcessSupport
 
 /// The result of a command that added entries to the admin log.
 package struct AdminOutcome: Encodable {
+    /// The hostname is only a label, so a plan stays the same when a collision renames the machine.
     package struct Machine: Encodable, Hashable, Sendable {
         package let id: String
         package let hostname: String?
 
         var label: String { hostname.map { "\($0) (\(shortID(id)))" } ?? shortID(id) }
+
+        package static func == (left: Machine, right: Machine) -> Bool { left.id == right.id }
+
+        package func hash(into hasher: inout Hasher) { hasher.combine(id) }
     }
 
     let summary: String
