@@ -69,6 +69,30 @@ struct RenameTests {
     }
 
     @Test(
+        "A new machine with a renamed server's present hostname replaces it only if it is down",
+        arguments: [false, true])
+    func presentHostnameIsReused(isDown: Bool) throws {
+        var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .auto])
+        mesh.crash(3)
+        mesh.foundByNode0()
+        #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
+        let members = mesh.store.members
+        let renamed = try #require(members.first { $0.name == mesh.name(2) })
+        if isDown { mesh.crash(2, withProcess: true) }
+        mesh.restart(3)
+        rename(&mesh, [2: "shed", 3: "shed"])
+        mesh.wait(20)
+        let admissions = mesh.history.compactMap { entry -> Admission? in
+            guard case .admit(let admission) = entry.command else { return nil }
+            return admission
+        }
+        let admission = try #require(admissions.first { $0.joiner.node == mesh.node(3) })
+        let step = EtcdPlan.admissionStep(
+            admission, members: members, silence: [renamed.id: .seconds(3_600)])
+        #expect(step == (isDown ? .remove(renamed.id) : .postpone(.anotherJoining)))
+    }
+
+    @Test(
         "`cluster remove` finds a renamed machine by its hostname, and spares it while it is alive")
     func removalOfRenamedMachines() {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .agent])

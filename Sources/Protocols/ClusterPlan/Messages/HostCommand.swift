@@ -43,8 +43,8 @@ package struct Admission: Codable, Hashable, Sendable {
     package var cluster: ClusterIdentity
     /// The datastore names of live machines with the joiner's hostname.
     package var liveSameHostnameMembers: Set<String> = []
-    /// Names, in the datastore, of machines that have another hostname now.
-    package var renamedMachines: Set<String> = []
+    /// See ``MemberView/renamedMachines``.
+    package var renamedMachines: [String: String] = [:]
     /// Whether another machine is known to use the joiner's hostname at the same time.
     package var isHostnameShared = false
 

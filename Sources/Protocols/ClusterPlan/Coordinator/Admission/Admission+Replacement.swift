@@ -9,8 +9,8 @@ extension Admission {
     package func predecessor(among names: [String]) -> String? {
         guard let hostname = MemberName(joiner.name)?.hostname else { return nil }
         let sameHostnameMachines = names.filter {
-            $0 != joiner.name && MemberName($0)?.hostname == hostname
-                && !renamedMachines.contains($0)
+            $0 != joiner.name && renamedMachines[$0] != joiner.name
+                && MemberName(renamedMachines[$0] ?? $0)?.hostname == hostname
         }
         return sameHostnameMachines.count == 1 && !isHostnameShared
             ? sameHostnameMachines.first : nil

@@ -135,12 +135,14 @@ extension AdmissionQueue {
             $0.id != peer.id && $0.hostname == peer.hostname
                 && members.mesh.owners[members.mesh.datastoreName(of: $0), default: $0.id] == $0.id
         }
-        admission.liveSameHostnameMembers = Set(
+        let liveNames = Set(
             sameHostnameMachines.filter {
                 members.mesh.mayBeAlive($0, gracePeriod: ClusterTiming.detectionLimit, at: now.boot)
             }
             .map { members.mesh.datastoreName(of: $0) })
-        admission.renamedMachines = Set(members.renamedMachines.keys)
+        admission.renamedMachines = members.renamedMachines
+        admission.liveSameHostnameMembers = liveNames.union(
+            admission.renamedMachines.filter { liveNames.contains($1) }.keys)
         admission.isHostnameShared = sameHostnameMachines.contains {
             members.mesh.ranTogether($0.id, peer.id, at: now.boot)
         }
