@@ -238,6 +238,22 @@ struct TroubleshootingAdviceTests {
         }
     }
 
+    @Test("Doctor reports that a datastore's disk is nearly full, until space is freed")
+    func nearlyFullDatastoreDisk() async throws {
+        try await withMachines { mesh, _, operators in
+            let disk = "\(mesh.lab.directory)/disk"
+            var bert = try await operators[1].withMounts(
+                "mkdir \(disk) && mount -t tmpfs -o size=80m,mode=700 none \(disk)")
+            bert.settings["EDGEVPN_STATE_DIR"] = "\(disk)/state"
+            bert.settings["EDGEVPN_CLUSTER"] = "etcd"
+            try await bert.starts()
+            try await bert.types("fallocate -l 40M \(disk)/old-logs")
+            _ = try await bert.diagnosis("the disk that holds \(disk)/state is full or nearly full")
+            try await bert.types("rm \(disk)/old-logs")
+            #expect(try await !bert.reads("edgevpn-swift doctor").words.contains("nearly full"))
+        }
+    }
+
     @Test("Doctor's advice fixes a full state disk")
     func adviceFixesFullStateDisk() async throws {
         try await withMachines(["anna", "bert", "carl"]) { mesh, machines, operators in

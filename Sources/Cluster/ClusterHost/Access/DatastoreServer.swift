@@ -67,7 +67,7 @@ package struct DatastoreServer: Sendable {
         case .saveSnapshot: return try snapshotStore().saveManual(at: UInt64(clamping: time(nil)))
         case .listSnapshots: return maintenance.snapshots
         case .listPreviousData: return previousData
-        case .listProblems: return executor.problems + unmetPreconditions
+        case .listProblems: return executor.problems + unmetPreconditions + diskFindings
         case .maintenanceReport: return maintenance.report()
         case .updateCertificate(let node, let ipv6, let name):
             return try updateEtcdCertificate(in: directory, node: node, ipv6: ipv6, dnsName: name)
@@ -146,6 +146,13 @@ package struct DatastoreServer: Sendable {
     private var renamedDataDirectories: [String] {
         let ofK3s = k3s.map { [$0.dataDirectory, $0.serverDirectory + "/db"] } ?? []
         return [executor.directory.parentPath, executor.directory] + ofK3s + dataDirectories
+    }
+
+    private var diskFindings: [Diagnostic] {
+        let directories = [executor.directory.parentPath] + [k3s?.dataDirectory].compactMap(\.self)
+        return (directories + dataDirectories).filter(isNearlyFull).prefix(1).map {
+            Diagnostic(.diskFull, "the disk that holds \($0) is full or nearly full")
+        }
     }
 
     /// Only what is on a nearly full disk.

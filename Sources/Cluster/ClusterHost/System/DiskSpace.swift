@@ -20,3 +20,8 @@ func isLowOnSpace(_ directory: String) -> Bool {
     var disk = statvfs()
     return statvfs(directory, &disk) == 0 && Double(disk.f_bavail) < 0.15 * Double(disk.f_blocks)
 }
+
+/// Whether the file system has no room for another segment of etcd's write-ahead log.
+func isNearlyFull(_ directory: String) -> Bool {
+    freeSpace(in: directory).map { $0 < 64_000_000 } ?? false
+}
