@@ -29,4 +29,16 @@ struct ForgottenMachineAdviceTests {
         #expect(advice.contains("edgevpn-swift cluster remove"))
         #expect(!advice.contains("edgevpn-swift forget"))
     }
+
+    @Test("A removal is advised only after servers that failed together would have been detected")
+    func waitsForOtherFailures() throws {
+        var mesh = SimulatedMesh.threeServers()
+        mesh.wait(200)
+        mesh.crash(2)
+        #expect(
+            mesh.run(for: .seconds(30)) { $0.findings(0).contains { $0.code == "server-down" } })
+        #expect(try #require(mesh.findings(0).first).remedy.text == "start or reconnect n2")
+        mesh.wait(6)
+        #expect(try #require(mesh.findings(0).first).remedy.text.contains("edgevpn-swift forget"))
+    }
 }

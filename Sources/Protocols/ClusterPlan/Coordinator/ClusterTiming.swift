@@ -58,6 +58,8 @@ enum ClusterTiming {
     static let bootLimit = Duration.seconds(180)
     /// Enough time for the mesh to detect a dead node, even on a busy machine.
     static let detectionLimit = Duration.seconds(60)
+    /// Machines that fail together are declared dead within this time of each other.
+    static let detectionSpread = Duration.seconds(5)
     /// One exit may be a `kill`, and a second may follow from the first.
     static let crashLoopCount = 3
     /// Enough time after startup to refresh stored facts and detect a cloned identity.

@@ -50,7 +50,10 @@ extension ClusterHealthState {
                 .or(.run(.doctor, on: .server), "\(ifLost) and you have no admin key")
         }
         if isBeingRemoved { return first.or(removal, "if the problem persists") }
-        guard canRemove, !mayBeBooting(id) else { return first }
+        // A removal needs the quorum, which the same failure may have taken.
+        guard canRemove, !mayBeBooting(id), machines[id]?.hasJustFailed != true else {
+            return first
+        }
         return first.or(forgetting(id), ifLost).or(removal, "\(ifLost) and you have no admin key")
     }
 

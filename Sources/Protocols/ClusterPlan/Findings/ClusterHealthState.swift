@@ -30,6 +30,8 @@ package struct ClusterHealthState: Hashable, Sendable {
         var isListedAsAgent: Bool = true
         /// Whether it has not been seen since this node's recent start, or shut down recently.
         package var mayBeBooting: Bool
+        /// Whether it was declared dead so recently that other machines may yet follow.
+        var hasJustFailed: Bool = false
         /// See ``Observation/rejectsServerToken``.
         package var rejectsServerToken: Bool = false
         /// Whether it has asked to be removed, which the member list shows later. It votes until then.

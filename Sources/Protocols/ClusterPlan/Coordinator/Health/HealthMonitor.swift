@@ -103,6 +103,7 @@ struct HealthMonitor: Sendable {
                 isReady: fact?.isReady ?? true, standing: mesh.joinStatuses[id],
                 mayServe: peer.mayServe,
                 mayBeBooting: mesh.mayBeBooting(id, presence, at: now))
+            machines[id]?.hasJustFailed = mesh.hasJustFailed(id, at: now)
             machines[id]?.isListedAsAgent = !peer.deniedRoles.contains(.agent)
             machines[id]?.rejectsServerToken = fact?.rejectsServerToken ?? false
             machines[id]?.isLeaving =
