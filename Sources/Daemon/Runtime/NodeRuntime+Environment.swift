@@ -166,6 +166,8 @@ extension NodeRuntime {
         }
     }
 
+    var isSearchingForDHT: Bool { node.peek { $0.isSearchingForDHT } }
+
     /// Handles the result of resolving the DHT bootstrap nodes.
     func resolvedDHTBootstrap(_ addresses: [SocketAddress]) {
         hostLink.changeDependencies { $0.dhtNodes = addresses }

@@ -25,7 +25,9 @@ extension NodeService {
             report: { addresses, unresolved in
                 await runtime.resolvedDHTBootstrap(addresses)
                 // After a power cut, the modem and its name server start later than this machine.
-                return .seconds(addresses.isEmpty && !unresolved.isEmpty ? 5 : 300)
+                if addresses.isEmpty, !unresolved.isEmpty { return .seconds(5) }
+                // A captive portal resolves every name to its own address until the user signs in.
+                return .seconds(await runtime.isSearchingForDHT ? 20 : 300)
             })
     }
 }

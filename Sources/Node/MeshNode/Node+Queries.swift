@@ -21,6 +21,11 @@ extension Node {
     package var drops: [String: UInt64] { context.drops }
     /// Whether a holder of the token can find this node's addresses in the DHT or on the LAN.
     package var publishesUnderToken: Bool { reachability.secrets.publishesUnderToken }
+    /// Whether the node uses the DHT, and no DHT node responds.
+    package var isSearchingForDHT: Bool {
+        guard let dht = reachability.dht, !dht.duty.isPaused else { return false }
+        return dht.agent.node.nodeCount == 0 || !dht.agent.node.isOnline
+    }
 
     package var adminLog: AdminLogInstance { trust.log }
     /// Whether the node is waiting for ``NodeInput/adminLogSaved``.

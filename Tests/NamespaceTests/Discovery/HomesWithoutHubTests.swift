@@ -40,6 +40,23 @@ extension MeshTests {
             }
         }
 
+        @Test("A machine finds the DHT after a captive portal has resolved its names")
+        func captivePortalResolvesBootstrapNodes() async throws {
+            try await Homes.run { homes in
+                let anna = try await homes.add("anna", behind: .portRestricted).machine
+                let bert = try await homes.add("bert", behind: .portRestricted).machine
+                try await homes.start(anna)
+                try await homes.net.start(
+                    bert, ["--dht", "public", "--dht-bootstrap", "dht.example.org:6881"], peer: nil,
+                    hosts: try homes.net.hosts("192.168.99.1 dht.example.org\n"))
+                try await eventually("doctor reports the DHT", within: Homes.limit) {
+                    try await bert.ask(["doctor"]).output.contains("no DHT node responds")
+                }
+                _ = try homes.net.hosts("45.19.1.2 dht.example.org\n")
+                try await bert.reaches(anna, within: Homes.limit)
+            }
+        }
+
         @Test("Between two routers with random ports, the port forward that doctor advises works")
         func portForwardIsAdvised() async throws {
             try await Homes.run { homes in
