@@ -553,6 +553,26 @@ struct FoundFailureTests {
         expectPasses(deployment)
     }
 
+    @Test("A hub whose members are all gone spares the uplink of their site")
+    func isolatedHub() {
+        let deployment = Deployment(
+            seed: 9_600_026, token: .meshOnly, sites: [Site(nat: nil), Site(nat: .portRestricted)],
+            machines: [Machine(0, [.hub]), Machine(1, site: 1), Machine(2, site: 1, [.metered])],
+            events: [.init(.destroy, 1)])
+        expectPasses(deployment)
+    }
+
+    @Test("The only server reports its data after it has lost its ledger and the cluster option")
+    func onlyServerWithoutLedger() {
+        let deployment = Deployment(
+            seed: 9_600_061, token: .manualInit, machines: [Machine(0)],
+            events: [
+                .init(.damagedFiles, 0, 103, overlaps: true),
+                .init(.dropClusterOption, 0, overlaps: true),
+            ])
+        expectPasses(deployment, through: .events)
+    }
+
     @Test("A new suspicion does not hide a failed tunnel")
     func suspectWithFailedTunnel() {
         let deployment = Deployment(

@@ -19,11 +19,12 @@ extension FindingCode {
     package static let clusterLeft = Self(
         "cluster-left", .cluster, .note, text: "this machine has left the cluster",
         explainedBy: clusterFailures)
-    /// This machine has the data of an earlier cluster, and its node runs without the `cluster`
+    /// This machine has the data of a cluster, and its node runs without the `cluster`
     /// option.
     package static let datastoreUnmanaged = Self(
         "datastore-unmanaged", .cluster, .problem,
-        text: "this machine has a cluster's data, but its node runs without a datastore")
+        text: "this machine has a cluster's data, but its node runs without a datastore",
+        explainedBy: [.datastoreNotConfigured])
     /// The cluster works, and a server without a quorum keeps the data of
     /// [another history](docs/guides/repair-a-cluster.md#choose-between-two-histories).
     package static let otherHistory = Self("other-history", .cluster, .problem)

@@ -7,7 +7,7 @@ package struct MemberSearchSchedule: Sendable {
     /// Members arrive in bursts, which change the neighbors. A search waits for such a pause.
     private static let settlingTime: Duration = .seconds(2)
     /// After this long, an absent neighbor is searched for less often, even on the LAN.
-    private static let longAbsence: Duration = .seconds(600)
+    static let longAbsence: Duration = .seconds(600)
     private static let longestPause: Duration = .seconds(600)
 
     /// When the next regular search is due.
@@ -42,5 +42,10 @@ package struct MemberSearchSchedule: Sendable {
     package static func pause(after absence: Duration, isLeftToReturn: Bool) -> Duration {
         if isLeftToReturn { return min(absence, longestPause) }
         return absence < longAbsence ? .zero : min(absence / 10, longestPause)
+    }
+
+    /// The same for a node without any connection, whose uplink may return at any time.
+    static func isolatedPause(after absence: Duration) -> Duration {
+        min(pause(after: absence, isLeftToReturn: false), longAbsence / 10)
     }
 }

@@ -79,20 +79,28 @@ extension Members {
         }
     }
 
-    /// Whether a member has been gone for so long that it can be left to make contact when it returns.
+    /// Whether a member has been gone for so long that a search for it sends only hellos.
+    func isAbsent(_ member: Member, _ settings: NodeSettings, at now: BootInstant) -> Bool {
+        let limit =
+            isLeftToReturn(member, settings) ? Self.absenceTime : MemberSearchSchedule.longAbsence
+        return !member.isPresent && now - member.lastPresent >= limit + swim.lag.grace
+    }
+
     /// A node without any connection may be the one that is gone, and searches on unless either end is
     /// metered.
-    func isAbsent(_ member: Member, _ settings: NodeSettings, at now: BootInstant) -> Bool {
-        !member.isPresent
-            && (settings.isMetered || member.facts.homeRelay != nil || !connected.isEmpty)
-            && now - member.lastPresent >= Self.absenceTime + swim.lag.grace
+    private func isLeftToReturn(_ member: Member, _ settings: NodeSettings) -> Bool {
+        settings.isMetered || member.facts.homeRelay != nil || !connected.isEmpty
     }
 
     private func searchPause(for member: Member, _ settings: NodeSettings, at now: BootInstant)
         -> Duration
     {
-        MemberSearchSchedule.pause(
-            after: now - member.lastPresent,
+        let absence = now - member.lastPresent
+        guard isLeftToReturn(member, settings) else {
+            return MemberSearchSchedule.isolatedPause(after: absence)
+        }
+        return MemberSearchSchedule.pause(
+            after: absence,
             isLeftToReturn: isAbsent(member, settings, at: now)
                 && !links.local.contains(member.certificate.nodeID))
     }

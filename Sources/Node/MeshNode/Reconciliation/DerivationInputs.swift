@@ -36,6 +36,7 @@ struct DerivationInputs: Sendable {
     let revisions: Revisions
     let nextSearch: BootInstant
     let ipv4: IPAddress?
+    let mayYieldAddress: Bool
     let lacksIPv6: Bool
     let range: Int
     /// The contested claims that the datastore confirms.
@@ -78,6 +79,7 @@ struct DerivationInputs: Sendable {
         contestedPriority =
             node.records.contestedClaims[node.records.node] == nil
             ? nil : node.records.address.priority
+        mayYieldAddress = node.records.mayYieldAddress
         homeRelay = node.membership.homeRelay
         links = node.membership.links
         ephemeral = node.membership.ephemeral

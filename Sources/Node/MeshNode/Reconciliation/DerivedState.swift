@@ -94,6 +94,7 @@ extension StaleState {
         {
             insert(.addresses, .serviceRoutes, .names, .clusterPeers)
         }
+        if old.mayYieldAddress != new.mayYieldAddress { insert(.clusterPeers) }
         if old.revisions.guests != new.revisions.guests { insert(.guests) }
         if old.revisions.names != new.revisions.names { insert(.names) }
         if old.revisions.ledger != new.revisions.ledger {

@@ -300,12 +300,15 @@ extension Records {
     /// which claim is older, and the datastore's list would then decide for the newer one. A member's
     /// record can arrive before its liveness is known, so such a member counts too.
     func addressForDatastore(among members: [NodeID: Member]) -> IPAddress? {
-        let mayYield = address.priority == .requested && !address.isSettled && fixedIPv4 == nil
-        guard mayYield, let ipv4 = address.ipv4 else { return address.ipv4 }
+        guard mayYieldAddress, let ipv4 = address.ipv4 else { return address.ipv4 }
         let isContested = members.values.contains {
             $0.record?.ipv4 == ipv4 && ($0.isPresent || $0.state == .unknown)
         }
         return isContested ? nil : ipv4
+    }
+
+    var mayYieldAddress: Bool {
+        address.priority == .requested && !address.isSettled && fixedIPv4 == nil
     }
 
     /// Raises the priority to match the datastore's state. It never drops until the data is moved

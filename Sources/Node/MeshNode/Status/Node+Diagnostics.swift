@@ -38,10 +38,11 @@ extension Node {
     }
 
     /// No server lists a machine of an earlier generation, and nothing else would stop its datastore.
+    /// A machine that has lost its ledger may be the only server.
     private var unmanagedDatastoreProblem: Diagnostic? {
         guard settings.clusterKind == .none, configuration.hasClusterData,
-            cluster.founding.generation > 1,
-            cluster.founding.readyCAHash != nil
+            members.isEmpty
+                || cluster.founding.generation > 1 && cluster.founding.readyCAHash != nil
         else { return nil }
         return Diagnostic(
             .datastoreUnmanaged,

@@ -126,14 +126,16 @@ extension DeploymentRun {
                 .contains(where: { !$0.addresses.contains(where: \.isIPv4) })
         else { return }
         try require(on: host) { _ = try $0.removeGuest("phone") }
+        try addGuest(on: host)
         if guestAddress == nil {
             // The previous installations of machines have filled the range.
+            try require(on: host) { _ = try $0.removeGuest("phone") }
             for member in node.members.keys.sorted() where index(of: member) == nil {
                 try forget(member)
             }
             try run(seconds: 10)
+            try addGuest(on: host)
         }
-        try addGuest(on: host)
         try converge()
     }
 
