@@ -132,7 +132,8 @@ package struct ConditionWait {
             if cluster.phase == .none {
                 throw .operating(
                     "this node runs without a cluster (--cluster none), or has left it",
-                    fix: "run `edgevpn-swift cluster explain` for the next step")
+                    fix: "if it has left, run `edgevpn-swift cluster rejoin`; otherwise, run "
+                        + "`edgevpn-swift cluster explain` for the next step")
             }
             if let outage = cluster.findings?.first(where: { $0.level == .outage }) {
                 return outage.text

@@ -68,7 +68,9 @@ extension Diagnosis {
                     + "behind such NATs stays relayed" + seen,
                 remedy: Remedy(.manual("enable UPnP, NAT-PMP or PCP on the router"))
                     .or(.manual("forward \(port()) to this machine"))
-                    .or(.set("birthday-punching", "on", on: .described("both nodes"))))
+                    .or(
+                        .set("birthday-punching", "on", on: .described("both nodes")),
+                        "if the peer's router keeps a connection's port"))
         case let nat?:
             return Diagnostic(.natTraversable, "the NAT allows hole punching (\(nat))" + seen)
         }
