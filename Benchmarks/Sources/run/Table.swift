@@ -28,10 +28,11 @@ struct Table {
 
     var text: String { markdown(titles, rows) + (note.isEmpty ? "" : "\n\(note)\n") }
 
-    /// Returns a column's cells in the rows whose label starts with `prefix`.
+    /// Returns a column's cells in the rows whose label, or its part after a colon, starts with `prefix`.
     func cells(in column: String, ofRows prefix: String) -> [String] {
         guard let index = titles.firstIndex(of: column) else { return [] }
-        return rows.filter { $0[0].hasPrefix(prefix) }.map { $0[index] }
+        return rows.filter { $0[0].hasPrefix(prefix) || $0[0].contains(": \(prefix)") }
+            .map { $0[index] }
     }
 
     func removingColumns(about subject: String) -> Table {

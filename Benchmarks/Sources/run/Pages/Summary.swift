@@ -5,10 +5,15 @@ struct Summary {
     static let region: String = "summary"
 
     /// Each line has the range of the ratios in all rows that start with `rows`.
-    private static let rates: [(label: String, rows: String)] = [
-        ("TCP between two machines", "TCP"), ("Small UDP packets", "UDP"),
-        ("HTTP requests", "HTTP"),
+    private static let rates: [(label: String, tables: [String], rows: String)] = [
+        ("TCP between two machines", overload, "TCP"),
+        ("Small UDP packets", overload, "UDP"),
+        ("HTTP requests", overload, "HTTP"),
+        ("TCP from five machines to one", ["cluster"], "TCP from"),
+        ("TCP between pods", ["pods"], "TCP"),
+        ("TCP on slow and lossy links", ["links"], "TCP"),
     ]
+    private static let overload: [String] = ["overload-aes", "overload-chacha"]
     private static let costs: [(label: String, table: String, row: String)] = [
         ("CPU time of one start, ms", "process", "CPU time"),
         ("CPU time per node when TITLE start, s", "site", "CPU time"),
@@ -17,7 +22,9 @@ struct Summary {
         ("Uplink of three idle servers, MB a day", "uplink", "Default settings, laptop online"),
         ("The same with `--metered`", "uplink", "`--metered`, laptop online"),
     ]
-    private static let sections: [String] = ["overload", "process", "site", "uplink"]
+    private static let sections: [String] = [
+        "overload", "cluster", "pods", "links", "process", "site", "uplink",
+    ]
 
     private let pages: Pages
 
@@ -34,9 +41,9 @@ struct Summary {
     }
 
     private func rateRows() throws -> [[String]] {
-        let tables = try ["overload-aes", "overload-chacha"].compactMap(pages.table)
-        return Self.rates.map { label, rows in
-            let ratios = tables.flatMap { $0.cells(in: "`up` / Nebula", ofRows: rows) }
+        try Self.rates.map { label, tables, rows in
+            let ratios = try tables.compactMap(pages.table)
+                .flatMap { $0.cells(in: "`up` / Nebula", ofRows: rows) }
                 .compactMap { Double($0.prefix { $0 != " " }) }
             return [label, span(of: ratios, decimals: 2)]
         }
