@@ -23,7 +23,10 @@ extension Netlink {
     /// Adds a route. It fails rather than replace a route with the same destination and metric.
     package func add(_ route: KernelRoute) throws(NetlinkError) {
         let isDirect = route.kind == .unicast && route.hops.allSatisfy { $0.gateway == nil }
-        let status = withObject(route, scope: isDirect ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE) {
+        // The kernel looks for the gateway of a new route among those with link scope. Our own tables
+        // precede the main table, and would bind the host's routes to the tunnel.
+        let isOnLink = isDirect && route.table == KernelRoute.mainTable
+        let status = withObject(route, scope: isOnLink ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE) {
             rtnl_route_add(socket, $0, NLM_F_CREATE | NLM_F_EXCL)
         }
         guard status >= 0 else { throw NetlinkError("add route \(route.destination)", status) }

@@ -49,7 +49,8 @@ package struct UpstreamFile {
         guard nextPoll <= now else { return nil }
         nextPoll = now + UpstreamFile.interval
         let present = paths.map { FileStamp($0) }
-        guard present != stamps else { return nil }
+        // An interface gets a new index when it is plugged in again.
+        guard present != stamps || servers.contains(where: \.ip.isLinkLocal) else { return nil }
         stamps = present
         let found = read(isOwn)
         guard found != (servers, usesTCP) else { return nil }

@@ -121,6 +121,24 @@ struct NetlinkTests {
         }
     }
 
+    @Test("A route in a table of ours does not capture the gateway of a route that the host adds")
+    func gatewayStaysOnItsLink() throws {
+        try inNewNamespace {
+            try ip("link add lan type veth peer name tunnel")
+            for name in ["lan", "tunnel"] { try ip("link set \(name) up") }
+            try ip("addr add 10.1.0.2/24 dev lan")
+            try ip("rule add priority 99 table 8278")
+            let netlink = try Netlink()
+            let tunnel = try #require(netlink.index(of: "tunnel"))
+            try netlink.add(
+                KernelRoute(try prefix("0.0.0.0/0"), hops: [.init(interface: tunnel)], table: 8_278)
+            )
+            try ip("route add default via 10.1.0.1")
+            let added = try netlink.routes().flatMap(\.hops).filter { $0.gateway != nil }
+            #expect(added.map(\.interface) == [netlink.index(of: "lan")])
+        }
+    }
+
     @Test("Routes that differ only in their interface are all listed, and so is each hop")
     func parallelRoutes() throws {
         try inNewNamespace {
