@@ -570,7 +570,7 @@ struct FoundFailureTests {
                 .init(.damagedFiles, 0, 103, overlaps: true),
                 .init(.dropClusterOption, 0, overlaps: true),
             ])
-        expectPasses(deployment, through: .events)
+        expectPasses(deployment)
     }
 
     @Test("A new suspicion does not hide a failed tunnel")

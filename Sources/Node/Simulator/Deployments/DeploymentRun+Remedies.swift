@@ -134,7 +134,8 @@ extension DeploymentRun {
         changeSettings(of: index) {
             switch option {
             case .cluster(let choice):
-                $0.clusterKind = DatastoreKind.etcd.chosen(by: choice) ?? .none
+                // The operator fills in the placeholder of a node that has lost its ledger.
+                $0.clusterKind = ["etcd", "DATASTORE"].contains(choice) ? .etcd : .none
             case .automaticRole: $0.clusterRole = .auto
             case .hostname(let name): $0.hostname = name
             case .exitNode(let name): $0.exitNode = name == "off" ? nil : name
