@@ -290,16 +290,16 @@ struct HealthTests {
         #expect(evidence.findings[0].remedy.text.contains(removal))
     }
 
-    @Test("A new server reports lease voters that are gone, but not those that may be booting")
+    @Test("Absent lease voters are a problem on a new server, unless they may be booting")
     func newServerReportsLostLeaseVoters() {
         var evidence = HealthTests.healthy()
         evidence.hasJustStarted = true
         let lost = "1 of 2 lease voters"
         evidence.leaseVoters = [HealthTests.node(1), HealthTests.node(9)]
-        #expect(evidence.findings.contains { $0.text.contains(lost) })
+        #expect(evidence.findings.first { $0.text.contains(lost) }?.level == .problem)
         evidence.leaseVoters = [HealthTests.node(1), HealthTests.node(2)]
         evidence.machines[HealthTests.node(2)]?.presence = .unheard
-        #expect(!evidence.findings.contains { $0.text.contains(lost) })
+        #expect(evidence.findings.first { $0.text.contains(lost) }?.level == .starting)
     }
 
     @Test("A quorum lost to servers outside the mesh is not blamed on the remaining server")

@@ -69,6 +69,21 @@ struct ReadinessTests {
         #expect(!mesh.isReady(2))
     }
 
+    @Test("A machine joins although the founder was never seen, and its list has no current server")
+    func replacedFounderDoesNotBlockJoins() throws {
+        var mesh = SimulatedMesh.threeServers(of: 4)
+        mesh.crash(0, withProcess: true)
+        let published = try #require(mesh.facts[0]?[ClusterFactKey.members])
+        let list = try MemberListFact(decoding: published)
+        mesh.facts[0]?[ClusterFactKey.members] =
+            MemberListFact(cluster: list.cluster, members: [list.members[0]]).encoded
+        mesh.restart(3)
+        #expect(mesh.nodes[3].coordinator.readyServers == [mesh.node(0)])
+        let hasJoined = mesh.run(for: .seconds(120)) { $0.view(3).isServing }
+        #expect(hasJoined, "\(mesh.stateDescription)")
+        #expect(mesh.nodes[3].coordinator.readyServers == [mesh.node(1), mesh.node(2)])
+    }
+
     @Test("The API address avoids a server whose ready fact is only stored")
     func storedFactsDoNotAttractTraffic() {
         var mesh = SimulatedMesh.threeServers(of: 4)

@@ -75,11 +75,15 @@ extension ClusterHealthState {
             && (members.contains { $0.node == nil }
                 || absentLeaseVoters.contains { machines[$0] != nil })
         let answering = leaseVoters.count - absentLeaseVoters.count
-        if !leaseVoters.isEmpty, !mayAppear, answering * 2 <= leaseVoters.count {
+        if !leaseVoters.isEmpty, answering * 2 <= leaseVoters.count {
             let text =
                 "`lock` and `elect` do not work: \(answering) of \(leaseVoters.count) lease voters "
                 + "are responding, \(leaseVoters.count / 2 + 1) required"
-            result.append(Diagnostic(.leaseVotersLost, text, remedy: leaseRemedy))
+            let waiting = Remedy(waitingBecause: "the other lease voters may still be booting")
+            result.append(
+                mayAppear
+                    ? Diagnostic(.leaseVotersLost, .starting, text, remedy: waiting)
+                    : Diagnostic(.leaseVotersLost, text, remedy: leaseRemedy))
         }
         return result
     }

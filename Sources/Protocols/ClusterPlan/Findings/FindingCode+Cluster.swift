@@ -84,7 +84,7 @@ extension FindingCode {
     /// Half or more of the lease voters are down, so `lock`, `elect`, `cluster upgrade` and
     /// `cluster move` do not work. Start them, or
     /// [appoint new voters](docs/guides/repair-a-cluster.md#replace-lost-voters).
-    package static let leaseVotersLost = Self("lease-voters-lost", .cluster, .problem)
+    package static let leaseVotersLost = Self("lease-voters-lost", .cluster, .problem, .starting)
     /// No machine that voted for the bootstrap is still a member, so new machines cannot verify the
     /// cluster.
     package static let votersLost = Self(

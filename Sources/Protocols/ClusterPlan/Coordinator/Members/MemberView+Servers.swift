@@ -8,7 +8,11 @@ extension MemberView {
             node != mesh.configuration.node && fact.cluster == cluster && fact.role == .server
                 && fact.isReady && mesh.peers[node]?.isAlive == true
         }
-        return trustedServers(among: others.keys + (isReadyServer ? [mesh.configuration.node] : []))
+        let claimants = others.keys + (isReadyServer ? [mesh.configuration.node] : [])
+        // After a power cut, no node observes that a replaced founder is dead. It would be the
+        // only trusted server if the chain of member lists to its successors is broken.
+        let present = claimants.filter { mesh.peers[$0]?.isPresent == true }
+        return trustedServers(among: mesh.isDiscovering || present.isEmpty ? claimants : present)
     }
 
     /// The ready servers of the certified cluster. A server not seen since startup has only a
