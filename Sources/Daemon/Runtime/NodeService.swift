@@ -100,7 +100,7 @@ package final class NodeService: Service {
             if let directory {
                 opened = directory
             } else {
-                opened = try StateDirectory(location, fileSystem: fileSystem)
+                opened = try NodeService.openState(location, fileSystem)
             }
             store = try NodeStore(opened)
             hadIdentity = try opened.holds(IdentityFile.name)
@@ -398,10 +398,17 @@ extension NodeService {
             guard try location.exists(fileSystem: privileges.fileSystem) else {
                 return (location, nil)
             }
-            return (location, try StateDirectory(location, fileSystem: privileges.fileSystem))
+            return (location, try openState(location, privileges.fileSystem))
         } catch {
             throw .storage(error)
         }
+    }
+
+    /// Commands such as `id` and `set` lock the directory briefly, which must not fail a start.
+    private static func openState(_ location: StateLocation, _ fileSystem: any FileSystem)
+        throws(StorageError) -> StateDirectory
+    {
+        try StateDirectory(location, fileSystem: fileSystem, lockWait: .seconds(3))
     }
 }
 

@@ -1,3 +1,4 @@
+import Glibc
 import MeshBase
 
 /// The directory with a node's persistent state, locked for one process.
@@ -23,11 +24,13 @@ package final class StateDirectory: Sendable {
 
     /// Creates the directory if allowed, checks its owner and permissions, and locks it.
     ///
+    /// - Parameter lockWait: how long to wait for another process to release the lock.
     /// - Throws: ``StorageError/notMountedYet(path:marker:)`` if a marker refers to a directory
     ///   that is missing. Nothing is created, and the caller should retry later.
-    package init(_ location: StateLocation, fileSystem: any FileSystem = LinuxFileSystem())
-        throws(StorageError)
-    {
+    package init(
+        _ location: StateLocation, fileSystem: any FileSystem = LinuxFileSystem(),
+        lockWait: Duration = .zero
+    ) throws(StorageError) {
         let path = location.path
         self.path = path
         self.fileSystem = fileSystem
@@ -37,7 +40,7 @@ package final class StateDirectory: Sendable {
         }
         let (handle, writeError) = try fileSystem.openOrRead("\(path)/lock", .readWriteCreating)
         lock = Lock(handle, fileSystem)
-        try takeLock()
+        try takeLock(within: lockWait)
         if writeError == nil { try settle() }
     }
 
@@ -115,9 +118,17 @@ package final class StateDirectory: Sendable {
         try fileSystem.synchronizeDirectory(parent(of: above))
     }
 
-    private func takeLock() throws(StorageError) {
+    private func takeLock(within wait: Duration) throws(StorageError) {
         let handle = lock.handle
-        if try wrapping({ () throws(FileSystemError) in try fileSystem.tryLock(handle) }) {
+        let deadline = ContinuousClock.now + wait
+        let isLocked = try wrapping { () throws(FileSystemError) in
+            while try !fileSystem.tryLock(handle) {
+                guard ContinuousClock.now < deadline else { return false }
+                usleep(10_000)
+            }
+            return true
+        }
+        if isLocked {
             // The PID is only for the error message of a second process.
             try? fileSystem.truncate(handle, to: 0)
             try? fileSystem.write(Array("\(fileSystem.processID)\n".utf8), to: handle, at: 0)

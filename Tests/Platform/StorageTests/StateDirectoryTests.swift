@@ -1,4 +1,5 @@
 import Cryptography
+import Dispatch
 import Glibc
 import MeshBase
 import Storage
@@ -212,6 +213,24 @@ struct LinuxFileSystemTests {
             #expect(first != nil)
             first = nil
             _ = try StateDirectory(location)
+        }
+    }
+
+    @Test("An opener that waits gets the lock that another holder releases")
+    func waitingOpenerGetsLock() throws {
+        try inTemporaryDirectory { root in
+            let location = StateLocation(path: "\(root)/state")
+            _ = try StateDirectory(location)
+            let files = LinuxFileSystem()
+            let holder = try files.open("\(location.path)/lock", .readWriteCreating)
+            try #require(try files.tryLock(holder))
+            #expect(throws: StorageError.locked(path: location.path, holder: Int(getpid()))) {
+                try StateDirectory(location, lockWait: .milliseconds(20))
+            }
+            DispatchQueue(label: "holder").asyncAfter(deadline: .now() + 0.1) {
+                files.close(holder)
+            }
+            _ = try StateDirectory(location, lockWait: .seconds(120))
         }
     }
 
