@@ -573,6 +573,30 @@ struct FoundFailureTests {
         expectPasses(deployment)
     }
 
+    @Test("A metered node finds a UDP path to its relay before it closes the stream to it")
+    func streamToRelayClosesLast() {
+        let deployment = Deployment(
+            seed: 9_800_059, token: .meshOnly,
+            sites: [
+                Site(nat: nil, latency: 28, loss: 2), Site(nat: .doubleNAT, latency: 13),
+                Site(nat: .addressRestricted, latency: 26, loss: 7),
+                Site(nat: .portRestricted, latency: 38, loss: 10),
+                Site(nat: .symmetric, latency: 10, loss: 10),
+            ],
+            machines: [
+                Machine(0, role: .agent, [.ephemeral, .hub]),
+                Machine(1, site: 1, role: .server, [.metered], pings: 4),
+                Machine(2, site: 2, role: .agent), Machine(3, site: 3, role: .agent),
+                Machine(4, site: 4, role: .agent), Machine(5, role: .agent),
+                Machine(7, site: 1, role: .server, [.late]),
+            ],
+            options: [
+                .addressChanges, .crashes, .diskLoss, .noMulticast, .openRouters, .partitions,
+                .wrongClocks,
+            ])
+        expectPasses(deployment)
+    }
+
     @Test("A new suspicion does not hide a failed tunnel")
     func suspectWithFailedTunnel() {
         let deployment = Deployment(

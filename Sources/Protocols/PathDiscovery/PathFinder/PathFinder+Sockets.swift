@@ -113,6 +113,7 @@ extension PathFinder {
             hubs.contains { !$0.ip.isInternal } && !hubs.contains { reached.contains($0.ip) }
         if hasUDP, !lacksHub {
             commands = streams.close(at: now)
+            for address in streams.retryByUDP(at: now) { addTarget(address, source: .lan, at: now) }
         } else {
             let isSparing = isMeteredAndIgnored(at: now)
             for address in streams.retryByUDP(at: now) where !isSparing {

@@ -150,7 +150,7 @@ struct StreamFallback {
     /// Starts a check that is due.
     ///
     /// - Returns: whether a member on another network responds over UDP. If so, call ``close(at:)``
-    ///   next; otherwise call ``retryByUDP(at:)`` and ``connect(to:configured:among:except:isMetered:at:)``.
+    ///   next; otherwise call ``connect(to:configured:among:except:isMetered:at:)``.
     mutating func beginCheck(
         among peers: PeerTable<PeerPaths>, isOnLink: (SocketAddress) -> Bool, at now: BootInstant
     ) -> Bool {
@@ -186,10 +186,9 @@ struct StreamFallback {
 
     /// Returns the addresses reached over TCP that are due for a retry over UDP.
     mutating func retryByUDP(at now: BootInstant) -> [SocketAddress] {
-        udpWorkingSince = nil
-        guard !plainRemotes.isEmpty, now - (lastRetry ?? .zero) >= Self.holdDownTime else {
-            return []
-        }
+        // Once UDP works, these members need UDP paths before their streams are closed.
+        let isDue = udpWorkingSince == now || now - (lastRetry ?? .zero) >= Self.holdDownTime
+        guard !plainRemotes.isEmpty, isDue else { return [] }
         lastRetry = now
         return plainRemotes.sorted()
     }
@@ -212,6 +211,7 @@ struct StreamFallback {
         configured: [SocketAddress], among peers: PeerTable<PeerPaths>,
         except reached: Set<IPAddress>, isMetered: Bool, at now: BootInstant
     ) -> [SocketCommand] {
+        udpWorkingSince = nil
         if !plainRemotes.isEmpty { check(by: now + Self.holdDownTime) }
         let own = streams.values.filter { $0.kind != nil }.map(\.remote.ip)
         var wanted =
