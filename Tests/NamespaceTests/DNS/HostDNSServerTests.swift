@@ -94,7 +94,7 @@ extension MeshTests {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["alpha", "router"])
                 let world = try await ResolverLab(.file, machines[0])
-                try await machines[1].host.ip("addr add fe80::1/64 dev net0 nodad")
+                try await machines[1].host.ip("addr add fe80::1/64 dev lan0 nodad")
                 _ = try machines[1].host.start([
                     "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file",
                     "--no-hosts", "--no-resolv", "--address=/#/192.0.2.9",
@@ -104,7 +104,7 @@ extension MeshTests {
                 ])
                 for name in ["first.example.com", "second.example.com"] {
                     try await machines[0].host.ip("link add usb0 up type bridge")
-                    try await machines[0].host.ip("link set net0 master usb0")
+                    try await machines[0].host.ip("link set lan0 master usb0")
                     if name.hasPrefix("first") { _ = try await world.up("auto") }
                     let address = try #require(try await machines[0].status().node.ipv6)
                     try await responds(machines[0], at: [address], name, "192.0.2.9")
