@@ -111,6 +111,9 @@ extension TroubleshootingAdviceTests {
             try await operators[0].types("edgevpn-swift " + forget.joined(separator: " "))
             try await removeLost("n3-", by: operators[0])
             try await cluster.nodes[0].waitForK3sAPI()
+            let appoint = "edgevpn-swift cluster appoint"
+            _ = try await operators[0].diagnosis(appoint)
+            try await operators[0].types("\(appoint) --yes --admin-key \(cluster.adminKey)")
             let note = try await operators[0].reads("edgevpn-swift doctor")
             #expect(note.words.contains("add 2 machines"), "\(note.words)")
             try cluster.nodes[1].wipe()

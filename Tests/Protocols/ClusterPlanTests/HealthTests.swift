@@ -300,6 +300,8 @@ struct HealthTests {
         evidence.leaseVoters = [HealthTests.node(1), HealthTests.node(2)]
         evidence.machines[HealthTests.node(2)]?.presence = .unheard
         #expect(evidence.findings.first { $0.text.contains(lost) }?.level == .starting)
+        evidence.machines[HealthTests.node(2)]?.presence = .silent
+        #expect(evidence.findings.first { $0.text.contains(lost) }?.level == .problem)
     }
 
     @Test("A quorum lost to servers outside the mesh is not blamed on the remaining server")

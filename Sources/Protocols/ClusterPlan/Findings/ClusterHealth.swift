@@ -69,11 +69,12 @@ extension ClusterHealthState {
     private var dutyFindings: [Diagnostic] {
         guard machines[node]?.role == .server, condition == .working, hasQuorum else { return [] }
         var result = isCertificateVerifiable || hasJustStarted ? [] : [Diagnostic(.votersLost)]
-        // A voter that is in neither the mesh nor a fully identified datastore is not booting.
+        // A voter is not booting if it was seen to stop, or is in neither the mesh nor a fully
+        // identified datastore.
         let mayAppear =
             hasJustStarted
             && (members.contains { $0.node == nil }
-                || absentLeaseVoters.contains { machines[$0] != nil })
+                || absentLeaseVoters.contains { machines[$0]?.presence == .unheard })
         let answering = leaseVoters.count - absentLeaseVoters.count
         if !leaseVoters.isEmpty, answering * 2 <= leaseVoters.count {
             let text =
