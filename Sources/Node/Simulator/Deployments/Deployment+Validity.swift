@@ -7,7 +7,7 @@ import Consensus
 extension Deployment {
     var isValid: Bool {
         machines.contains(where: \.mayBeFirst) && canMeet && isTokenValid && !mayBootstrapTwice
-            && hasEnoughAddresses
+            && hasEnoughAddresses && events.count(where: \.kind.removesFromMesh) < machines.count
             && machines.allSatisfy(isValid) && events.indices.allSatisfy(isEventValid)
     }
 

@@ -17,8 +17,8 @@ extension DeploymentRun {
             let next = deployment.events.dropFirst(position + 1).first
             if !event.overlaps || next?.kind.isPlanned ?? true { try recover() }
         }
-        // A promotion that is still due is no reason for a warning.
-        watchLogs()
+        // A promotion that is still due is no reason for a warning. The loss of the last server is.
+        if !model.clusterMachines.isEmpty { watchLogs() }
         try converge(completely: true)
         restartMonitoring()
         watchedLogs = [:]
