@@ -597,6 +597,15 @@ struct FoundFailureTests {
         expectPasses(deployment)
     }
 
+    @Test("A machine outside the cluster advises a rebuild after the last server is lost")
+    func onlyOutsiderRemains() {
+        let deployment = Deployment(
+            seed: 9_900_079, token: .edgevpn,
+            machines: [Machine(0, role: .none), Machine(1), Machine(2, role: .none)],
+            events: [.init(.clusterRemove, 1)])
+        expectPasses(deployment)
+    }
+
     @Test("A new suspicion does not hide a failed tunnel")
     func suspectWithFailedTunnel() {
         let deployment = Deployment(

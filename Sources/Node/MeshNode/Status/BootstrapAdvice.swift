@@ -86,13 +86,15 @@ struct BootstrapAdvice {
     /// How a machine that runs no datastore can enter the cluster.
     var entryRemedy: Remedy {
         let condition = "if this machine belongs in the cluster"
-        guard node.settings.runsDatastore else {
-            let option: Remedy.Option =
-                node.settings.clusterKind == .none
-                ? .cluster(node.cluster.datastoreOption(node.records)) : .automaticRole
-            return Remedy(.configure(option, on: .thisMachine), condition)
-        }
-        return Remedy(.run(.clusterRejoin, on: .thisMachine), condition)
+        return entryOption.map { Remedy(.configure($0, on: .thisMachine), condition) }
+            ?? Remedy(.run(.clusterRejoin, on: .thisMachine), condition)
+    }
+
+    /// The setting that keeps this machine from running a datastore, with the value that it needs.
+    var entryOption: Remedy.Option? {
+        guard !node.settings.runsDatastore else { return nil }
+        return node.settings.clusterKind == .none
+            ? .cluster(node.cluster.datastoreOption(node.records)) : .automaticRole
     }
 
     // MARK: - With a founder

@@ -132,6 +132,7 @@ extension Node {
         var health = cluster.health(at: now, machines, reachability.paths)
         health.datastore = cluster.datastoreOption(records)
         health.isTokenClosable = hasAdminKey
+        if !settings.isEphemeral { health.entryOption = BootstrapAdvice(self).entryOption }
         health.leaseVoters = cluster.leases.voters
         health.isCertificateVerifiable = isCertificateVerifiable
         if health.machines[id]?.standing?.obstacle == .alarm {

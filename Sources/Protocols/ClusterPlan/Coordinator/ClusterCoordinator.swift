@@ -339,6 +339,7 @@ package struct ClusterCoordinator: Sendable {
     private mutating func step(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
+        mesh.firstStepAt = mesh.firstStepAt ?? now.boot
         mesh.isDiscovering = !mesh.hasRun(for: ClusterTiming.discoveryPeriod, at: now.boot)
         let wasAlarmed = lifecycle.stage.isAlarmed
         lifecycle.advance(mesh: mesh, at: now, random: &random, into: &actions)

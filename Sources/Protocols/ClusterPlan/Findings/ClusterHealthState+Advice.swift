@@ -252,7 +252,8 @@ extension ClusterHealthState {
             guard let first = configured.first.map(named) else {
                 let text =
                     "add a machine that can be a server, and run `edgevpn-swift doctor` there to rebuild the cluster"
-                return Remedy(.manual(text), condition)
+                let addition = Remedy(.manual(text), condition)
+                return entryOption.map { addition.or(.configure($0, on: .thisMachine)) } ?? addition
             }
             return Remedy(.addMachines(1), condition)
                 .or(.configure(.automaticRole, on: .machine(first)))

@@ -123,6 +123,8 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var othersHaveQuorum = false
     /// Whether machines that were powered on together with this one may still be booting.
     package var hasJustStarted = false
+    /// The setting with which this machine would run a datastore; `nil` if it does or cannot.
+    package var entryOption: Remedy.Option?
     /// Whether ``members`` is the newest list that can be expected.
     package var isMemberListReliable = true
     /// Whether ``agents`` comes from the agents' own reports, which outlast their removal.

@@ -11,7 +11,7 @@ extension MeshView {
     }
 
     func hasRun(for duration: Duration, at now: BootInstant) -> Bool {
-        startedAt.map { now >= $0 + duration } ?? false
+        (startedAt ?? firstStepAt).map { now >= $0 + duration } ?? false
     }
 
     /// Whether `peer` may be alive. A peer not yet seen counts as alive for `gracePeriod` after
