@@ -323,7 +323,9 @@ final class ClusterNode {
 
     /// Runs a CLI command against this node's daemon.
     func ask(_ words: [String]) async throws -> (status: Int32, output: String) {
-        try await host.attempt([try Lab.binary()] + words + ["--api", "unix:\(directory)/api"])
+        // `forget` can wait a minute for unresponsive machines to be declared dead.
+        try await host.attempt(
+            [try Lab.binary()] + words + ["--api", "unix:\(directory)/api"], within: .seconds(120))
     }
 
     /// Returns `nil` if the daemon does not respond.
