@@ -606,6 +606,27 @@ struct FoundFailureTests {
         expectPasses(deployment)
     }
 
+    @Test("A client is not healthy until its tunnel to a restarted exit node works")
+    func restartedExitNode() {
+        let deployment = Deployment(
+            seed: 10_000_009, token: .edgevpn,
+            sites: [
+                Site(nat: .portRestricted, latency: 16),
+                Site(nat: .symmetricSequential, latency: 9),
+            ],
+            machines: [
+                Machine(0, [.usesExit]), Machine(1, site: 1, [.exitNode]),
+                Machine(2, site: 1, [.metered]),
+            ],
+            options: [.publicDHT],
+            events: [
+                .init(.clusterScale, 0, 5, seconds: 12, overlaps: true),
+                .init(.clusterScale, 0, 1, seconds: 12, overlaps: true),
+                .init(.restart, 1, seconds: 40),
+            ])
+        expectPasses(deployment, through: .events)
+    }
+
     @Test("A new suspicion does not hide a failed tunnel")
     func suspectWithFailedTunnel() {
         let deployment = Deployment(

@@ -48,8 +48,8 @@ package struct Member: Sendable {
     var packetQueuedAt: BootInstant?
     /// When a packet thread last sampled a packet that did not use one of the datastore's ports.
     var applicationPacketAt: BootInstant?
-    /// The bytes received through the tunnel when the member was last declared dead.
-    var receivedBeforeDeath: UInt64?
+    /// The bytes received through the tunnel when the member last left or was declared dead.
+    var receivedBeforeAbsence: UInt64?
     /// When a long-absent neighbor is next searched for.
     var nextSearch = BootInstant.zero
     /// When a rekey was last reported for getting no response.

@@ -89,7 +89,7 @@ extension Members {
             }
         case .dead, .left:
             let received = known[member]?.traffic.received
-            if state == .dead { known[member]?.receivedBeforeDeath = received }
+            known[member]?.receivedBeforeAbsence = received
             disconnect(member)
         case .unknown:
             break

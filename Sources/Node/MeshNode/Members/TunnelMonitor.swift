@@ -68,8 +68,8 @@ struct TunnelMonitor: Sendable {
         guard let found = known[member], found.isPresent || found.state == .unknown else {
             return .working
         }
-        // A rumor that a dead member is alive does not show that this node reaches it again.
-        if found.receivedBeforeDeath == found.traffic.received,
+        // A rumor that an absent member is back does not show that this node reaches it again.
+        if found.receivedBeforeAbsence == found.traffic.received,
             found.wasSentPacket(within: Self.sendingLimit, at: now)
         {
             return .failed
