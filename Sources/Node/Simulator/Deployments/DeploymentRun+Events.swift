@@ -17,8 +17,8 @@ extension DeploymentRun {
             let next = deployment.events.dropFirst(position + 1).first
             if !event.overlaps || next?.kind.isPlanned ?? true { try recover() }
         }
-        // A promotion that is still due is no reason for a warning. The loss of the last server is.
-        if !model.clusterMachines.isEmpty { watchLogs() }
+        // A promotion that is still due is no reason for a warning.
+        watchLogs()
         try converge(completely: true)
         restartMonitoring()
         watchedLogs = [:]
@@ -58,7 +58,9 @@ extension DeploymentRun {
             machine.timerLateness = .zero
         }
         simulation.heal()
-        try run(seconds: Self.observationSeconds)
+        // Without a cluster machine, only the others' findings show that the cluster is lost.
+        let isClusterLost = model.clusterMachines.isEmpty && !simulation.datastores.released.isEmpty
+        try run(seconds: isClusterLost ? Self.detectionSeconds : Self.observationSeconds)
         // The operator may change anything from here on.
         connections = []
         try repeatLostSetup()

@@ -6,7 +6,7 @@ import MeshNode
 /// The invariants about the cluster, and about the findings from which `doctor` reports problems.
 extension DeploymentRun {
     /// A server that is off for this long must be reported.
-    private static let detectionSeconds = 40
+    static let detectionSeconds: Int = 40
 
     var convergenceProblem: DeploymentFailure? {
         clusterProblem ?? historyProblem ?? simulation.outstandingProblems.first.map {
