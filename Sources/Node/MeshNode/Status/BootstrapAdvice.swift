@@ -86,15 +86,8 @@ struct BootstrapAdvice {
     /// How a machine that runs no datastore can enter the cluster.
     var entryRemedy: Remedy {
         let condition = "if this machine belongs in the cluster"
-        return entryOption.map { Remedy(.configure($0, on: .thisMachine), condition) }
+        return node.entryOption.map { Remedy(.configure($0, on: .thisMachine), condition) }
             ?? Remedy(.run(.clusterRejoin, on: .thisMachine), condition)
-    }
-
-    /// The setting that keeps this machine from running a datastore, with the value that it needs.
-    var entryOption: Remedy.Option? {
-        guard !node.settings.runsDatastore else { return nil }
-        return node.settings.clusterKind == .none
-            ? .cluster(node.cluster.datastoreOption(node.records)) : .automaticRole
     }
 
     // MARK: - With a founder

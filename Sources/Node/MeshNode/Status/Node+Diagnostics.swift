@@ -132,13 +132,20 @@ extension Node {
         var health = cluster.health(at: now, machines, reachability.paths)
         health.datastore = cluster.datastoreOption(records)
         health.isTokenClosable = hasAdminKey
-        if !settings.isEphemeral { health.entryOption = BootstrapAdvice(self).entryOption }
+        if !settings.isEphemeral { health.entryOption = entryOption }
         health.leaseVoters = cluster.leases.voters
         health.isCertificateVerifiable = isCertificateVerifiable
         if health.machines[id]?.standing?.obstacle == .alarm {
             health.alarmRemedy = BootstrapAdvice(self).remedy
         }
         return health
+    }
+
+    /// The option to set so that this machine runs a datastore; `nil` if it already runs one.
+    var entryOption: Remedy.Option? {
+        guard !settings.runsDatastore else { return nil }
+        return settings.clusterKind == .none
+            ? .cluster(cluster.datastoreOption(records)) : .automaticRole
     }
 
     /// Whether more than one machine requests this hostname.

@@ -123,7 +123,7 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var othersHaveQuorum = false
     /// Whether machines that were powered on together with this one may still be booting.
     package var hasJustStarted = false
-    /// The setting with which this machine would run a datastore; `nil` if it does or cannot.
+    /// The option to set so that this machine runs a datastore; `nil` if no option would help.
     package var entryOption: Remedy.Option?
     /// Whether ``members`` is the newest list that can be expected.
     package var isMemberListReliable = true

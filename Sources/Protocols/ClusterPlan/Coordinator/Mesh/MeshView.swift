@@ -32,7 +32,7 @@ struct MeshView: Sendable {
     private(set) var conflicts: [NodeID: Bytes32] = [:]
     /// When this run started. Peers may be undiscovered shortly afterward.
     var startedAt: BootInstant?
-    /// Stands in for ``startedAt`` on a machine that runs no datastore, and so inspects none.
+    /// The fallback for ``startedAt``, which is never set on a machine without a datastore.
     var firstStepAt: BootInstant?
     /// Whether the discovery period is not over, as of the last step.
     var isDiscovering: Bool = true
