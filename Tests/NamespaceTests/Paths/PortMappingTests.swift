@@ -57,16 +57,18 @@ extension MeshTests {
                 let site = try await nat.site(2, .portRestricted, name: "anna")
                 var gateway = try await Gateway(site, speech)
                 _ = try await site.machine.up(["--no-mdns"])
-                try await eventually("a port is mapped") { try await gateway.mappings() == 1 }
+                // The gateway adds its rule before it responds, so wait for the node.
+                try await eventually("a port is mapped") {
+                    try await site.machine.status().node.mappedBy == speech.rawValue
+                }
                 try await gateway.stop()
                 gateway = try await Gateway(site, speech)
                 // A UPnP gateway is polled once a minute and rediscovered if it does not respond.
                 let limit = Duration.seconds(speech == .upnp ? 150 : 40)
                 try await eventually("it is mapped again", within: limit) {
-                    try await gateway.mappings() == 1
+                    guard try await gateway.mappings() == 1 else { return false }
+                    return try await site.machine.status().node.mappedBy == speech.rawValue
                 }
-                let node = try await site.machine.status().node
-                #expect(node.mappedBy == speech.rawValue)
             }
         }
 

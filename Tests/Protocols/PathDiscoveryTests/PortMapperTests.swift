@@ -371,12 +371,25 @@ func hostileDatagrams() throws {
     #expect(bench.state.changes(since: before) == [] && bench.actions.isEmpty)
 }
 
-@Test("A gateway without port mapping is retried after ten minutes")
+@Test("A gateway without port mapping is retried less and less often")
 func retriesGatewayWithoutPortMapping() {
     var bench = Bench()
-    bench.wait(9)
-    let begin = bench.now
-    _ = bench.sent()
-    bench.wait(1)
-    #expect(bench.now - begin >= .seconds(600))
+    for seconds in [60, 120, 240, 480, 600, 600] {
+        // Each of the three protocols times out three times.
+        bench.wait(9)
+        let begin = bench.now
+        bench.wait(1)
+        #expect(bench.now - begin == .seconds(seconds))
+    }
+}
+
+@Test("A gateway that restarts during the first UPnP request is retried after a minute")
+func retriesInterruptedFirstMapping() {
+    var bench = Bench()
+    bench.wait(6)
+    bench.receive(
+        Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/root.xml\r\n\r\n".utf8),
+        from: SocketAddress(ip: gateway, port: 1_900))
+    bench.answer(bench.request().0, nil)
+    #expect(bench.mapper.deadline == bench.now + .seconds(60))
 }

@@ -50,6 +50,7 @@ package struct PortMapper {
     private var nextExchange: UInt32 = 1
     /// Whether this gateway has ever mapped a port. If so, a failure is probably temporary.
     private var hasMapped = false
+    private var retryDelay = Self.retryDelays.lowerBound
 
     /// RFC 6887 section 11.2.1 leaves the lifetime to the client. Other clients request this value
     /// too.
@@ -66,9 +67,9 @@ package struct PortMapper {
     private static let epochInterval = Duration.seconds(15)
     /// The UPnP poll interval, which is longer because each poll needs a TCP connection.
     private static let verificationInterval = Duration.seconds(60)
-    /// The retry intervals for a gateway that has never mapped a port, and for one that has.
-    private static let retryInterval = Duration.seconds(600)
-    private static let returnInterval = Duration.seconds(60)
+    /// A gateway that is still booting or restarting fails like one without port mapping, so the
+    /// delay starts short. It doubles only while the gateway has never mapped a port.
+    private static let retryDelays = Duration.seconds(60)...Duration.seconds(600)
 
     package init(internalPort: UInt16, random: inout SeededGenerator) {
         self.internalPort = internalPort
@@ -96,6 +97,7 @@ package struct PortMapper {
         epoch = nil
         nextCheck = nil
         hasMapped = false
+        retryDelay = Self.retryDelays.lowerBound
         forgetMapping(into: &actions)
         if gateway == nil || client == nil {
             nextStep = nil
@@ -263,6 +265,7 @@ package struct PortMapper {
             method: method, external: external, madeAt: now, expiresAt: now + span)
         self.mapping = mapping
         hasMapped = true
+        retryDelay = Self.retryDelays.lowerBound
         keepMapping()
         if method == .upnp, epoch == nil { nextCheck = now + Self.verificationInterval }
         if isNew { actions.append(.changed) }
@@ -286,7 +289,8 @@ package struct PortMapper {
             begin(next, at: now, into: &actions)
         } else {
             attempts = 0
-            nextStep = now + (hasMapped ? Self.returnInterval : Self.retryInterval)
+            nextStep = now + retryDelay
+            if !hasMapped { retryDelay = min(retryDelay * 2, Self.retryDelays.upperBound) }
         }
     }
 
