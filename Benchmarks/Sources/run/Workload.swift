@@ -65,6 +65,8 @@ extension Lab {
     func requestRate(to url: String, from space: String, _ options: [String], seconds: Int) throws
         -> Double
     {
+        // Otherwise closed connections use up the client's ports, and the fastest VPN stalls first.
+        try execute(inside(space, ["sysctl", "-qw", "net.ipv4.tcp_max_tw_buckets=1000"]))
         let output = try execute(inside(space, ["wrk", "-t1", "-d\(seconds)"] + options + [url]))
             .output
         let words = output.split(whereSeparator: \.isWhitespace)
