@@ -102,6 +102,8 @@ struct PeerEntry: BitwiseCopyable {
     var session: SessionHandle?
     /// The largest inner packet that is sent unfragmented, including padding.
     var innerLimit = 0
+    /// The largest packet of a new TCP connection.
+    var tcpLimit = 0
     var reassemblesFragments = false
     var usesSegmentation = true
     var isGuest = false
@@ -127,6 +129,9 @@ struct PeerEntry: BitwiseCopyable {
         // Every IPv4 host must accept datagrams of 576 bytes (RFC 1122 section 3.3.3).
         let carried = peer.pathLimit.map { max($0, 548) - SessionHandle.overhead }
         innerLimit = min(carried ?? mtu, mtu)
+        // The MTU leaves room for an IPv6 header, but not for the relay header too. Probes do not
+        // reveal that the relay's next hop uses IPv6, because the relay fragments them.
+        tcpLimit = channel == 0 ? innerLimit : min(innerLimit, mtu - RelayHeader.count)
         reassemblesFragments = peer.reassemblesFragments
         usesSegmentation = peer.usesSegmentation
         isGuest = peer.isGuest

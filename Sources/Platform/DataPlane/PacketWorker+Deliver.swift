@@ -61,7 +61,7 @@ extension PacketWorker {
         guard isEligible else {
             if flags & TransportProtocol.synchronize != 0 {
                 clampMSS(
-                    packet, count: count, to: view.peers[Int(current.slot)].innerLimit,
+                    packet, count: count, to: view.peers[Int(current.slot)].tcpLimit,
                     hasFullChecksum: true)
             }
             writeUncoalesced(packet, count: count)

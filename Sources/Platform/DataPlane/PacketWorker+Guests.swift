@@ -47,7 +47,7 @@ extension PacketWorker {
         }
         if view.peers[Int(slot)].isSampled { sample(packet, count: count, to: slot) }
         let limit = view.peers[Int(slot)].innerLimit
-        clampMSS(packet, count: count, to: limit, hasFullChecksum: true)
+        clampMSS(packet, count: count, to: view.peers[Int(slot)].tcpLimit, hasFullChecksum: true)
         guard count <= limit else {
             transmitLarge(packet, count: count, to: slot)
             return true

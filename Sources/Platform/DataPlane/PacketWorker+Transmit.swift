@@ -72,9 +72,10 @@ extension PacketWorker {
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, to slot: Int32
     ) {
         let limit = view.peers[Int(slot)].innerLimit
-        if limit < mtu {
+        let tcpLimit = view.peers[Int(slot)].tcpLimit
+        if tcpLimit < mtu {
             clampMSS(
-                packet, count: count, to: limit,
+                packet, count: count, to: tcpLimit,
                 hasFullChecksum: readBuffer[0] & VirtioHeader.needsChecksum == 0)
         }
         if readBuffer[0] & VirtioHeader.needsChecksum != 0 {

@@ -156,6 +156,30 @@ struct LargePacketTests {
         }
     }
 
+    @Test("The MSS of a relayed connection leaves room for the relay header")
+    func relayedSegmentSize() throws {
+        let tunnel = try Tunnel()
+        var peer = tunnel.peerOfA
+        peer.channel = 7
+        tunnel.a.plane.publish(ForwardingSnapshot(peers: [peer]))
+        let channels = ForwardingChannels(ended: [
+            .init(channel: 7, relay: tunnel.a.address, address: tunnel.a.address)
+        ])
+        tunnel.b.plane.publish(ForwardingSnapshot(peers: [tunnel.peerOfB], channels: channels))
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        var template = PacketTemplate()
+        template.flags = 0x02
+        template.options = [2, 4] + big16(1380)
+        tunnel.a.submit(template.packet([]))
+        var received: [UInt8] = []
+        run(&a, &b) {
+            received = tunnel.b.take()?.packet ?? []
+            return !received.isEmpty
+        }
+        #expect(Array(received.suffix(2)) == big16(1372))
+    }
+
     @Test("A non-initial fragment whose payload resembles a SYN is not changed")
     func laterFragment() throws {
         let tunnel = try narrowTunnel(reassemblesFragments: true)
