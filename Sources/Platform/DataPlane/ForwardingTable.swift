@@ -131,7 +131,8 @@ struct PeerEntry: BitwiseCopyable {
         innerLimit = min(carried ?? mtu, mtu)
         // The MTU leaves room for an IPv6 header, but not for the relay header too. Probes do not
         // reveal that the relay's next hop uses IPv6, because the relay fragments them.
-        tcpLimit = channel == 0 ? innerLimit : min(innerLimit, mtu - RelayHeader.count)
+        let unpadded = (mtu - RelayHeader.count) & ~15
+        tcpLimit = channel == 0 ? innerLimit : min(innerLimit, unpadded)
         reassemblesFragments = peer.reassemblesFragments
         usesSegmentation = peer.usesSegmentation
         isGuest = peer.isGuest

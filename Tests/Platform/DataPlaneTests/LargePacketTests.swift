@@ -177,7 +177,22 @@ struct LargePacketTests {
             received = tunnel.b.take()?.packet ?? []
             return !received.isEmpty
         }
-        #expect(Array(received.suffix(2)) == big16(1372))
+        let segment = received.suffix(2).reduce(0) { $0 << 8 | Int($1) }
+        #expect(segment == 1368)
+
+        // The padded datagram fits a link of 1,500 bytes over IPv6.
+        let relay = try UDPSocket(port: 0)
+        peer.endpoint = SocketAddress(ip: .v4(0x7F00_0001), port: relay.port)
+        tunnel.a.plane.publish(ForwardingSnapshot(peers: [peer]))
+        template = PacketTemplate()
+        template.options = []
+        tunnel.a.submit(template.packet(pattern(segment)))
+        var sizes: [Int] = []
+        run(&a, &b) {
+            relay.receiveRuns { run, _ in run.forEachDatagram { sizes.append($0.count) } }
+            return !sizes.isEmpty
+        }
+        #expect(sizes.count == 1 && sizes.allSatisfy { $0 <= 1500 - 40 - 8 })
     }
 
     @Test("A non-initial fragment whose payload resembles a SYN is not changed")
