@@ -26,10 +26,11 @@ final class FullRun: Sendable {
             name: "overload", command: "overload --rounds 5 --seconds 2",
             others: ["nebula", "wireguard-go"], acceptsBaseline: true),
         Section(
-            name: "cluster", command: "cluster --rounds 5 --seconds 2", others: ["nebula"],
+            name: "cluster", command: "cluster --rounds 9 --seconds 2", others: ["nebula"],
             acceptsBaseline: true),
         Section(name: "process", command: "process --rounds 5", others: ["nebula"]),
-        Section(name: "site", command: "site --nodes 100 --rest 45", others: ["nebula"]),
+        Section(
+            name: "site", command: "site --nodes 100 --rounds 3 --rest 45", others: ["nebula"]),
         Section(name: "pods", command: "pods --rounds 3 --seconds 4", others: ["nebula"]),
         Section(name: "links", command: "links --rounds 3 --seconds 6", others: ["nebula"]),
         Section(
