@@ -73,9 +73,10 @@ final class Internet: @unchecked Sendable {
             ["/usr/bin/python3", script.standardized.path] + addresses, in: "dht", log: "dht")
     }
 
-    /// Starts a program and waits until it prints "ready".
+    /// Starts a program and waits until it prints "ready". It stands for many other machines, so it
+    /// gets priority: with the CPU share of one node, the link would queue packets for seconds.
     private func start(_ words: [String], in space: String, log: String) throws {
-        _ = try lab.start(lab.inside(space, words), log: log)
+        _ = try lab.start(lab.inside(space, ["nice", "-n", "-20"] + words), log: log)
         for _ in 0..<600 {
             if Machine.text("\(lab.directory)/\(log).log").contains("ready\n") { return }
             try pause(seconds: 0.2)

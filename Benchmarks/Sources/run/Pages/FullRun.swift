@@ -37,14 +37,14 @@ final class FullRun: Sendable {
             name: "names", command: "names --rounds 3 --seconds 3",
             others: ["unbound", "dnsmasq", "dnsperf"]),
     ]
-    // These mostly wait, so they overlap.
+    /// Its few idle nodes leave the machine quiet enough for the ``waiting`` sections.
     private static let dht = Section(name: "dht", command: "meetings --only idle --seconds 2400")
-    private static let meetings = Section(
-        name: "meetings", command: "meetings --only events --runs 20")
-    private static let uplink = Section(
-        name: "uplink", command: "uplink --seconds 600", others: ["nebula"])
-    private static let shops = Section(name: "shops", command: "shops --shops 30")
-    private static let all: [Section] = exclusive + [meetings, uplink, shops, dht]
+    private static let waiting: [Section] = [
+        Section(name: "meetings", command: "meetings --only events --runs 20"),
+        Section(name: "uplink", command: "uplink --seconds 600", others: ["nebula"]),
+        Section(name: "shops", command: "shops --shops 30"),
+    ]
+    private static let all: [Section] = exclusive + waiting + [dht]
 
     private let options: Options
     private let version: String
@@ -55,13 +55,7 @@ final class FullRun: Sendable {
     static func run(_ arguments: [String]) throws {
         let run = try FullRun(arguments)
         for section in exclusive { run.measure(section) }
-        concurrently(
-            { run.measure(dht) },
-            {
-                concurrently({ run.measure(meetings) }, { run.measure(uplink) })
-                // Its CPU times need a quiet machine, which the few idle nodes of `dht` leave.
-                run.measure(shops)
-            })
+        concurrently({ run.measure(dht) }, { for section in waiting { run.measure(section) } })
         let missing = run.missing.withLock { $0 }.joined(separator: ",")
         guard missing.isEmpty else {
             throw Failure("some sections were not measured; continue with --only \(missing)")
