@@ -177,7 +177,7 @@ struct MeetingsRun: Sendable {
                 }
         }
         let titles = subjects.flatMap { subject in
-            ["Runs in time", "Median, s", "Slowest, s"].map {
+            ["Runs within the limit", "Median, s", "Slowest, s"].map {
                 subject.name == Comparison.baseline ? "\(subject.name): \($0)" : $0
             }
         }
@@ -197,7 +197,8 @@ struct MeetingsRun: Sendable {
                 span(of: times.compactMap(median), decimals: 1), Self.text(all.max()),
             ]
         }
-        return Table("meetings", ["Promise", "Runs in time", "Medians, s", "Slowest, s"], rows)
+        return Table(
+            "meetings", ["Time limit", "Runs within the limit", "Medians, s", "Slowest, s"], rows)
     }
 
     private func traffic() throws -> Table {
