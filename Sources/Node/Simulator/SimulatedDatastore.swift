@@ -248,7 +248,7 @@ package struct SimulatedDatastores {
         self[node].isReset = false
         restores += 1
         let mark = RestoreMark(number: checkpoint.number, restorer: node)
-        let known = cluster.members + cluster.branches.values.joined() + removedMembers
+        let known = cluster.members + cluster.branches.values.flatMap { $0 } + removedMembers
         let members = Array(known.filter { $0.id == node.bytes.prefix64 }.prefix(1))
         if isDrill {
             cluster.branches[mark] = members

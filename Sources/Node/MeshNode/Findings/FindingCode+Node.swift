@@ -10,7 +10,7 @@ extension FindingCode {
     package static let nodeUnresponsive = Self("node-unresponsive", .node, .problem)
     /// The node rejected the request, or its response is invalid.
     package static let nodeRequestFailed = Self("node-request-failed", .node, .problem)
-    /// The running node is an earlier release than the command.
+    /// The running node is too old for some checks of the command.
     package static let nodeOutdated = Self(
         "node-outdated", .node, .note, remedy: Remedy(.restartNode()))
     /// The installed service's configuration has an error.

@@ -152,8 +152,8 @@ extension Reachability {
         let own = local.filter(announced.contains)
         let ipv6 = own.filter { $0 == ipv6Source } + own.filter { !$0.isIPv4 }
         // The router may forward the listening port, although it gives outgoing flows other ports.
-        let hosts =
-            observedAddresses.map(\.ip) + own.filter(\.isIPv4).prefix(1) + ipv6.prefix(1) + own
+        let firstOfEachFamily = [own.first(where: \.isIPv4), ipv6.first].compactMap { $0 }
+        let hosts: [IPAddress] = observedAddresses.map(\.ip) + firstOfEachFamily + own
         var endpoints: [SocketAddress] = []
         for address in forwardedEndpoints + observedAddresses
             + hosts.map({ SocketAddress(ip: $0, port: listenPort) })

@@ -9,11 +9,13 @@ extension DeploymentRun {
     static let detectionSeconds: Int = 40
 
     var convergenceProblem: DeploymentFailure? {
-        clusterProblem ?? historyProblem ?? simulation.outstandingProblems.first.map {
-            DeploymentFailure(.mesh, $0)
-        }
-            ?? livenessProblem ?? revocationProblem ?? policyProblem ?? gatewayProblem
-            ?? leaseProblem ?? scalingProblem ?? doctorProblem
+        clusterProblem ?? historyProblem ?? meshProblem ?? leaseProblem ?? scalingProblem
+            ?? doctorProblem
+    }
+
+    private var meshProblem: DeploymentFailure? {
+        if let text = simulation.outstandingProblems.first { return DeploymentFailure(.mesh, text) }
+        return livenessProblem ?? revocationProblem ?? policyProblem ?? gatewayProblem
     }
 
     /// Losses that the nodes notice only after a while.

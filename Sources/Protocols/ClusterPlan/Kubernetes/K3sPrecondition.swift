@@ -133,7 +133,7 @@ package struct K3sHost: Sendable {
     /// Returns the value that a K3s option such as `kubelet-arg` passes for a flag.
     package func flag(_ name: String, of option: String) -> String? {
         if option == "kubelet-arg", configuration.isOn("disable-agent") { return nil }
-        let flags = (configuration[option] ?? []).map {
+        let flags: [[Substring]] = (configuration[option] ?? []).map {
             $0.drop { $0 == "-" }.split(separator: "=", maxSplits: 1)
         }
         // Kubernetes reads an underscore in a flag's name as a hyphen.

@@ -54,7 +54,8 @@ struct Meetings {
 
     /// Returns the node that a knock from `tag` comes from, if one is expected.
     func expectedNode(withTag tag: UInt64, at now: BootInstant) -> NodeID? {
-        (running.keys + Array(arrivals.keys) + history.unreached(at: now).map(\.node))
+        let unreached: [NodeID] = history.unreached(at: now).map(\.node)
+        return (Array(running.keys) + Array(arrivals.keys) + unreached)
             .filter { $0.bytes.prefix64 == tag }.min()
     }
 }
