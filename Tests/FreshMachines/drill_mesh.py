@@ -45,6 +45,8 @@ class Host:
         # None if another machine has this hostname, so that any name is acceptable.
         self.name = machine.hostname
         self.address = None
+        # Traffic can flow long before the boot finishes and commands can run.
+        self.has_power = False
         self.is_on = False
         self.is_plugged = True
 
@@ -83,12 +85,14 @@ class Host:
 
     def power_on(self):
         self.mesh.transcript.add(f"{self.label}: power on")
-        self.machine.boot()
+        self.machine.start()
+        self.has_power = True
+        self.machine.wait_until_up()
         self.is_on = True
 
     def power_off(self):
         self.mesh.transcript.add(f"{self.label}: power off")
-        self.is_on = False
+        self.has_power = self.is_on = False
         self.machine.cut_power()
 
     def power_cycle(self):

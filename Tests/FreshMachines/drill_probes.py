@@ -39,7 +39,7 @@ def refresh_address(host):
 
 def traffic_fault(source, target):
     # With a duplicate address, the machine would reach its own service.
-    if source.is_on and target.address not in (None, source.address):
+    if source.has_power and target.address not in (None, source.address):
         with contextlib.suppress(OSError), source.machine.connect(target.address, SERVICE_PORT, TIMEOUT) as connection:
             if len(connection.makefile("rb").read()) == RESPONSE_SIZE:
                 return None
