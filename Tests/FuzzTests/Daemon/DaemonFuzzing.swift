@@ -84,7 +84,8 @@ private struct DaemonHistory {
         let headers =
             " HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer \(Daemon.bearer)\r\n"
             + "Content-Length: \(body.count)\r\n\r\n"
-        return Client(.api).ask(Array("\(method) /v1/".utf8) + path + Array(headers.utf8) + body)
+        let target = Array("\(method) /v1/".utf8) + Array(path)
+        return Client(.api).ask(target + Array(headers.utf8) + Array(body))
     }
 
     /// Writes two entries in one request, of which the second may be rejected. Like replicated

@@ -205,7 +205,8 @@ extension MeshTests {
                 try await eventually("bert has the last policy") {
                     try await bert.operate(["audit"]).contains("version 4")
                 }
-                #expect(try await [policies(on: anna), policies(on: bert)] == [1, 1])
+                #expect(try await policies(on: anna) == 1)
+                #expect(try await policies(on: bert) == 1)
             }
         }
 

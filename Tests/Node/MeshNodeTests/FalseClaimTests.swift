@@ -57,7 +57,7 @@ private struct Liar {
 
     /// Adds a guest. The layout is in docs/development/protocols/ledger.md.
     mutating func guest(_ key: StaticPublicKey, ipv4: IPAddress? = nil) throws -> LedgerEntry {
-        let address = ipv4.map { [4] + $0.bytes } ?? [0]
+        let address: [UInt8] = ipv4.map { [4] + $0.bytes } ?? [0]
         return try write("guest", key.bytes.bytes.hex, [1, 1, 1, 103] + address)
     }
 

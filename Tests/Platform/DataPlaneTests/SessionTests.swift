@@ -178,6 +178,7 @@ struct ReplayWindowTests {
             0, 0, 20_000, 20_000 - 8_128, 20_000 - 8_129, .max, 20_001, .max,
         ]
         for counter in counters where window.accept(counter) { accepted.append(counter) }
-        #expect(accepted == [0, 20_000, 20_000 - 8_128, .max])
+        let expected: [UInt64] = [0, 20_000, 20_000 - 8_128, .max]
+        #expect(accepted == expected)
     }
 }

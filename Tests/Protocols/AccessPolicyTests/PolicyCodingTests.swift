@@ -77,7 +77,8 @@ struct PolicyCodingTests {
         let bytes = try ExampleSite.policy.encoded()
         #expect(AccessEvaluator(content: bytes).policy == ExampleSite.policy)
         let broken = bytes.indices.map { Array(bytes.prefix($0)) }
-        for content in broken + [bytes + [0], [2] + bytes.dropFirst()] {
+        let changed: [[UInt8]] = [bytes + [0], [2] + Array(bytes.dropFirst())]
+        for content in broken + changed {
             let evaluator = AccessEvaluator(content: content)
             let (alpha, beta) = (
                 evaluator.machine(Host.alpha.id, invitedGroups: []),

@@ -267,11 +267,12 @@ struct SyncTests {
         site.outbox = []
         let before = site.snapshot
         let other = gamma.bytes.bytes
-        let frames: [[UInt8]] =
-            [[], [9], announcement + [0], [2] + announcement.dropFirst(1).map { _ in 0 }]
-            + [[4] + other + [0, 0, 0, 0, 0, 1, 7], [5] + other, [6] + other, [3, 17]]
-            + [[4] + source.state.digest.bytes + [0, 0, 255, 255, 255, 255]]
-            + announcement.indices.map { Array(announcement[..<$0]) }
+        var frames: [[UInt8]] = [[], [9], announcement + [0]]
+        frames.append([2] + [UInt8](repeating: 0, count: announcement.count - 1))
+        frames.append([4] + other + [0, 0, 0, 0, 0, 1, 7])
+        frames += [[5] + other, [6] + other, [3, 17]]
+        frames.append([4] + source.state.digest.bytes + [0, 0, 255, 255, 255, 255])
+        frames += announcement.indices.map { Array(announcement[..<$0]) }
         for frame in frames {
             site.step { $0.receive(frame, from: peer, isMember: true, at: $1, into: &$2) }
         }

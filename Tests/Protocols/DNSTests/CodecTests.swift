@@ -8,9 +8,7 @@ struct NameTests {
     @Test("A name converts between text and wire format, including escapes")
     func nameConvertsBetweenTextAndWire() throws {
         let name = try #require(DNSName("Node-1.mesh.internal."))
-        #expect(
-            name.wire == [6] + Array("Node-1".utf8) + [4] + Array("mesh".utf8) + [8]
-                + Array("internal".utf8) + [0])
+        #expect(name.wire == Array("\u{6}Node-1\u{4}mesh\u{8}internal\0".utf8))
         #expect(name.description == "Node-1.mesh.internal")
         #expect(DNSName(".") == .root)
         #expect(

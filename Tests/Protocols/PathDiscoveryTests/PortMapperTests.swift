@@ -62,7 +62,7 @@ private func bytes(_ hex: String) -> [UInt8] { [UInt8](hex: hex.filter { $0 != "
 /// RFC 6887 figure 9 filled in: lifetime 7200, 192.168.1.2, UDP, internal 41641.
 private func pcpResponse(to request: [UInt8], result: UInt8 = 0, epoch: UInt8 = 9) -> [UInt8] {
     bytes("02 81 00") + [result] + bytes("00001c20 000000") + [epoch]
-        + bytes("000000000000000000000000") + request[24..<42]
+        + bytes("000000000000000000000000") + Array(request[24..<42])
         + bytes("c353 00000000000000000000ffff 2d120202")
 }
 
