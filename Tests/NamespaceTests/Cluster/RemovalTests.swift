@@ -72,6 +72,12 @@ import Testing
             let result = try await nodes[agent].ask(forget)
             #expect(
                 result.status == 0 && result.output.contains("removed fresh-"), "\(result.output)")
+            // etcd has the change at once, but each server reports it only after its next probe.
+            let endpoint = try #require(after[servers[0]].node.ipv4)
+            #expect(try await asked.canUse([endpoint], key: "after-forget"))
+            let members = try await asked.etcdctl(["member", "list"], at: [endpoint])
+            #expect(members.status == 0 && !members.output.contains("fresh-"), "\(members.output)")
+            try await cluster.settle(living, servers: 2, agents: 1, within: .seconds(60))
             #expect(try await asked.remove("fresh").status == 2)
             try await eventually("the machine is no longer listed") {
                 try await asked.ask(["ip", "fresh"]).status == 2
