@@ -203,9 +203,9 @@ package struct SimulatedDatastores {
             return .evicted(memberID: memberID)
         case .expel(let leaver, let nonce, _):
             for (cluster, found) in clusters where data == .server(cluster) {
-                removedMembers += found.members.filter {
-                    leaver.isMember(named: $0.name, at: $0.ipv4)
-                }
+                let removed = found.members.filter { leaver.isMember(named: $0.name, at: $0.ipv4) }
+                removedMembers += removed
+                for member in removed { histories.noteRemoval(ofMember: member.id) }
                 clusters[cluster]?.members.removeAll {
                     leaver.isMember(named: $0.name, at: $0.ipv4)
                 }

@@ -51,6 +51,17 @@ struct SimulatedHistories {
     /// The same for the data of one server.
     mutating func name(copyOn server: NodeID) { namedCopies.insert(server) }
 
+    /// The cluster has removed a server. If other disks have all of its writes, their loss is not its
+    /// fault.
+    mutating func noteRemoval(ofMember id: UInt64) {
+        guard let (server, copy) = copies.first(where: { $0.key.bytes.prefix64 == id }) else {
+            return
+        }
+        var rest = self
+        rest.loseDisk(of: server)
+        if rest.storedLength(of: copy.history) >= copy.length { name(copyOn: server) }
+    }
+
     func isNamed(_ server: NodeID) -> Bool {
         namedCopies.contains(server)
             || copies[server].map { namedHistories.contains($0.history) } == true

@@ -182,8 +182,11 @@ extension DeploymentRun {
         let secret = newSecret()
         try administer(on: index) { try $0.withdraw(Set(nodes), secret: secret) }
         for spare in nodes.compactMap(self.index) {
+            // The event's faults have ended, so nothing else would count the spare as working again.
+            let victims = model.victims
             reinstall(spare)
             updateSparedFlows()
+            model.victims = victims
             simulation.start(simulation.machines[spare])
         }
     }
