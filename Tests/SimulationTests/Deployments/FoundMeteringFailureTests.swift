@@ -169,4 +169,19 @@ struct FoundMeteringFailureTests {
             ])
         expectPasses(deployment)
     }
+
+    @Test("A metered machine without UDP retries UDP within its budget")
+    func meteredWithoutUDP() {
+        let deployment = Deployment(
+            seed: 10_400_045, token: .meshOnly,
+            sites: [
+                Site(nat: nil, latency: 29),
+                Site(nat: .addressRestricted, latency: 25, blocksUDP: true),
+                Site(nat: .symmetric, latency: 47),
+            ],
+            machines: [
+                Machine(0, [.hub]), Machine(1, site: 1, [.metered]), Machine(2, site: 2),
+            ])
+        expectPasses(deployment, through: .idle)
+    }
 }

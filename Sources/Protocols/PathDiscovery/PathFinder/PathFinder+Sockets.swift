@@ -116,19 +116,17 @@ extension PathFinder {
             for address in streams.retryByUDP(at: now) { addTarget(address, source: .lan, at: now) }
         } else {
             let isSparing = isMeteredAndIgnored(at: now)
-            for address in streams.retryByUDP(at: now) where !isSparing {
-                addTarget(address, source: .lan, at: now)
+            let retries = isSparing ? [] : streams.retryByUDP(at: now)
+            // All hellos to a LAN address would cost 10 MB a day while UDP stays blocked.
+            for address in hasMeteredUplink ? oneInTurn(of: retries, at: now) : retries {
+                addTarget(address, source: hasMeteredUplink ? .absentMember : .lan, at: now)
             }
             // A stream's hellos can end before this node is a member, and no second stream is opened.
-            var silent = streams.addresses.filter { address in
+            let silent = streams.addresses.filter { address in
                 streams.kind(of: address) != nil
                     && !peers.values.contains { $0.paths[address] != nil }
             }
-            if isSparing, !silent.isEmpty {
-                let minute = Int((now - .zero).components.seconds / 60)
-                silent = [silent[minute % silent.count]]
-            }
-            for address in silent {
+            for address in isSparing ? oneInTurn(of: silent, at: now) : silent {
                 addTarget(address, source: streamSource(at: now), at: now)
             }
             let targets = firstContact.addresses.filter {
@@ -140,6 +138,13 @@ extension PathFinder {
         }
         commands += streams.closeBroken(among: peers, at: now)
         actions += commands.map { .socket($0) }
+    }
+
+    /// Selects another address each minute.
+    private func oneInTurn(of addresses: [SocketAddress], at now: BootInstant) -> [SocketAddress] {
+        guard !addresses.isEmpty else { return [] }
+        let minute = Int((now - .zero).components.seconds / 60)
+        return [addresses[minute % addresses.count]]
     }
 
     /// Such a node greets one stream at each check, with a single hello.
