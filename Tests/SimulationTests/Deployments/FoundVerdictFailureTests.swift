@@ -231,4 +231,28 @@ struct FoundVerdictFailureTests {
             ])
         expectPasses(deployment, through: .events)
     }
+
+    @Test("A peer's death does not hide that its tunnel had failed")
+    func deadWithFailedTunnel() {
+        let deployment = Deployment(
+            seed: 10_300_016, token: .meshOnly,
+            sites: [
+                Site(nat: nil, latency: 48), Site(nat: nil, latency: 5),
+                Site(nat: .fullCone, latency: 43),
+                Site(nat: .firewall, latency: 2, blocksUDP: true),
+            ],
+            machines: [
+                Machine(0, role: .none, [.hub, .metered, .usesExit]),
+                Machine(1, site: 1, [.hub, .subnetRouter]),
+                Machine(2, site: 2, role: .none, [.exitNode]),
+                Machine(3, site: 3, role: .server, pings: 2), Machine(8, site: 3, role: .agent),
+                Machine(10, site: 2, role: .none, [.acceptsRoutes], pings: 8),
+            ],
+            options: [.addressChanges, .reordering, .wrongClocks],
+            events: [
+                .init(.powerCut, 0, seconds: 8, overlaps: true),
+                .init(.setMetered, 1, overlaps: true),
+            ])
+        expectPasses(deployment, through: .events)
+    }
 }

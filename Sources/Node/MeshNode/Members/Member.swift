@@ -50,6 +50,8 @@ package struct Member: Sendable {
     var applicationPacketAt: BootInstant?
     /// The bytes received through the tunnel when the member last left or was declared dead.
     var receivedBeforeAbsence: UInt64?
+    /// Whether the tunnel had failed before the member was last declared dead.
+    var hadFailedTunnel: Bool = false
     /// When a long-absent neighbor is next searched for.
     var nextSearch = BootInstant.zero
     /// When a rekey was last reported for getting no response.

@@ -65,6 +65,10 @@ extension Members {
         of member: NodeID, to state: MemberState, _ context: inout StepContext
     ) {
         guard let former = known[member]?.state, former != state else { return }
+        if state == .dead {
+            let condition = monitor.condition(of: member, in: known, at: context.now.boot)
+            known[member]?.hadFailedTunnel = condition == .failed
+        }
         known[member]?.state = state
         known[member]?.lastPresent = context.now.boot
         logState(of: member, after: former, &context)

@@ -85,8 +85,9 @@ extension Node {
                 areServers
                 ? [member.applicationPacketAt]
                 : [member.packetQueuedAt, member.activity?.packetSent]
-            // A suspect's tunnel has failed, which a new suspicion must not hide until the next packet.
-            let since: BootInstant = peer.state == .suspect ? .zero : member.lastPresent
+            // A new suspicion or death must not hide a failed tunnel until the next packet.
+            let hasFailed = peer.state == .suspect || peer.state == .dead && member.hadFailedTunnel
+            let since: BootInstant = hasFailed ? .zero : member.lastPresent
             return times.contains { sent in
                 sent.map { $0 > since && status.takenAt - $0 < Self.sendingLimit } ?? false
             }
