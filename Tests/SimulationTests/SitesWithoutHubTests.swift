@@ -202,6 +202,20 @@ struct SitesWithoutHubTests {
         try world.require("the report ends", within: 900) { _ in home() == nil }
     }
 
+    @Test("A revoked machine that hole punching does not reach is no problem")
+    func unreachedRevokedMachine() throws {
+        let world = simulate([(.symmetric, 1), (.symmetric, 1)], seed: 1)
+        start([1], in: world, after: 90)
+        try world.require("it is reported", within: 90) { problem(on: 0, in: $0) != nil }
+        let revoked = try world.id(of: 1)
+        try world.administer {
+            try $0.withdraw(
+                [revoked], secret: SecretBytes(copying: [UInt8](repeating: 1, count: 32)))
+        }
+        #expect(problem(on: 0, in: world) == nil)
+        #expect(!world.run(until: world.now + .seconds(600)) { problem(on: 0, in: $0) != nil })
+    }
+
     @Test("With birthday punching off, a node guesses no ports and reports that")
     func portGuessingIsOff() throws {
         let world = simulate([(.portRestricted, 1), (.symmetric, 1)], seed: 1)

@@ -271,4 +271,49 @@ struct FoundFailureTests {
             options: [.smallAddressRange], events: [.init(.reinstall, 6), .init(.addGuest, 6)])
         expectPasses(deployment, through: .reachability)
     }
+
+    @Test("A revoked server gives up its data although the remaining servers have lost theirs")
+    func revokedBeforeDiskLoss() {
+        let deployment = Deployment(
+            seed: 10_200_180, token: .founder,
+            sites: [
+                Site(nat: .firewall, latency: 12, loss: 3), Site(nat: .firewall, latency: 10),
+                Site(nat: .symmetric, latency: 15, loss: 11), Site(nat: .doubleNAT, latency: 47),
+            ],
+            machines: [
+                Machine(0, [.invited]), Machine(1, site: 1, [.metered]),
+                Machine(2, site: 2, role: .agent), Machine(3, site: 3, role: .none),
+                Machine(4, site: 2),
+            ],
+            options: [.addressChanges, .crashes, .noMulticast, .partitions, .publicDHT],
+            events: [
+                .init(.powerCut, 2, seconds: 25), .init(.revoke, 1), .init(.newAddress, 2),
+                .init(.reinstallServers, 0),
+            ])
+        expectPasses(deployment, through: .events)
+    }
+
+    @Test("A spare that is wiped after a drill counts as working again")
+    func wipedSpare() {
+        let deployment = Deployment(
+            seed: 10_400_240, token: .namedVoters, sites: [Site(nat: .portRestricted, latency: 12)],
+            machines: [
+                Machine(0, role: .agent), Machine(1, role: .agent), Machine(3, role: .server),
+                Machine(8),
+            ], events: [.init(.revoke, 1), .init(.abandonedDrill, 8, 10)])
+        expectPasses(deployment, through: .reachability)
+    }
+
+    @Test("Without a hub or a relay, a joiner connects to a server that is not its neighbor")
+    func distantServerWithoutRelay() {
+        let deployment = Deployment(
+            seed: 10_300_210, token: .founder,
+            sites: [Site(nat: .symmetric, latency: 28), Site(nat: .portRestricted, latency: 50)],
+            machines: [
+                Machine(0, [.noRelay]), Machine(1, role: .none, [.noRelay]),
+                Machine(2, site: 1, role: .none, [.noRelay]),
+                Machine(3, site: 1, role: .agent, [.metered, .late]),
+            ], options: [.publicDHT])
+        expectPasses(deployment, through: .boot)
+    }
 }

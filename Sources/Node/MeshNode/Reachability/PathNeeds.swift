@@ -3,7 +3,7 @@ import PathDiscovery
 
 /// The members that a node needs a path to, and has none.
 struct PathNeeds: Sendable {
-    /// Neighbors, destinations of packets, and members that ask for this node.
+    /// Neighbors, destinations of packets and requests, and members that ask for this node.
     private(set) var missing: Set<NodeID> = []
     /// Those of them that are online.
     private(set) var online: Set<NodeID> = []
@@ -23,7 +23,10 @@ struct PathNeeds: Sendable {
         let ownTag = membership.node.bytes.prefix64
         for (id, member) in membership.known.all where member.state != .left {
             if member.isConnected, paths.address(of: id)?.isRelayed == true { relayed.insert(id) }
-            let isWanted = membership.wantsSession(with: id) || member.hasQueuedPackets
+            // A join request, for example, goes to a server that need not be a neighbor.
+            let isWanted =
+                membership.wantsSession(with: id) || member.hasQueuedPackets
+                || member.isPresent && member.hasQueuedTraffic
             guard isWanted || member.isPresent && member.facts.soughtMembers.contains(ownTag) else {
                 if member.isPresent, !member.isConnected { others.insert(id) }
                 continue

@@ -15,7 +15,9 @@ struct UnreachedMachines: Sendable {
     init(_ node: Node, _ status: NodeStatus) {
         let (paths, now) = (node.reachability.paths, status.takenAt)
         port = node.reachability.listenPort
-        failed = node.reachability.unreachedMachines(at: now).map { unreached in
+        let unreached = node.reachability.unreachedMachines(at: now)
+        // A revoked machine may keep calling, but no member would accept it.
+        failed = unreached.filter { !node.isRevoked($0.node) }.map { unreached in
             let name = status.names[unreached.node] ?? "the machine"
             return (Remedy.Machine(nil, name: "\(name) at \(unreached.address)"), unreached.failure)
         }
