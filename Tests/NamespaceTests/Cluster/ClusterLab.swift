@@ -179,6 +179,14 @@ extension ClusterLab {
         try await hub.ip("link delete rest")
     }
 
+    /// Limits the traffic to a machine.
+    ///
+    /// - Parameter rate: as for `tc`, such as `1mbit`.
+    func throttle(_ node: ClusterNode, to rate: String) async throws {
+        let shaper = "tc qdisc add dev \(port(node)) root tbf rate \(rate) burst 16k latency 100ms"
+        try await hub.run(shaper.components(separatedBy: " "))
+    }
+
     /// Compiles the preload library that fakes a daemon's clock.
     func wrongClockLibrary() async throws -> String {
         let source = checkout.appending(path: "Tests/Support/WrongClock/wrong_clock.c").path

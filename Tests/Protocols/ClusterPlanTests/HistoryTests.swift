@@ -130,6 +130,17 @@ private func node(_ number: UInt64) -> NodeID {
         #expect(run(logs: []) == (isChoiceEarlier ? [] : ["discard"]))
     }
 
+    @Test("A learner reports no history, however long it copies the data")
+    mutating func learner() {
+        (inspection.cluster, inspection.history) = (nil, nil)
+        for seconds in [0, 30, 600] {
+            view = Self.view(at: .zero + .seconds(seconds))
+            view.histories = [node(1): restored]
+            #expect(run(logs: [nil]).isEmpty)
+            #expect(coordinator.watch.history == nil && !coordinator.watch.isKept)
+        }
+    }
+
     @Test("The origin of a restore round-trips, and the next number follows the stored history")
     mutating func origin() throws {
         #expect(try ClusterRestoreRequest(decoding: request.encoded + [7]) == request)

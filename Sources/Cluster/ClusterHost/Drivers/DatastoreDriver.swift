@@ -20,9 +20,9 @@ protocol DatastoreProcess: AnyObject {
     func unit(_ role: DatastoreRole) -> String
     /// Returns the init system that manages the process. `child` works on any machine.
     func service(child: SupervisedService) -> any InitSystem
-    /// How long a machine that the cluster has accepted may take to become ready before its first
-    /// start is aborted. The executor's `joinTimeout` applies if that is longer.
-    var firstStartLimit: Duration { get }
+    /// Whether the first start of a machine that the cluster has accepted may go on, although it
+    /// has outlasted the executor's `joinTimeout`.
+    func mayContinueFirstStart(after elapsed: Duration) -> Bool
     /// How long a member's start waits for readiness. After that, a running process is enough,
     /// because after a site-wide cold start a quorum depends on other servers.
     var restartLimit: Duration { get }
@@ -188,12 +188,12 @@ protocol DatastoreWorkloads: AnyObject {
 extension DatastoreDriver {
     var logName: String { "datastore.log" }
     var caDependsOnClock: Bool { false }
-    var firstStartLimit: Duration { .zero }
     var restartLimit: Duration { .seconds(20) }
     var isForeign: Bool { false }
     var etcd: LocalEtcd? { nil }
     var coreDNS: CoreDNSZone? { nil }
     func hasProcess(_ role: DatastoreRole) -> Bool { true }
+    func mayContinueFirstStart(after elapsed: Duration) -> Bool { false }
     func createCA(_ record: HostRecord) throws(HostFailure) -> Bytes32? { nil }
     func environment(_ record: HostRecord) -> [String] { [] }
     func hostSteps(_ record: HostRecord) -> [HostStep] { [] }

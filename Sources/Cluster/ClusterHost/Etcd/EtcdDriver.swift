@@ -1,5 +1,6 @@
 import ClusterPlan
 import Cryptography
+import LinuxIO
 import MeshBase
 import NetAddress
 
@@ -184,6 +185,16 @@ final class EtcdDriver: DatastoreDriver {
             throw HostFailure("the cluster does not list this member", isPermanent: true)
         case let rejection?: throw HostFailure(rejection.rawValue)
         }
+    }
+
+    /// A learner that is stopped copies the data from the beginning, so a slow one could never
+    /// finish. One that receives nothing must make room for other servers.
+    func mayContinueFirstStart(after elapsed: Duration) -> Bool {
+        let files = [paths.writeAheadLog, paths.data + "/member/snap"].flatMap { directory in
+            directoryEntries(directory).map { "\(directory)/\($0)" }
+        }
+        let idleSeconds = Int(SystemClock.wall().seconds) - (files.map(modificationTime).max() ?? 0)
+        return elapsed < EtcdPlan.catchUpLimit && .seconds(idleSeconds) < settings.joinTimeout / 2
     }
 
     /// Returns `false` if the other members do not respond.

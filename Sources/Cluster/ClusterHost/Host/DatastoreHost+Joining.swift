@@ -137,8 +137,8 @@ extension DatastoreHost {
     /// Whether a first start that is not ready yet should keep running, because the cluster has
     /// accepted this machine. The next attempt then adopts the process.
     private func isStillStarting(_ record: HostRecord) -> Bool {
-        guard let startedAt, bootTime - startedAt < driver.firstStartLimit, service.isRunning,
-            !mailbox.isInterrupted(within: 0), driver.removal(record) == nil
+        guard let startedAt, driver.mayContinueFirstStart(after: bootTime - startedAt),
+            service.isRunning, !mailbox.isInterrupted(within: 0), driver.removal(record) == nil
         else { return false }
         return record.role == .server ? (try? driver.holdsData()) == true : driver.hasJoined(record)
     }

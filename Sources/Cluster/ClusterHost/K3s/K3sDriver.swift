@@ -58,8 +58,6 @@ final class K3sDriver: TokenDriver {
     let kind = "k3s/1"
     let logName = "k3s.log"
     let caDependsOnClock = true
-    /// K3s imports its image archives before it registers its Node, and starts over if it is stopped.
-    let firstStartLimit = Duration.seconds(30 * 60)
 
     init(k3s: K3sSettings, directory: String, interrupt: Int32) {
         self.k3s = k3s
@@ -128,6 +126,9 @@ final class K3sDriver: TokenDriver {
         return servers.contains { !known.contains($0) && responds($0) }
             && !known.contains(where: responds)
     }
+
+    /// K3s imports its image archives before it registers its Node, and starts over if it is stopped.
+    func mayContinueFirstStart(after elapsed: Duration) -> Bool { elapsed < .seconds(30 * 60) }
 
     func hasJoined(_ record: HostRecord) -> Bool {
         record.role == .server || fileExists(k3s.agentKubeconfig)

@@ -25,6 +25,8 @@ package struct DatastoreKind: Hashable, Sendable {
     package var movesLeader = false
     /// Whether an operator can rotate the secret that its servers share.
     package var rotatesSecret = false
+    /// How long a new server may take to copy the data. `nil` if the datastore decides that.
+    package var catchUpLimit: Duration?
     /// The maximum length of a machine's datastore name, including the suffix.
     package var nameLimit = EtcdPlan.nameLimit
     /// The TCP ports that servers and agents must expose, according to the datastore's manual.

@@ -8,6 +8,7 @@ extension DatastoreKind {
         kind.privatePorts = kind.serverPorts
         kind.isRestorable = true
         kind.movesLeader = true
+        kind.catchUpLimit = EtcdPlan.catchUpLimit
         return kind
     }()
 }
@@ -23,6 +24,8 @@ package enum EtcdPlan {
     /// members should use the same values, so these are constants.
     package static let heartbeatInterval = 150
     package static let electionTimeout = 1500
+    /// Enough to copy a database at etcd's default quota of 2 GiB over 5 Mbit/s.
+    package static let catchUpLimit: Duration = .seconds(3600)
     /// A 63-byte hostname, a dash and six digits.
     package static let nameLimit = 70
     /// The prefix under which agents register themselves in the datastore.

@@ -138,6 +138,9 @@ extension ClusterHealthState {
         case .none, .becomesServer, .paused: Remedy()
         case .noServer where id == node && voters.isEmpty:
             Remedy(.run(.doctor, on: .server)).or(rebuild ?? Remedy())
+        case .noServer where isReadyServer:
+            Remedy(.manual("check the connection with `edgevpn-swift ping \(hostname(id))`"))
+        case .postponed where isReadyServer: Remedy(.run(.doctor, on: target))
         case .noServer, .postponed: Remedy(.run(.doctor, on: .server))
         case .noPlace where isScaling && members.count < serverLimit:
             Remedy(waitingBecause: "the cluster is scaling, and has a free slot")
@@ -225,6 +228,8 @@ extension ClusterHealthState {
     }
 
     var canRemove: Bool { isMemberListReliable && hasQuorum }
+
+    private var isReadyServer: Bool { machines[node]?.role == .server && condition == .working }
 
     private func mayBeBooting(_ node: NodeID) -> Bool { machines[node]?.mayBeBooting ?? false }
 

@@ -55,6 +55,8 @@ package struct HistoryWatch: Sendable {
         if local.history == nil || situation.hasRivals {
             dueAt = dueAt ?? view.now + Self.interval
         }
+        // A learner has no history of its own, however long it takes to copy the data.
+        guard local.history != nil || local.cluster != nil else { return false }
         // A release before 0.6.0 stored nothing, and a new server stores it with its first probe.
         let since = unknownSince ?? view.now
         unknownSince = local.history == nil ? since : nil

@@ -47,7 +47,8 @@ struct JoinProgress: Sendable {
         return (ClusterJoinStatus(preference: preference, obstacle: shown), isDue ? nil : due)
     }
 
-    /// Whether this machine is about to become one of the servers that the cluster lacks.
+    /// Whether this machine is about to become one of the servers that the cluster lacks. The
+    /// datastore may list it already, as a learner.
     private func isFillingServerSlot(_ lifecycle: Lifecycle, mesh: MeshView, at now: BootInstant)
         -> Bool
     {
@@ -66,7 +67,12 @@ struct JoinProgress: Sendable {
                 .revoked:
                 false
             }
-        return isJoining && lifecycle.members(in: mesh).knownMembers.count < mesh.wantedServers
+        guard isJoining else { return false }
+        let members = lifecycle.members(in: mesh)
+        let others = members.knownMembers.filter {
+            $0.isVoter || members.machine(behind: $0) != own.node
+        }
+        return others.count < mesh.wantedServers
     }
 
     /// What blocks this machine from joining, and when to start reporting it.
@@ -80,7 +86,9 @@ struct JoinProgress: Sendable {
             return (.paused, nil)
         case .requesting(let attempt) where lifecycle.startFailures == 0:
             switch attempt.answer {
-            case .none, .replaces: return (.none, nil)
+            case .replaces: return (.none, nil)
+            case .none:
+                return (.noServer, waitingSince.map { $0 + ClusterTiming.postponementLimit })
             case .noServer:
                 return (.noServer, waitingSince.map { $0 + ClusterTiming.serverSearchLimit })
             case .wait(.full): return (.noPlace, nil)
@@ -91,6 +99,10 @@ struct JoinProgress: Sendable {
             case .refused(.addressInUse): return (.addressInUse, nil)
             case .refused: return (.refused, nil)
             }
+        // The servers would remove this learner for an earlier failure.
+        case .starting
+        where lifecycle.pending?.progress != nil && mesh.configuration.kind.catchUpLimit != nil:
+            return (.none, nil)
         case .requesting, .starting, .inspecting, .empty:
             return (lifecycle.startFailures > 0 ? .startFails : .none, nil)
         case .founding, .halted, .restarting, .running, .archivingData, .leaving, .retired,

@@ -44,6 +44,7 @@ extension Lifecycle {
                 attempt.answer = .noServer
                 return
             }
+            if attempt.answer == .noServer { attempt.answer = .none }
             attempt.target = next
             attempt.nonce = random.bytes(JoinMessage.nonceCount)
             attempt.scheduleRequest(at: now.boot)

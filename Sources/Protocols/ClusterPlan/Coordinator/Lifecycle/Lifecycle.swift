@@ -213,9 +213,7 @@ struct Lifecycle: Sendable {
             order(.admit(admission), at: now, into: &actions)
             return
         }
-        if members(in: mesh).isReadyServer,
-            let stalled = observed.incomplete.first(where: { now.boot - $0.since >= $0.limit })
-        {
+        if let stalled = members(in: mesh).memberToEvict(at: now.boot) {
             observed.incomplete.removeAll { $0.id == stalled.id }
             order(.evict(memberID: stalled.id), at: now, into: &actions)
             return

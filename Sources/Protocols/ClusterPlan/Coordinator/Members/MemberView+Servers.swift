@@ -45,6 +45,21 @@ extension MemberView {
             || fact.isReady && isReadyServer && !votingServers.contains(node)
     }
 
+    /// A member that has not become a voter in time. It blocks the join of other servers.
+    func memberToEvict(at now: BootInstant) -> ObservedDatastore.Incomplete? {
+        guard isReadyServer else { return nil }
+        return observed.incomplete.first { now - $0.since >= catchUpLimit(of: $0.id) ?? $0.limit }
+    }
+
+    /// `nil` unless the member's machine reports that it is still copying the data.
+    func catchUpLimit(of memberID: UInt64) -> Duration? {
+        guard let member = observed.last?.members.first(where: { $0.id == memberID }),
+            let node = machine(behind: member), mesh.peers[node]?.isPresent == true,
+            mesh.joinStatuses[node]?.obstacle == .becomesServer
+        else { return nil }
+        return mesh.configuration.kind.catchUpLimit
+    }
+
     /// Whether a new server's join would fail. No machine may then give up its data to join again.
     var isServerTokenRejected: Bool {
         readyServers.contains { mesh.roleFacts[$0]?.rejectsServerToken == true }

@@ -1,0 +1,37 @@
+import Foundation
+import Prerequisites
+import Testing
+
+@Suite("A server joins over a slow link", .needsLab) struct SlowJoinTests {
+    /// After a restore, etcd sends a new server the whole database, and the cluster has a history
+    /// that the new server does not know yet.
+    @Test("A server that needs more than five minutes to copy the data joins in one attempt")
+    func slowCopy() async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
+            let (servers, joiner) = (Array(cluster.nodes[..<2]), cluster.nodes[2])
+            try await cluster.start(servers)
+            let statuses = try await cluster.settle(
+                servers, servers: 2, agents: 0, within: .seconds(120))
+            let endpoint = try #require(statuses[0].node.ipv4)
+            let value = String(repeating: "x", count: 100_000)
+            for key in 0..<100 {
+                let put = try await servers[0].etcdctl(["put", "\(key)", value], at: [endpoint])
+                try #require(put.status == 0, "\(put.output)")
+            }
+            try await servers[0].succeed(["cluster", "restore", "--yes"])
+            try await cluster.settle(servers, servers: 2, agents: 0, within: .seconds(180))
+
+            try await cluster.throttle(joiner, to: "250kbit")
+            try joiner.start()
+            try await eventually("the server votes", within: .seconds(900), every: .seconds(5)) {
+                for node in cluster.nodes {
+                    let report = try await node.ask(["doctor"]).output
+                    try #require(!report.contains("histories"), "\(report)")
+                }
+                return try await joiner.status()?.cluster.phase == "joined"
+            }
+            #expect(joiner.log.contains("etcd is still starting"))
+            for node in servers { #expect(!node.log.contains("did not become a voting member")) }
+        }
+    }
+}
