@@ -7,7 +7,8 @@ import Testing
     /// that the new server does not know yet.
     @Test("A server that needs more than five minutes to copy the data joins in one attempt")
     func slowCopy() async throws {
-        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
+        let policy = ["--nodes", "3", "--disk-losses", "0"]
+        try await withClusterLab(count: 3, policy: policy) { cluster in
             let (servers, joiner) = (Array(cluster.nodes[..<2]), cluster.nodes[2])
             try await cluster.start(servers)
             let statuses = try await cluster.settle(
@@ -28,8 +29,11 @@ import Testing
                     let report = try await node.ask(["doctor"]).output
                     try #require(!report.contains("histories"), "\(report)")
                 }
-                return try await joiner.status()?.cluster.phase == "joined"
+                let list = try await servers[0].etcdctl(["member", "list"], at: [endpoint])
+                // The last column tells whether a member is a learner.
+                return list.output.split(separator: "\n").count { $0.hasSuffix(", false") } == 3
             }
+            try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(60))
             #expect(joiner.log.contains("etcd is still starting"))
             for node in servers { #expect(!node.log.contains("did not become a voting member")) }
         }
