@@ -1,5 +1,6 @@
 import Cryptography
 import Foundation
+import Membership
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -116,6 +117,24 @@ struct SitesWithoutHubTests {
         try requireMeeting([4, 8, 12], [0], in: world)
         world.run(until: world.now + .seconds(400))
         try requireMeeting([1, 2, 3], [7, 10, 13, 15], in: world)
+    }
+
+    /// A join request is such a request. No IP packet precedes it.
+    @Test("A request reaches a member that is not a neighbor, although no member relays")
+    func requestToDistantMember() throws {
+        let world = simulate(Array(repeating: (.portRestricted, 1), count: 16), seed: 6)
+        start(1..<16, in: world, after: 30)
+        try requireMeeting(Array(1..<16), [0], in: world, within: 300)
+        for index in 0..<16 { world.changeSettings(of: index) { $0.relay = .off } }
+        world.run(until: world.now + .seconds(900))
+        let members = try #require(world.node(of: 1)).members
+        let distant = try #require(
+            try (2..<16).map(world.id(of:)).first {
+                members[$0]?.state == .alive && members[$0]?.isConnected == false
+            })
+        let pongs = world.pongs(of: 1)
+        world.inject(.command(.ping(id: 1, distant)), into: 1)
+        try world.require("the member responds", within: 120) { $0.pongs(of: 1) > pongs }
     }
 
     @Test("Three homes meet after a power cut from which the modems return late", arguments: seeds)

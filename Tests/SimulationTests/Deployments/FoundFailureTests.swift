@@ -303,17 +303,4 @@ struct FoundFailureTests {
             ], events: [.init(.revoke, 1), .init(.abandonedDrill, 8, 10)])
         expectPasses(deployment, through: .reachability)
     }
-
-    @Test("Without a hub or a relay, a joiner connects to a server that is not its neighbor")
-    func distantServerWithoutRelay() {
-        let deployment = Deployment(
-            seed: 10_300_210, token: .founder,
-            sites: [Site(nat: .symmetric, latency: 28), Site(nat: .portRestricted, latency: 50)],
-            machines: [
-                Machine(0, [.noRelay]), Machine(1, role: .none, [.noRelay]),
-                Machine(2, site: 1, role: .none, [.noRelay]),
-                Machine(3, site: 1, role: .agent, [.metered, .late]),
-            ], options: [.publicDHT])
-        expectPasses(deployment, through: .boot)
-    }
 }
