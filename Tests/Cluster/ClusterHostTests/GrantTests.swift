@@ -199,7 +199,7 @@ import Testing
         #expect(try observe(on: server).agents.count == 1)
     }
 
-    @Test("A server whose learner was evicted before its first start finds that it was removed")
+    @Test("A server whose learner was evicted finds that it was removed, with or without data")
     func evictedJoinerIsRemoved() throws {
         let cluster = try found(on: server)
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)),
@@ -211,9 +211,13 @@ import Testing
         #expect(server.ask(.evict(memberID: learner.id)) == .evicted(memberID: learner.id))
         let delivery = GrantDelivery(
             sealed: sealed, nonce: nonce, identity: joiner.identity, cluster: cluster)
-        #expect(
-            joiner.ask(.startJoined(delivery))
-                == .startFailed(.removed, reason: "this member was removed from the cluster"))
+        let removed = HostReport.startFailed(
+            .removed, reason: "this member was removed from the cluster")
+        #expect(joiner.ask(.startJoined(delivery)) == removed)
+        // Every start of etcd writes to its log, which must not count as progress.
+        let log = joiner.directory + "/etcd/member/wal"
+        try #require(run(["/usr/bin/install", "-D", "/dev/null", log + "/0.tmp"]).0 == 0)
+        #expect(joiner.ask(.restartExisting(servers: [])) == removed)
     }
 
     @Test("A deadline that is renewed during the bootstrap stays in effect")

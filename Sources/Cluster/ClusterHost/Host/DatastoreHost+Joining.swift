@@ -92,7 +92,7 @@ extension DatastoreHost {
             do throws(HostFailure) {
                 try waitUntilReady(record, until: deadline)
             } catch {
-                if !isMember, isStillStarting(record) {
+                if !isMember, !error.isPermanent, isStillStarting(record) {
                     let reason = "\(driver.name) is still starting (\(error.description))"
                     return report(.startFailed(.inProgress, reason: reason))
                 }
