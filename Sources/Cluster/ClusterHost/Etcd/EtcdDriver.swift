@@ -194,7 +194,7 @@ final class EtcdDriver: DatastoreDriver {
             directoryEntries(directory).map { "\(directory)/\($0)" }
         }
         let idleSeconds = Int(SystemClock.wall().seconds) - (files.map(modificationTime).max() ?? 0)
-        return elapsed < EtcdPlan.catchUpLimit && .seconds(idleSeconds) < settings.joinTimeout / 2
+        return elapsed < EtcdPlan.catchUpLimit && .seconds(idleSeconds) < EtcdPlan.stallLimit
     }
 
     /// Returns `false` if the other members do not respond.

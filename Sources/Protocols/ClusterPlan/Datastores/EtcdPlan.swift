@@ -26,6 +26,10 @@ package enum EtcdPlan {
     package static let electionTimeout = 1500
     /// Enough to copy a database at etcd's default quota of 2 GiB over 5 Mbit/s.
     package static let catchUpLimit: Duration = .seconds(3600)
+    /// How long a learner may write nothing. The leader repeats the first megabyte of its log at
+    /// every heartbeat until it is acknowledged, and the copies can occupy a slow link for minutes.
+    /// After this time, the leader's queue of 4,096 messages overflows and the repetitions resume.
+    package static let stallLimit: Duration = .seconds(600)
     /// A 63-byte hostname, a dash and six digits.
     package static let nameLimit = 70
     /// The prefix under which agents register themselves in the datastore.
