@@ -303,4 +303,13 @@ struct FoundFailureTests {
             ], events: [.init(.revoke, 1), .init(.abandonedDrill, 8, 10)])
         expectPasses(deployment, through: .reachability)
     }
+
+    @Test("A machine that the operator has told to rejoin counts as a cluster machine again")
+    func rebuildAfterRejoining() {
+        let deployment = Deployment(
+            seed: 10_700_261, token: .edgevpn, sites: [Site(nat: .portRestricted, latency: 47)],
+            machines: [Machine(0, [.growthToken]), Machine(1)],
+            events: [.init(.clusterLeave, 0), .init(.clusterRemove, 1), .init(.clusterMove, 0)])
+        expectPasses(deployment, through: .events)
+    }
 }

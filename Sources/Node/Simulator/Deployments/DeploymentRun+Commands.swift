@@ -222,7 +222,10 @@ extension DeploymentRun {
 
     func hostname(_ index: Int) -> String { simulation.machines[index].settings.hostname }
 
-    func server(selectedBy index: Int) -> Int { servers[index % servers.count] }
+    func server(selectedBy index: Int) throws(DeploymentFailure) -> Int {
+        guard !servers.isEmpty else { throw DeploymentFailure(.cluster, "no machine is a server") }
+        return servers[index % servers.count]
+    }
 
     /// Runs a restore or an upgrade to its end. An upgrade restarts one machine at a time.
     func maintain(on server: Int, needsLease: Bool = false, _ start: (Int) -> Void)

@@ -29,7 +29,7 @@ extension DeploymentRun {
     func abandonDrill(on selection: Int, _ drill: Drill) throws(DeploymentFailure) {
         let index =
             drill.contains(.onServer) && !servers.isEmpty
-            ? server(selectedBy: selection) : selection
+            ? try server(selectedBy: selection) : selection
         // One of two servers cannot remove the other. It also has no later writes, so it rightly
         // follows a restore in place.
         let neededServers = drill.subtracting(.withReboots) == .onServer ? 2 : 3
@@ -63,7 +63,7 @@ extension DeploymentRun {
     /// Recovers while the other servers are off. They then boot with their data.
     func recoverWithoutServers(on index: Int, _ drill: Drill) throws(DeploymentFailure) {
         let isInPlace = drill.contains(.inPlace) && servers.count > 1
-        let survivor = isInPlace ? server(selectedBy: index) : index
+        let survivor = isInPlace ? try server(selectedBy: index) : index
         guard isInPlace || backup != nil && mayRebuild(on: index) && !servers.contains(index) else {
             return
         }

@@ -66,7 +66,7 @@ extension DeploymentRun {
     func requestLease(withFailingDiskOn selection: Int) throws(DeploymentFailure) {
         guard !servers.isEmpty else { return }
         try checkLease()
-        let machine = simulation.machines[server(selectedBy: selection)]
+        let machine = simulation.machines[try server(selectedBy: selection)]
         machine.disk.isFailing = true
         do throws(DeploymentFailure) {
             try checkLease()

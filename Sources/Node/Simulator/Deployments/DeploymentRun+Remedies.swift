@@ -79,6 +79,7 @@ extension DeploymentRun {
                 simulation.datastores.histories.name(copyOn: id(of: index))
             }
             try require(on: index) { try $0.rejoinCluster() }
+            model.retired.remove(index)
         case .clusterRemove(let name):
             try require(on: index) { _ = try $0.cluster.remove(name, &$0.context) }
         case .clusterRestore(let lost):
