@@ -150,10 +150,10 @@ struct HealthMonitor: Sendable {
         // A K3s without the EtcdIsVoter condition still lists the previous servers after a restore.
         // They cannot be voters if the datastore has responded without them.
         if view.isReadyServer, observed.failures == 0, evidence.isMajorityUnreachable,
-            let lastResponseAt = observed.lastResponseAt
+            let workedAfter = observed.workedAfter
         {
             let gone = evidence.unreachableServers.filter { id in
-                mesh.livenessPeriods[id].map { $0.until.map { $0 < lastResponseAt } ?? false }
+                mesh.livenessPeriods[id].map { $0.until.map { $0 < workedAfter } ?? false }
                     ?? true
             }
             if gone == evidence.unreachableServers {

@@ -8,6 +8,10 @@ struct ObservedDatastore: Hashable, Sendable {
     var failures = 0
     /// When the datastore last responded or started successfully.
     var lastResponseAt: BootInstant?
+    /// When the latest probe began.
+    var probeStartedAt: BootInstant?
+    /// When the probe that returned ``last`` began. The datastore worked at some time after that.
+    private(set) var workedAfter: BootInstant?
     /// Members that have not become voters, with the time when that was first seen.
     var incomplete: [Incomplete] = []
 
@@ -61,6 +65,7 @@ struct ObservedDatastore: Hashable, Sendable {
         last = bounded
         failures = 0
         lastResponseAt = now
+        workedAfter = probeStartedAt
         let known = incomplete
         incomplete = bounded.members.filter { !$0.isVoter }
             .map { member in

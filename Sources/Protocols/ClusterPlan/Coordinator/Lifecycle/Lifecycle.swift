@@ -223,6 +223,7 @@ struct Lifecycle: Sendable {
 
     private mutating func probe(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
         shareSecret(mesh: mesh, into: &actions)
+        observed.probeStartedAt = now.boot
         let own = mesh.configuration
         let site = own.kind.isKubernetes ? mesh.siteMap.sites[own.node] : nil
         let command = HostCommand.probe(
