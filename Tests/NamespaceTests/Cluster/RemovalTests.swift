@@ -133,6 +133,23 @@ import Testing
                 [new, returning], servers: 2, agents: 0, within: .seconds(200))
         }
     }
+
+    @Test("forget is rejected although the loss of the quorum has not been detected yet")
+    func forgetJustAfterQuorumLoss() async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
+            let nodes = cluster.nodes
+            try await cluster.start(nodes)
+            try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(240))
+            nodes[1].killAllProcesses()
+            try await eventually("doctor advises forgetting n2") {
+                try await nodes[0].ask(["doctor"]).output.contains("forget n2")
+            }
+            nodes[2].killAllProcesses()
+            let result = try await nodes[0].ask(["forget", "n2", "--admin-key", cluster.adminKey])
+            #expect(
+                result.status == 3 && result.output.contains("1 of 3 servers"), "\(result.output)")
+        }
+    }
 }
 
 extension ClusterLab {

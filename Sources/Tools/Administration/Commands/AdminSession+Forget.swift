@@ -186,8 +186,8 @@ extension AdminSession {
 }
 
 extension APIClient {
-    /// Waits while the machine does not respond or a server is suspected. A machine that has just
-    /// lost power counts as online until the failure detector has decided.
+    /// Waits while the machine or a server counts as online but does not respond, as it does between
+    /// a loss of power and the failure detector's decision.
     package func waitForLiveness(of machine: String) async throws {
         guard let target = try? await members().members([machine], "forget").first else { return }
         let end = ContinuousClock.now + .seconds(60)
@@ -196,11 +196,9 @@ extension APIClient {
             let status = try await ask(ShowStatus())
             let ids: [String] =
                 [target.id] + (target.role == nil ? [] : status.cluster.members ?? [])
-            if !status.peers.contains(where: { $0.state == .suspect && ids.contains($0.id) }) {
-                guard status.peers.contains(where: { $0.id == target.id && $0.isOnline }),
-                    try await ask(PingMachine(node: target.id)).rttMs == nil
-                else { return }
-            }
+            let online = try status.peers.filter { $0.isOnline && ids.contains($0.id) }
+                .map { try nodeID($0.id, "member") }
+            guard try await responders(among: online).count < online.count else { return }
             if !hasReported {
                 printError("waiting until unresponsive machines are confirmed to be down")
             }
