@@ -134,7 +134,7 @@ import Testing
         }
     }
 
-    @Test("forget is rejected although the loss of the quorum has not been detected yet")
+    @Test("forget is rejected just after the quorum is lost, and reports a machine that returns")
     func forgetJustAfterQuorumLoss() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
             let nodes = cluster.nodes
@@ -145,9 +145,20 @@ import Testing
                 try await nodes[0].ask(["doctor"]).output.contains("forget n2")
             }
             nodes[2].killAllProcesses()
-            let result = try await nodes[0].ask(["forget", "n2", "--admin-key", cluster.adminKey])
+            let forget: [String] = ["forget", "n2", "--admin-key", cluster.adminKey]
+            let result = try await nodes[0].ask(forget)
             #expect(
                 result.status == 3 && result.output.contains("1 of 3 servers"), "\(result.output)")
+
+            let forced = try nodes[0].host.start(
+                [try Lab.binary()] + forget
+                    + ["--force", "--yes", "--api", "unix:\(nodes[0].directory)/api"])
+            try await eventually("the admin log has the entry") {
+                try await nodes[0].ask(["audit"]).output.contains("forg")
+            }
+            try nodes[1].start()
+            try await forced.end(within: .seconds(120))
+            #expect(forced.output.contains("is online again"), "\(forced.output)")
         }
     }
 }

@@ -6,12 +6,9 @@ import Testing
 
 @Suite("The guards of forget")
 struct RetirementTests {
-    /// Returns why the first of `servers` cannot be forgotten.
-    private func refusal(
+    private func trust(
         servers: Int, isOnline: Bool, down: Int = 0, release: ProtocolRelease = .current
-    )
-        -> String
-    {
+    ) -> TrustModel {
         var trust = TrustModel(meshID: "00", node: "1", root: "", owner: "")
         for index in 0..<servers {
             var member = TrustMemberModel(id: "\(index)", hostname: "n\(index)")
@@ -22,6 +19,16 @@ struct RetirementTests {
             trust.datastoreServers.append("n\(index)-000000")
             trust.members.append(member)
         }
+        return trust
+    }
+
+    /// Returns why the first of `servers` cannot be forgotten.
+    private func refusal(
+        servers: Int, isOnline: Bool, down: Int = 0, release: ProtocolRelease = .current
+    )
+        -> String
+    {
+        let trust = trust(servers: servers, isOnline: isOnline, down: down, release: release)
         do throws(CommandFailure) {
             try trust.checkRetirement(of: trust.members[0])
             return ""
@@ -49,5 +56,15 @@ struct RetirementTests {
         #expect(refusal(servers: 1, isOnline: true).contains("cluster move"))
         #expect(refusal(servers: 3, isOnline: true, down: 1).contains("start the servers"))
         #expect(refusal(servers: 4, isOnline: true, down: 1).contains("cluster leave"))
+    }
+
+    @Test("A server that is online counts toward the quorum only if its datastore responds")
+    func failedDatastore() {
+        let oneDown = trust(servers: 3, isOnline: false)
+        #expect(oneDown.lostQuorumRisk(responding: 2, of: 3) == nil)
+        #expect(oneDown.lostQuorumRisk(responding: 1, of: 3) != nil)
+        #expect(oneDown.lostQuorumRisk(responding: nil, of: nil) == nil)
+        let twoDown = trust(servers: 3, isOnline: false, down: 1)
+        #expect(twoDown.lostQuorumRisk(responding: nil, of: nil) != nil)
     }
 }

@@ -29,8 +29,10 @@ extension AdminSession {
         let excludes = try exclusion(of: member) != nil
         request.otherRisks.append(Self.returnRisk(of: member, isExcluded: excludes))
         // After a restore, K3s lists lost servers that no longer count toward the quorum.
-        if member.datastoreName != nil, let risk = trust.lostQuorumRisk,
-            try await !client.ask(ShowStatus()).cluster.works
+        let cluster = try await client.ask(ShowStatus()).cluster
+        if member.datastoreName != nil, !cluster.works,
+            let risk = trust.lostQuorumRisk(
+                responding: cluster.serversResponding, of: cluster.servers)
         {
             request.otherRisks.append(risk)
         }
@@ -61,9 +63,7 @@ extension AdminSession {
         let latest = try AdminSession(
             client, trust: await client.trust(), log: await client.ask(ShowAdminLog(isBrief: true)),
             key: key, prompt: prompt)
-        guard !latest.trust.members.contains(where: { $0.id == member.id && $0.online }),
-            let command = try latest.exclusion(of: member)
-        else {
+        guard !latest.trust.isOnline(member), let command = try latest.exclusion(of: member) else {
             throw CommandFailure.operating(
                 "\(member.label) was forgotten, but it is still a member and can return",
                 fix: Self.lockOutAdvice(for: member))
@@ -88,7 +88,14 @@ extension AdminSession {
     private func awaitRemoval(
         of member: TrustMemberModel, name: String, into outcome: inout AdminOutcome
     ) async throws {
-        let latest = try await settle(within: Self.removalLimit) { !$0.datastoreMayList(name) }
+        let latest = try await settle(within: Self.removalLimit) {
+            !$0.datastoreMayList(name) || $0.isOnline(member)
+        }
+        if latest.datastoreMayList(name), latest.isOnline(member) {
+            throw CommandFailure.operating(
+                "\(member.label) is online again, so the servers do not remove it",
+                fix: "stop its node, and run `edgevpn-swift forget` again")
+        }
         guard !latest.datastoreMayList(name) else {
             throw CommandFailure.operating(
                 "\(member.label) is marked as forgotten, but the datastore still lists \(name.printable)",

@@ -8,6 +8,11 @@ import ProcessSupport
 extension TrustModel {
     var onlineServers: [TrustMemberModel] { members.filter { $0.role == .server && $0.online } }
 
+    /// - Parameter member: can be from an earlier response.
+    func isOnline(_ member: TrustMemberModel) -> Bool {
+        members.contains { $0.id == member.id && $0.online }
+    }
+
     func datastoreMayList(_ name: String) -> Bool {
         // An empty list only shows that no server has reported the members.
         datastoreServers.isEmpty || (datastoreServers + datastoreAgents).contains(name)
@@ -48,12 +53,14 @@ extension TrustModel {
             : "the quorum needs it, so first start the servers that are offline"
     }
 
-    /// `nil` if most servers are online.
-    var lostQuorumRisk: AdminRisk? {
-        guard !isQuorum(onlineServers.count) else { return nil }
+    /// `nil` if most servers respond. The cluster's own counts take precedence, because a machine
+    /// can be online while its datastore has failed.
+    package func lostQuorumRisk(responding: Int?, of voters: Int?) -> AdminRisk? {
+        let (working, all) = (responding ?? onlineServers.count, voters ?? datastoreServers.count)
+        guard working <= all / 2 else { return nil }
         return AdminRisk(
             .force,
-            "the datastore cannot remove a machine with \(onlineServers.count) of \(counted(datastoreServers.count, "server")) online",
+            "the datastore cannot remove a machine with \(working) of \(counted(all, "server")) responding",
             fix: "start the other servers, or recover as `edgevpn-swift doctor` advises on a server"
         )
     }
