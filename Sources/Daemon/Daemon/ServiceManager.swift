@@ -4,6 +4,25 @@ import MeshBase
 import Operations
 import ProcessSupport
 
+/// Distinguishes a service that an operator has stopped from one that does not come up.
+package enum ServiceState: Sendable {
+    case running
+    case stopped
+    /// Its last start has failed, or has not succeeded yet.
+    case failing
+
+    /// - Parameter hasRecordedFailure: takes precedence, because OpenRC reports a service as started
+    ///   while its supervisor retries.
+    package init(activeState: String, hasRecordedFailure: Bool) {
+        if hasRecordedFailure || ["failed", "activating"].contains(where: activeState.hasPrefix) {
+            self = .failing
+        } else {
+            self =
+                ["active", "reloading"].contains(where: activeState.hasPrefix) ? .running : .stopped
+        }
+    }
+}
+
 /// The service manager of the running system.
 package enum ServiceManager {
     case systemd
@@ -27,6 +46,10 @@ package enum ServiceManager {
         if isNode, let failure = StartRecord.failures().first {
             throw .operating(
                 "the service cannot start: \(failure.cause.printable)", fix: failure.fix.printable)
+        }
+        // A job that fails before the node runs, as for a missing mount, leaves no other trace.
+        if isNode, case .failure(let error) = result, state(of: name) == .stopped {
+            StartRecord()?.note(error)
         }
         try result.get()
     }
@@ -65,13 +88,24 @@ package enum ServiceManager {
 
     /// Whether a service is running, or is about to be started again after a crash.
     package func isStarted(_ name: String) -> Bool {
+        ["active", "activating", "reloading"].contains(where: activeState(of: name).hasPrefix)
+    }
+
+    /// For the node, this includes what it has recorded about its last start.
+    package func state(of name: String) -> ServiceState {
+        ServiceState(
+            activeState: activeState(of: name),
+            hasRecordedFailure: name == InstalledService.name && !StartRecord.failures().isEmpty)
+    }
+
+    /// In the terms of systemd's property `ActiveState`.
+    private func activeState(of name: String) -> String {
         switch self {
         case .systemd:
             let query = ["systemctl", "show", "--property=ActiveState", "--value", name]
-            let state = ChildCommand.output(of: query, limit: 4_096) ?? ""
-            return ["active", "activating", "reloading"].contains(where: state.hasPrefix)
+            return ChildCommand.output(of: query, limit: 4_096) ?? ""
         case .openRC:
-            return access("/run/openrc/started/\(name)", F_OK) == 0
+            return access("/run/openrc/started/\(name)", F_OK) == 0 ? "active" : "inactive"
         }
     }
 

@@ -29,8 +29,8 @@ extension Installation {
     }
 
     /// Saves the token and the options, installs the binary and the service unless a package has
-    /// them, and prints what it did. On the running system, it starts a new service, and restarts a
-    /// running one if a file has changed.
+    /// them, and prints what it did. On the running system, it starts a new or failing service, and
+    /// restarts a running one if a file has changed.
     ///
     /// - Parameter flags: the options of `up` from the command line.
     /// - Parameter configFile: the value of `--config`.
@@ -60,7 +60,14 @@ extension Installation {
         }
         let manager = root.isEmpty ? ServiceManager.present : nil
         let name = InstalledService.name
-        if isJoining, let manager, !written.isEmpty || !manager.isStarted(name) {
+        let needsStart: Bool =
+            switch manager?.state(of: name) {
+            case .running?: isJoining && !written.isEmpty
+            case .stopped?: isJoining
+            case .failing?: isJoining || isEnabled || manager?.isStarted(name) == true
+            case nil: false
+            }
+        if needsStart, let manager {
             try manager.start(name)
             print("the service is running and starts at boot; check it with `edgevpn-swift status`")
             return true

@@ -175,6 +175,9 @@ package struct Installation {
     /// Whether the unit or the OpenRC script of a manual installation exists.
     var hasService: Bool { exists(Installation.localUnit) || exists(Installation.script) }
 
+    /// Whether the service starts at boot.
+    var isEnabled: Bool { exists(Installation.unitLink) || exists(Installation.scriptLink) }
+
     private func binaryPart() throws(CommandFailure) -> Part {
         do throws(ReadFailure) {
             return Part(

@@ -18,7 +18,8 @@ struct InstallCommand: AsyncParsableCommand {
             which `uninstall` removes.
 
             Running `install` again keeps the token and the options, adds new options, and \
-            restarts a running service only if a file has changed. To change an option, use `set`.
+            restarts a running service only if a file has changed. If the last start failed, it \
+            tries again, and fails if the node still does not start. To change an option, use `set`.
 
             Example:
 

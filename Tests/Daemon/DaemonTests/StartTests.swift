@@ -8,6 +8,17 @@ import Testing
 
 @Suite("Starting a node")
 struct StartTests {
+    @Test(
+        "A service that does not come up counts neither as running nor as stopped",
+        arguments: [
+            ("active\n", false, ServiceState.running), ("inactive\n", false, .stopped),
+            ("activating\n", false, .failing), ("failed\n", false, .failing),
+            ("active", true, .failing), ("inactive", true, .failing),
+        ])
+    func serviceState(activeState: String, hasFailure: Bool, expected: ServiceState) {
+        #expect(ServiceState(activeState: activeState, hasRecordedFailure: hasFailure) == expected)
+    }
+
     @Test("`up` reads the installed configuration only together with the installed token")
     func installedConfiguration() {
         func file(
