@@ -65,6 +65,42 @@ struct LeasedJobTests {
         #expect(end(of: job) == .ended(7))
     }
 
+    enum Ending: CaseIterable { case expiry, exit, request, killedWatchdog, killedGuard }
+
+    @Test("No descendant outlives a job, whatever its group or session", arguments: Ending.allCases)
+    func descendantsEnd(ending: Ending) throws {
+        let directory = ScratchDirectory()
+        let file = directory.path + "/ids"
+        let worker = "sh -c 'trap \"\" TERM; echo $$ >> \(file); exec sleep 600'"
+        let script = """
+            echo $PPID $(cut -d ' ' -f 4 /proc/$PPID/stat) > \(file)
+            timeout 1h \(worker) &
+            setsid \(worker) &
+            (setsid \(worker) &)
+            until [ -e \(file).done ]; do sleep 0.05; done
+            """
+        let job = try job(script, for: 600)
+        var ids: [pid_t] = []
+        try #require(
+            eventually {
+                ids =
+                    (try? String(contentsOfFile: file, encoding: .utf8))?
+                    .split { " \n".contains($0) }.compactMap { pid_t($0) } ?? []
+                return ids.count == 5
+            })
+        switch ending {
+        case .expiry: job.extend(to: bootTime() + .seconds(1))
+        case .exit: try "".write(toFile: file + ".done", atomically: false, encoding: .utf8)
+        case .request: job.terminate()
+        case .killedWatchdog: kill(ids[0], SIGKILL)
+        case .killedGuard: kill(ids[1], SIGKILL)
+        }
+        #expect((end(of: job) == .lost) == ![.exit, .request].contains(ending))
+        let survivors = ids.dropFirst(2).filter(isAlive)
+        for survivor in survivors { kill(survivor, SIGKILL) }
+        #expect(survivors.isEmpty)
+    }
+
     /// The job dies from SIGTERM, handles it, or ignores it and is killed.
     @Test(
         "A job whose lease expires is reported as lost",

@@ -40,8 +40,8 @@ int cprocess_watch(pid_t pid);
 
 enum { CPROCESS_ENDED = 'E', CPROCESS_LOST = 'L' };
 
-// Starts argv[0] (searched in PATH) under a watchdog process. The watchdog kills the job's process
-// group when `deadline` (nanoseconds of CLOCK_BOOTTIME) passes or this process dies.
+// Starts argv[0] (searched in PATH) under a watchdog process. The watchdog kills the job and its
+// descendants when `deadline` (nanoseconds of CLOCK_BOOTTIME) passes or this process dies.
 //
 // `control` is the watchdog's end of a socket pair. 'D' and a little-endian 64-bit value move the
 // deadline, 'T' sends SIGTERM and 'K' sends SIGKILL. The watchdog's last message is CPROCESS_ENDED,

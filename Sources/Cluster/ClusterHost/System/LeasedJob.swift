@@ -3,8 +3,8 @@ import Glibc
 import LinuxIO
 import MeshBase
 
-/// A command that runs under a lease. A watchdog process (job.c) kills its process group before the
-/// lease can pass to another machine, even if this process is killed or stopped.
+/// A command that runs under a lease. A watchdog process (job.c) kills it and all its descendants
+/// before the lease can pass to another machine, even if this process is killed or stopped.
 package final class LeasedJob {
     private let watchdog: ChildProcess
     private let control: Int32
@@ -49,16 +49,18 @@ package final class LeasedJob {
 
     /// Returns the job's outcome, or `nil` while it is running.
     package func hasEnded() -> End? {
-        if end == nil, let code = watchdog.poll() {
-            end = lastWatchdogMessage == CPROCESS_ENDED ? .ended(code) : .lost
+        if end == nil, let code = watchdog.poll(), let message = lastWatchdogMessage {
+            end = message == CPROCESS_ENDED ? .ended(code) : .lost
         }
         return end
     }
 
-    /// The type of the last message from the watchdog, which has exited.
-    private var lastWatchdogMessage: Int {
+    /// The type of the last message from the watchdog; `nil` while it is still killing processes,
+    /// because only its guard has died.
+    private var lastWatchdogMessage: Int? {
         var message = [UInt8](repeating: 0, count: 9)
         let count = cprocess_receive(control, &message, message.count, Int32(MSG_DONTWAIT))
+        if count < 0, errno == EAGAIN { return nil }
         return count > 0 ? Int(message[0]) : 0
     }
 
@@ -66,7 +68,7 @@ package final class LeasedJob {
         sendMessage("D", deadline.nanoseconds)
     }
 
-    /// Sends SIGTERM to the job's process group.
+    /// Sends SIGTERM to the job and its descendants.
     package func terminate() { sendMessage("T", 0) }
 
     package func kill() { sendMessage("K", 0) }

@@ -11,7 +11,7 @@ struct ElectCommand: AsyncParsableCommand {
         abstract: "Run a command on one machine at a time, using leader election.",
         discussion: """
             Run the same command line on every machine. The elected leader runs the command. If \
-            the leader fails, another machine is elected. The command and its process group are \
+            the leader fails, another machine is elected. The command and its descendants are \
             stopped before another machine can be elected.
 
             The command receives a fencing number in EDGEVPN_LEASE_NUMBER. The number increases \
@@ -50,8 +50,8 @@ struct LockCommand: AsyncParsableCommand {
             The command receives a fencing number in EDGEVPN_LEASE_NUMBER, which is higher than \
             that of every previous lock holder. `lock` exits with the command's status, or with \
             128 plus the number of the signal that terminated the command. If the lock is lost, \
-            the command is stopped before another machine can acquire the lock, and the exit \
-            status is 1.
+            the command and its descendants are stopped before another machine can acquire the \
+            lock, and the exit status is 1.
 
             Example:
 
