@@ -106,8 +106,9 @@ enum Program {
         }
 
         do {
-            let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
+            let arguments = protectingDashedValues(try EdgeVPNCompatibility.arguments(input))
             var command = try parse(arguments)
+            if (command as? any SecretCommand)?.printsSecret == true { try makeOutputPrivate() }
             if let dispatch = MeshDispatch(command, arguments: arguments) {
                 run(.inSavedMeshes(dispatch))
             }

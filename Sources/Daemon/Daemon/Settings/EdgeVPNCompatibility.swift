@@ -8,7 +8,7 @@ import YAML
 /// Supports edgevpn's command line and configuration files.
 package enum EdgeVPNCompatibility {
     /// Translates edgevpn's arguments. If they request a new network, prints it and exits.
-    package static func arguments(_ input: ProcessInput) -> [String] {
+    package static func arguments(_ input: ProcessInput) throws(CommandFailure) -> [String] {
         guard
             let translated = EdgeVPNArguments(input.arguments, environment: input.environment)
         else { return input.arguments }
@@ -16,6 +16,7 @@ package enum EdgeVPNCompatibility {
         switch translated.request {
         case .run(let arguments): return arguments
         case .newNetwork(let isToken, let interval):
+            try makeOutputPrivate()
             var random = SystemRandomNumberGenerator()
             let file = EdgevpnToken.newFile(interval: interval, random: &random)
             print(isToken ? Array(file.utf8).base64 : file, terminator: isToken ? "\n" : "")
