@@ -157,6 +157,42 @@ struct TokenCommandTests {
         }
     }
 
+    @Test(
+        "A secret that is redirected to a file is private",
+        arguments: ["token new --nodes 3", "token grow", "invite", "cluster kubeconfig", "-g -b"])
+    func redirectedSecretIsPrivate(command: String) throws {
+        let token = try #require(try Program.run(["token", "new", "--nodes", "3"]).lines.first)
+        try Program.withDirectory { directory in
+            let shell = Process()
+            shell.executableURL = URL(fileURLWithPath: "/bin/sh")
+            shell.arguments = [
+                "-c", "umask 022; \"$0\" \(command) > \(directory)/file 2> /dev/null", Program.path,
+            ]
+            shell.environment = Program.base.merging([
+                "EDGEVPN_TOKEN": token, "EDGEVPN_API": "unix:\(directory)/absent",
+            ]) { $1 }
+            try shell.run()
+            shell.waitUntilExit()
+            #expect(try Program.mode(of: "\(directory)/file") == 0o600)
+        }
+    }
+
+    @Test("id fails if the selected node does not respond, instead of using another identity")
+    func idOfAbsentNode() throws {
+        try Program.withDirectory { directory in
+            let config = "\(directory)/node.yaml"
+            try "state-dir: \(directory)/state".write(
+                toFile: config, atomically: false, encoding: .utf8)
+            let result = try Program.run(
+                ["id", "--api", "unix:\(directory)/absent"], environment: ["EDGEVPN_CONFIG": config]
+            )
+            #expect(result.code == 1 && result.output.isEmpty)
+            #expect(!FileManager.default.fileExists(atPath: "\(directory)/state"))
+            #expect(try Program.run(["id"], environment: ["EDGEVPN_CONFIG": config]).code == 0)
+            #expect(FileManager.default.fileExists(atPath: "\(directory)/state/identity"))
+        }
+    }
+
     @Test("id always prints the same ID, and never replaces a damaged identity")
     func machineIDIsStable() throws {
         try Program.withDirectory { directory in

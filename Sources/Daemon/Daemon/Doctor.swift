@@ -4,6 +4,7 @@ import HTTPAPI
 import HostNetwork
 import MeshBase
 import MeshNode
+import NetAddress
 import Operations
 import ProcessSupport
 
@@ -34,7 +35,7 @@ package enum Doctor {
             let ciphers = (try? CipherSelection.make().map(PacketCipherModel.init)) ?? []
             return DoctorReport(
                 hostname: machineHostname(),
-                findings: findings(for: error)
+                findings: findings(for: error, at: client.address)
                     + Diagnosis.findingsWithoutNode(ciphers: ciphers, resolver: ResolverReport()))
         }
     }
@@ -54,7 +55,8 @@ package enum Doctor {
         return service.nextStartFindings.filter { !isKnown || !$0.has(.configInvalid) }
     }
 
-    private static func findings(for error: APIClientError) -> [Diagnostic] {
+    private static func findings(for error: APIClientError, at address: APIAddress) -> [Diagnostic]
+    {
         let code: FindingCode =
             switch error {
             case .unreachable: .nodeUnreachable
@@ -64,7 +66,10 @@ package enum Doctor {
             }
         let finding = Diagnostic(code, .problem, error.message.text, remedy: remedy(for: error))
         // A service that keeps failing opens its socket for a moment at each start.
+        let installed = SettingsLoader(flags: [:], configFile: InstalledService.configFile)
         guard [.nodeUnreachable, .nodeUnresponsive].contains(code),
+            [DaemonOptions.defaultAPI, DefaultAPIAddress.forCommands, installed.apiAddress]
+                .contains(address),
             let service = StoppedService.observe(),
             code == .nodeUnreachable || !service.failures.isEmpty
         else {

@@ -1,5 +1,7 @@
 import ArgumentParser
+import Configuration
 import Daemon
+import HTTPAPI
 import Operations
 import ProcessSupport
 import Storage
@@ -7,7 +9,8 @@ import Storage
 struct IdentityCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "id",
-        abstract: "Print this machine's node ID, creating its identity if needed.")
+        abstract: "Print this machine's node ID, creating its identity if needed.",
+        discussion: "With --api, the command prints the ID of that node, and creates nothing.")
 
     @Option(help: ArgumentHelp("Use this state directory.", valueName: "dir"))
     var stateDir: String?
@@ -16,16 +19,40 @@ struct IdentityCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let id: String
+        let id = try await findID()
+        try output.show(["id": id]) { id }
+    }
+
+    private func findID() async throws -> String {
+        // --state-dir overrides EDGEVPN_API, and stands in for a node that is stopped.
+        if stateDir == nil ? node.isExplicit : node.api != nil {
+            do {
+                return try await node.ask(ShowStatus()).node.id
+            } catch APIClientError.unreachable where stateDir != nil {}
+        }
+        let loader = SettingsLoader(configFile: nil, stateDirectory: stateDir)
         do throws(StorageError) {
-            let location = try StateLocation.find(chosen: stateDir)
-            id = "\(try MachineIdentity.node(in: StateDirectory(location)))"
+            let chosen = stateDir ?? loader.uncheckedSettings[.stateDirectory]?.last
+            return
+                "\(try MachineIdentity.node(in: StateDirectory(StateLocation.find(chosen: chosen))))"
         } catch .locked {
-            // A running node has locked the directory, so ask it for the ID.
-            id = try await node.ask(ShowStatus()).node.id
+            return try await askRunningNode(loader)
         } catch {
             throw CommandFailure.operating("\(error)", fix: error.fix)
         }
-        try output.show(["id": id]) { id }
+    }
+
+    /// Queries the node that has locked the state directory.
+    private func askRunningNode(_ loader: SettingsLoader) async throws -> String {
+        var node = node
+        if !node.isExplicit { node.api = loader.apiAddress.map { "\($0)" } }
+        if stateDir?.hasPrefix("/") == true, let config = try? await node.ask(ShowConfig()),
+            !loader.sharesStateDirectory(with: config)
+        {
+            throw CommandFailure.operating(
+                "the node that responds does not use this state directory",
+                fix: "pass the address of the directory's node with --api")
+        }
+        return try await node.ask(ShowStatus()).node.id
     }
 }

@@ -35,6 +35,9 @@ struct APIOptions: ParsableArguments {
             valueName: "address"))
     var api: String?
 
+    /// Whether the operator has selected a node.
+    var isExplicit: Bool { api != nil || getenv("EDGEVPN_API").map { $0.pointee != 0 } == true }
+
     /// Returns a client for the selected node.
     func client(timeout: Duration = .seconds(10)) throws -> APIClient {
         let fromEnvironment = getenv("EDGEVPN_API").map { String(cString: $0) } ?? ""

@@ -119,20 +119,16 @@ struct ConfiguredNodeOptions: ParsableArguments {
 
     private var namesFiles: Bool { config != nil || stateDir != nil }
 
-    private var isExplicit: Bool {
-        running.api != nil || getenv("EDGEVPN_API").map { $0.pointee != 0 } == true
-    }
-
     /// Returns a client for the selected address, or else for the configured one.
     func client(timeout: Duration) throws -> APIClient {
         var api = running
-        if !isExplicit { api.api = loader.apiAddress.map { "\($0)" } }
+        if !running.isExplicit { api.api = loader.apiAddress.map { "\($0)" } }
         return try api.client(timeout: timeout)
     }
 
     /// Whether the default socket belongs to a node with other files.
     func isAnotherNode(_ client: APIClient) async throws(APIClientError) -> Bool {
-        guard namesFiles, !isExplicit else { return false }
+        guard namesFiles, !running.isExplicit else { return false }
         return !loader.sharesStateDirectory(with: try await client.ask(ShowConfig()))
     }
 

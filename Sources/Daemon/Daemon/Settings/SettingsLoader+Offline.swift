@@ -129,14 +129,8 @@ extension SettingsLoader {
 
     /// Whether a running node with this configuration uses this loader's state directory.
     package func sharesStateDirectory(with config: ConfigModel) -> Bool {
-        guard
-            let option = config.options.first(where: {
-                $0.name == NodeOption.stateDirectory.rawValue
-            }),
-            let own = try? stateLocation(readFiles())
-        else { return false }
-        let chosen = (option.restartPending ? option.runningValues : option.values)?.last
-        return (try? StateLocation.find(chosen: chosen))?.path == own.path
+        guard let own = try? stateLocation(readFiles()) else { return false }
+        return config.stateDirectory == own.path
     }
 
     /// Changes the stored values of a stopped node.
@@ -188,6 +182,16 @@ extension SettingsLoader {
         } catch {
             return error.problems
         }
+    }
+}
+
+extension ConfigModel {
+    /// The state directory of the running node, if that node is on this machine.
+    package var stateDirectory: String? {
+        guard let option = options.first(where: { $0.name == NodeOption.stateDirectory.rawValue })
+        else { return nil }
+        let chosen = (option.restartPending ? option.runningValues : option.values)?.last
+        return (try? StateLocation.find(chosen: chosen))?.path
     }
 }
 

@@ -100,7 +100,15 @@ extension ClusterCommand {
         @OptionGroup var node: APIOptions
 
         func run() async throws {
-            let directory = try clusterDirectory(stateDir)
+            var state = stateDir
+            if state == nil, node.isExplicit {
+                // The files of another node may be those of another cluster.
+                guard case .unix = try node.client().address,
+                    let own = try? await node.ask(ShowConfig()).stateDirectory
+                else { return try await Credential.printKubeconfig(node) }
+                state = own
+            }
+            let directory = try clusterDirectory(state)
             if !isServer(directory: directory),
                 let cluster = try? await node.ask(ShowCluster()).cluster, cluster.role != "server",
                 cluster.members?.isEmpty == false
