@@ -51,4 +51,6 @@ package struct ConfigFile: Codable, Sendable {
         let dot = path[nameStart...].dropFirst().lastIndex(of: ".") ?? path.endIndex
         return path[..<dot] + ".d"
     }
+
+    mutating func remove(_ option: NodeOption) { settings[option] = nil }
 }

@@ -5,6 +5,8 @@
 package enum OptionsFile {
     package static let name: String = "options"
     private static let kind = FileKind(tag: "EVop", version: 1)
+    private static let historyName: String = "option-history"
+    private static let historyKind = FileKind(tag: "EVoh", version: 1)
     /// In bytes, like a configuration file.
     private static let limit: Int = 65_536
 
@@ -15,9 +17,14 @@ package enum OptionsFile {
     /// The authors and the last working values of options, as JSON. It is a file of its own, so that
     /// earlier releases can still read the values.
     package static func history(in directory: StateDirectory) -> AtomicFile {
-        AtomicFile(
-            name: "option-history", kind: FileKind(tag: "EVoh", version: 1), limit: 8 * limit,
-            in: directory)
+        AtomicFile(name: historyName, kind: historyKind, limit: 8 * limit, in: directory)
+    }
+
+    /// Reads the history without locking the state directory.
+    package static func loadHistory(inDirectory path: String) throws(StorageError) -> [UInt8]? {
+        try AtomicFile.load(
+            "\(path)/\(historyName)", kind: historyKind, limit: 8 * limit, LinuxFileSystem())?
+            .payload
     }
 
     package static func payload(_ values: [String: [String]]) -> [UInt8] {

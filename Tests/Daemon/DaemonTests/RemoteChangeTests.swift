@@ -44,20 +44,36 @@ struct RemoteChangeTests {
     }
 
     @Test(
-        "A reverted reload still has its fallback when the next start reads the file",
-        .timeLimit(.minutes(30)))
-    func revertedReload() async throws {
+        "A remote reload that was not confirmed does not survive a restart",
+        .timeLimit(.minutes(30)), arguments: [true, false])
+    func unconfirmedReload(isRevertedFirst: Bool) async throws {
         let machine = try Machine()
-        let first = try await machine.start(trialTime: .zero)
-        await first.observe(.tcpPeers, at: 0)
-        try machine.write("node.d/a.yaml", "relay: off")
-        _ = try await first.change(nil, by: .laptop)
-        while await first.values("relay") == ["off"] {
+        try machine.write("node.d/a.yaml", "peer: hub:1")
+        var node = try await machine.start(trialTime: isRevertedFirst ? .zero : .seconds(3_600))
+        try machine.write("node.d/a.yaml", "peer: typo:1\nexit-node: gone")
+        _ = try await node.change(nil, by: .laptop)
+        while isRevertedFirst, await node.values("peer") != ["hub:1"] {
             try await Task.sleep(for: .milliseconds(10))
         }
-        let node = try await machine.start()
-        await node.observe(.noMember, at: 0, 30)
-        #expect(await node.findings.map(\.code) == ["option-fallback"])
+        for _ in 0..<2 {
+            node = try await machine.start()
+            #expect(await node.values("peer") == ["hub:1"])
+            #expect(await node.values("exit-node") == [])
+            #expect(await node.findings.map(\.code) == ["option-fallback"])
+        }
+
+        try machine.write("node.d/a.yaml", "peer: hub:2\nexit-node: gone")
+        node = try await machine.start()
+        #expect(await node.values("peer") == ["hub:2"])
+        #expect(await node.values("exit-node") == [])
+
+        if isRevertedFirst {
+            _ = try await node.change(nil, by: nil)
+        } else {
+            try await node.changeRemotely(nil)
+        }
+        #expect(await node.findings == [])
+        #expect(try await machine.start().values("exit-node") == ["gone"])
     }
 
     @Test("A revert that fails is tried again", .timeLimit(.minutes(30)))

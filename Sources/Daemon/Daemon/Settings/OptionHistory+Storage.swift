@@ -15,6 +15,14 @@ extension OptionHistory {
         }
     }
 
+    /// Takes no lock. Returns `nil` if the file is missing or damaged.
+    init?(inDirectory path: String) {
+        guard let payload = try? OptionsFile.loadHistory(inDirectory: path),
+            let history = try? decodeJSON(OptionHistory.self, from: payload)
+        else { return nil }
+        self = history
+    }
+
     func save(in directory: StateDirectory) throws(StorageError) {
         try OptionsFile.history(in: directory).store((try? encodeJSON(self)) ?? [])
     }

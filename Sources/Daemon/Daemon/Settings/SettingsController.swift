@@ -20,13 +20,14 @@ package actor SettingsController: SettingsManager {
 
     /// Sources, and what follows from them.
     private struct Proposal {
-        let inputs: SettingsLoader.Inputs
+        var inputs: SettingsLoader.Inputs
         var history: OptionHistory
         var schedule: FallbackSchedule
         let options: EffectiveOptions
     }
 
-    /// Another machine's change. It is not saved before it is confirmed, so a crash also reverts it.
+    /// Another machine's change. A crash also reverts it: stored values are saved only when it is
+    /// confirmed, and the history has a record of a reload.
     private struct Trial {
         let author: OptionHistory.Author
         let change: OptionChange?
@@ -57,6 +58,7 @@ package actor SettingsController: SettingsManager {
     private var confirmed: Proposal {
         var confirmed = trial?.previous ?? accepted
         confirmed.history = accepted.history
+        confirmed.inputs.revertedReload = accepted.history.unconfirmedReload
         return confirmed
     }
 
@@ -74,6 +76,10 @@ package actor SettingsController: SettingsManager {
             )
         }
         var history = stored ?? OptionHistory()
+        if history.unconfirmedReload != start.inputs.revertedReload {
+            history.unconfirmedReload = start.inputs.revertedReload
+            try? history.save(in: directory)
+        }
         let options = start.effective(policy: policy, history)
         history.acceptValues(of: options.configured)
         history.expect(.lan, with: options.configured)
@@ -100,7 +106,8 @@ package actor SettingsController: SettingsManager {
 
     package var findings: [Diagnostic] {
         let files = reloadFailure ?? accepted.inputs.skippedFiles.first.map(ConfigFiles.finding)
-        return [files].compactMap { $0 } + accepted.options.findings
+        return [files, accepted.inputs.revertedReload?.finding].compactMap { $0 }
+            + accepted.options.findings
     }
 
     var authors: Set<NodeID> { accepted.history.authors }
@@ -219,7 +226,12 @@ package actor SettingsController: SettingsManager {
                 fix: "run the command again")
         }
         do throws(CommandFailure) {
-            try await adopt(accepted, saving: change != nil)
+            var next = accepted
+            if change == nil {
+                next.history.unconfirmedReload = nil
+                try save(next.history)
+            }
+            try await adopt(next, saving: change != nil)
             self.trial?.previous = nil
             return nil
         } catch {
@@ -298,6 +310,10 @@ package actor SettingsController: SettingsManager {
         } else {
             inputs = try validator.readAll(after: base.inputs)
             try validator.validate(inputs.sources)
+            let previous = base.inputs.sources
+            base.history.unconfirmedReload = author.flatMap {
+                UnconfirmedReload(by: $0, from: previous, to: inputs.sources)
+            }
         }
         let (old, new) = (base.options.configured, try addingPolicy(to: inputs).configured)
         base.history.record(

@@ -76,7 +76,7 @@ extension SettingsLoader {
         let location = try stateLocation(inputs)
         try await waitUntilMounted(location, record, whileWaiting)
         do throws(CommandFailure) {
-            inputs.sources.stored = try StoredOptions(inDirectory: location.path)
+            try addState(inDirectory: location.path, to: &inputs)
         } catch {
             // A directory of another user has a more useful error.
             do throws(StorageError) {
@@ -134,6 +134,7 @@ extension SettingsLoader {
     func notes(_ inputs: Inputs, _ resolved: ResolvedOptions) -> [String] {
         resolved.notes(on: inputs.sources)
             + inputs.skippedFiles.map { ConfigFiles.finding(aboutSkipped: $0).message }
+            + [inputs.revertedReload?.finding.message].compactMap { $0 }
     }
 
     private func waitUntilMounted(

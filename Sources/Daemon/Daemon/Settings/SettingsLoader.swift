@@ -46,6 +46,9 @@ package struct SettingsLoader: Sendable {
         /// Whether the cluster's settings in the cloud-config could not be written at the start.
         var hasUnstoredSettings: Bool = false
 
+        /// What ``sources`` lacks of the files' content.
+        var revertedReload: UnconfirmedReload?
+
         /// Only a start needs more of the cloud-config than its presets.
         private enum CodingKeys: String, CodingKey {
             case sources, pipes, skippedFiles, hasUnstoredSettings
@@ -127,8 +130,20 @@ package struct SettingsLoader: Sendable {
     /// Reads every source.
     func readAll() throws(CommandFailure) -> Inputs {
         var inputs = try readFiles()
-        inputs.sources.stored = try StoredOptions(inDirectory: stateLocation(inputs).path)
+        try addState(inDirectory: stateLocation(inputs).path, to: &inputs)
         return inputs
+    }
+
+    /// Adds the stored values, and reverts a reload that another machine has not confirmed.
+    func addState(inDirectory path: String, to inputs: inout Inputs) throws(CommandFailure) {
+        inputs.sources.stored = try StoredOptions(inDirectory: path)
+        var sources = inputs.sources
+        guard
+            let reverted = OptionHistory(inDirectory: path)?.unconfirmedReload?.revert(
+                in: &sources),
+            (try? resolve(sources)) != nil
+        else { return }
+        (inputs.sources, inputs.revertedReload) = (sources, reverted)
     }
 
     func read(_ path: String, _ location: String) throws(CommandFailure) -> String {

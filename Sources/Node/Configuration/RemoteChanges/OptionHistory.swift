@@ -36,6 +36,7 @@ package struct OptionHistory: Codable, Hashable, Sendable {
     private var baselines: [String: Baseline] = [:]
     /// What the node reached before the changes that no start has proven yet.
     package private(set) var expectedReach: MeshReach = .lan
+    package var unconfirmedReload: UnconfirmedReload?
 
     /// The options that decide whether machines find each other. None of them admits a host to the
     /// mesh, or redirects the machine's traffic, so falling back is safe.
