@@ -94,7 +94,7 @@ static void add_rules(struct filter *filter) {
         }
     }
     // Without NETLINK_NETFILTER, CAP_NET_ADMIN does not reach nftables.
-    static const int protocols[] = {NETLINK_ROUTE, NETLINK_GENERIC};
+    static const int protocols[] = {NETLINK_ROUTE, NETLINK_GENERIC, NETLINK_KOBJECT_UEVENT};
     for (size_t index = 0; index < COUNT(protocols); index++) {
         struct scmp_arg_cmp conditions[] = {bits(0, ~0U, AF_NETLINK), bits(2, ~0U, protocols[index])};
         allow(filter, "socket", 2, conditions);

@@ -50,6 +50,7 @@ package enum NodeLauncher {
         // A reload must not terminate a node that is still starting.
         signal(SIGHUP, SIG_IGN)
         let ciphers = try choosePacketCiphers(config.cipherLibrary, allowsAES: config.allowsAES)
+        VMGenerationWatch.reserveKernelLog()
         let (sandbox, model) = try enter(start, logger)
         defer { sandbox?.stopHelper() }
         // The sandbox leaves this to the root helper.

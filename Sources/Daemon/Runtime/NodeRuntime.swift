@@ -32,6 +32,7 @@ package actor NodeRuntime {
     nonisolated let currentOptions: Mutex<DaemonOptions>
     var optionChanges: ChangeQueue = ChangeQueue()
     private var nextReseed = BootInstant.zero
+    private let generation: VMGenerationWatch = VMGenerationWatch()
     var stopAt: BootInstant?
     var hasFailed: String?
 
@@ -135,6 +136,9 @@ package actor NodeRuntime {
         }
         do throws(SystemCallError) {
             let descriptors = assumeIsolated { $0.descriptors }
+            for descriptor in generation.descriptors {
+                try thread.watch(descriptor, as: Self.generationIndex)
+            }
             try thread.run(watching: descriptors) { ready in
                 assumeIsolated { $0.turn(ready) }
             }
@@ -152,10 +156,17 @@ package actor NodeRuntime {
     /// The index after the gateway's last entry in ``descriptors``. It stands for multicast DNS.
     var gatewayEnd: Int { 3 + (gatewaySockets?.descriptors.count ?? 0) }
 
+    private static let generationIndex: Int = .max
+
     /// Runs one iteration: handles the ready descriptors, then the expired timers.
     private func turn(_ ready: [Int]) -> BootInstant?? {
+        // First, because every other input can cause a handshake or a nonce.
+        if ready.contains(Self.generationIndex), generation.takeChange() {
+            let entropy = SystemRandom.bytes32()
+            perform { $0.resumeFromSnapshot(entropy: entropy) }
+        }
         runPeriodicTasks()
-        for index in ready {
+        for index in ready where index != Self.generationIndex {
             switch index {
             case 0: dataPlane.drainEvents { step($0) }
             case 1: networkChanged()

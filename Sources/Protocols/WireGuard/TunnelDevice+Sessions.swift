@@ -3,6 +3,28 @@ import MeshBase
 import NetAddress
 
 extension TunnelDevice {
+    /// Ends every session and handshake, because a copy of this state may use the same keys and
+    /// nonces. Peers that had one get a new initiation.
+    ///
+    /// - Parameter random: must have been reseeded since the copy was made.
+    package mutating func discardSessions(
+        at now: Now, random: inout SeededGenerator, into actions: inout [TunnelAction]
+    ) {
+        for key in order {
+            guard var peer = peers[key], !peer.sessions.isEmpty || peer.attempt != nil else {
+                continue
+            }
+            for established in peer.sessions { forget(established, of: peer, into: &actions) }
+            forgetPending(&peer)
+            (peer.current, peer.next, peer.nextEndpoint) = (nil, nil, nil)
+            peer.retired = []
+            peer.attempt = TunnelPeer.Attempt(
+                startedAt: now.boot, nextSend: now.boot, usesFastRetransmit: true)
+            continueAttempt(&peer, at: now, random: &random, into: &actions)
+            store(peer)
+        }
+    }
+
     /// Allocates an unused local index.
     mutating func makeIndex(for peer: TunnelPeer, random: inout SeededGenerator) -> UInt32 {
         while true {

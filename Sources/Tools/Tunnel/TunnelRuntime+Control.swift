@@ -21,6 +21,7 @@ struct TunnelControl {
     private var device: TunnelDevice
     private var random = SystemRandom.generator()
     private var nextReseed = BootInstant.zero
+    private let generation: VMGenerationWatch = VMGenerationWatch()
     /// In the order of the configuration.
     private var peers: [ForwardingPeer] = []
     private var positions: [StaticPublicKey: Int] = [:]
@@ -114,6 +115,7 @@ struct TunnelControl {
                 try poller.add(socket.descriptor, token: 3)
                 try poller.add(socket.bell.descriptor, token: 4)
             }
+            for descriptor in generation.descriptors { try poller.add(descriptor, token: 5) }
             return poller
         }
         while true {
@@ -121,6 +123,12 @@ struct TunnelControl {
                 device.timeout(at: now, random: &random, into: &actions)
             }
             let ready = poller.wait(until: device.deadline)
+            if ready.contains(5), generation.takeChange() {
+                step(report) { device, now, random, actions in
+                    random.stir(SystemRandom.bytes32())
+                    device.discardSessions(at: now, random: &random, into: &actions)
+                }
+            }
             // Apply key changes first, because the command that sets a key may be the last hook.
             if ready.contains(4) { socket?.takeChanges().forEach { take($0) } }
             if ready.contains(1) { return }

@@ -111,6 +111,15 @@ extension MeshTests {
                     try await bert.reaches(anna)
                     try await anna.reaches(bert)
                 }
+
+                // The uevent of a resumed VM snapshot, sent only within this network namespace.
+                try await anna.host.run([
+                    "python3", "-c",
+                    "import socket; socket.socket(16, 2, 15).sendto(b'change@/vm\\0NEW_VMGENID=1\\0', (0, 1))",
+                ])
+                try await process.waitForOutput("resumed from a snapshot")
+                try await anna.reaches(bert)
+                try await bert.reaches(anna)
             }
         }
 

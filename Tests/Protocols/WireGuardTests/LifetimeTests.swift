@@ -46,6 +46,23 @@ struct LifetimeTests {
         #expect(pair.world.count(ofType: 1, from: pair.alice) == 1)
     }
 
+    @Test("Discarded sessions are removed at once, and replaced without waiting for a timer")
+    func discardedSessions() {
+        let pair = Pair.connected()
+        pair.exchange(0)
+        pair.world.run(for: .milliseconds(100))
+        let previous = Set(pair.alice.installed.keys)
+        pair.alice.perform { device, now, random, actions in
+            device.discardSessions(at: now, random: &random, into: &actions)
+        }
+        #expect(pair.alice.installed.isEmpty && pair.alice.sending.isEmpty)
+        pair.world.run(for: .milliseconds(500))
+        pair.exchange(1)
+        pair.world.run(for: .milliseconds(100))
+        #expect(previous.isDisjoint(with: pair.alice.installed.keys))
+        #expect(pair.alice.received.count == 2 && pair.bob.received.count == 2)
+    }
+
     @Test("An idle session expires at 180 s and leaves no deadline")
     func idleSessionExpires() {
         let pair = Pair.connected()
