@@ -5,7 +5,7 @@ import YAML
 /// A setting and its location in a file.
 package struct Located<Value: Hashable & Sendable>: Hashable, Sendable {
     package var value: Value
-    /// The key path, such as `p2p.auto.enable`.
+    /// The key path, such as `p2p.auto.enabled`.
     package var path: String
     package var location: YAMLLocation
 
@@ -64,6 +64,9 @@ package struct CloudConfig: Hashable, Sendable {
     /// Warnings about settings that have no effect, with their locations.
     package var warnings: [ConfigError] = []
 
+    /// The warnings about unknown keys that may be meant to change the cluster's shape.
+    var unknownClusterKeys: [ConfigError] = []
+
     /// All known keys, by section.
     static let keys: [String: Set<String>] = [
         "p2p": [
@@ -71,8 +74,8 @@ package struct CloudConfig: Hashable, Sendable {
             "minimum_nodes", "disable_dht", "auto", "dynamic_roles",
         ],
         "p2p.vpn": ["create", "use", "env"],
-        "p2p.auto": ["enable", "ha"],
-        "p2p.auto.ha": ["enable", "master_nodes", "external_db"],
+        "p2p.auto": ["enabled", "enable", "ha"],
+        "p2p.auto.ha": ["enabled", "enable", "master_nodes", "external_db"],
         "k3s": distributionKeys.union(["embedded_registry"]),
         "k3s-agent": distributionKeys.union(["embedded_registry"]),
         "k0s": distributionKeys, "k0s-worker": distributionKeys,
@@ -109,7 +112,9 @@ package struct CloudConfig: Hashable, Sendable {
         virtualAddress = reader.text("kubevip.eip")
         virtualAddressKeys = reader.keysInUse(below: "kubevip")
         stages = files.flatMap(\.stages)
-        warnings = reader.strangers()
+        let strangers = reader.strangers()
+        warnings = strangers.map(\.warning)
+        unknownClusterKeys = strangers.filter(\.shapesCluster).map(\.warning)
         problems += reader.problems
         guard problems.isEmpty else { throw ConfigErrors(problems) }
     }

@@ -17,8 +17,8 @@ struct CloudConfigReader {
             logLevel: text("p2p.loglevel") ?? text("p2p.logLevel"),
             minimumNodes: number("p2p.minimum_nodes"), disablesDHT: bool("p2p.disable_dht"),
             createsVPN: bool("p2p.vpn.create"), usesVPN: bool("p2p.vpn.use"),
-            environment: texts("p2p.vpn.env"), isAutomatic: bool("p2p.auto.enable"),
-            isHighlyAvailable: bool("p2p.auto.ha.enable"),
+            environment: texts("p2p.vpn.env"), isAutomatic: enabled("p2p.auto"),
+            isHighlyAvailable: enabled("p2p.auto.ha"),
             additionalMasters: number("p2p.auto.ha.master_nodes"),
             externalDatabase: secret("p2p.auto.ha.external_db"),
             keys: keysInUse(below: "p2p") + keysInUse(below: "p2p.auto.ha"))
@@ -46,24 +46,41 @@ struct CloudConfigReader {
         }.map { Located(value: $0.key, path: "\(path).\($0.key)", location: $0.location) }
     }
 
-    /// Returns a warning for each unknown key.
-    func strangers() -> [ConfigError] {
-        CloudConfig.keys.keys.sorted().flatMap { path -> [ConfigError] in
+    /// Returns a warning for each unknown key, and whether the key may be meant to shape the cluster.
+    func strangers() -> [(warning: ConfigError, shapesCluster: Bool)] {
+        CloudConfig.keys.keys.sorted().flatMap {
+            path -> [(warning: ConfigError, shapesCluster: Bool)] in
             guard let known = CloudConfig.keys[path],
                 case .mapping(let entries) = found(path)?.content
             else { return [] }
             return entries.filter { !known.contains($0.key) }.map { entry in
                 let isMisplaced = path == "p2p" && entry.key == "ha"
-                return entry.location.problem(
+                let warning = entry.location.problem(
                     "unknown key \(path).\(entry.key) has no effect",
                     fix: isMisplaced
                         ? "move ha under p2p.auto"
                         : suggestion(for: entry.key, among: known.sorted(), else: "remove it"))
+                let isSimilar = closestWord(to: entry.key, among: Self.shapingKeys) != nil
+                return (warning, path.hasPrefix("p2p.auto") || path == "p2p" && isSimilar)
             }
         }
     }
 
+    private static let shapingKeys: [String] = [
+        "auto", "enabled", "external_db", "ha", "master_nodes", "minimum_nodes", "network_id",
+        "role",
+    ]
+
     // MARK: - Values
+
+    /// Reads `enabled`, or its deprecated spelling `enable`. Kairos rejects a disagreement too.
+    private mutating func enabled(_ section: String) -> Located<Bool>? {
+        let (current, deprecated) = (bool("\(section).enabled"), bool("\(section).enable"))
+        if let current, let deprecated, current.value != deprecated.value {
+            problems.append(deprecated.problem("contradicts \(current.path)", fix: "remove it"))
+        }
+        return current ?? deprecated
+    }
 
     private func found(_ path: String) -> YAMLValue? {
         var value = root

@@ -8,8 +8,11 @@ package struct KairosMachine: Hashable, Sendable {
     package var hasK0s: Bool
     /// Whether `kairos-agent`, which runs the stages, is installed.
     package var hasAgent: Bool
+    /// Whether this machine has been part of a cluster.
+    package var hasCluster: Bool
 
-    package init(hasK3s: Bool, hasK0s: Bool, hasAgent: Bool) {
+    package init(hasK3s: Bool, hasK0s: Bool, hasAgent: Bool, hasCluster: Bool = false) {
+        self.hasCluster = hasCluster
         self.hasK3s = hasK3s
         self.hasK0s = hasK0s
         self.hasAgent = hasAgent
@@ -60,6 +63,12 @@ package struct KairosSettings: Sendable {
         if isCoordinated, machine.hasAgent { stages = config.mesh.map(BootstrapStages.init) }
         notes.warnings += UnusedKeys(config: config, settings: self).warnings
         warnings = notes.warnings
+        // A running cluster has its shape already, and must not stop over a key.
+        if isCoordinated, !machine.hasCluster, var key = config.unknownClusterKeys.first {
+            key.message += ", so this machine joins the mesh but no cluster"
+            warnings = [key] + warnings.filter { $0 != config.unknownClusterKeys.first }
+            withholdCluster()
+        }
         guard notes.problems.isEmpty else { throw ConfigErrors(notes.problems) }
     }
 
@@ -67,6 +76,10 @@ package struct KairosSettings: Sendable {
     /// short-lived and would lose its record of votes.
     package mutating func withholdVotes() {
         token = token?.grown()
+        withholdCluster()
+    }
+
+    private mutating func withholdCluster() {
         options[.cluster] = nil
         options[.role] = nil
         k3s = K3sRoleFiles()

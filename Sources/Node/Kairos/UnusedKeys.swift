@@ -17,7 +17,9 @@ struct UnusedKeys {
 
     private var mesh: [ConfigError] {
         guard let mesh = config.mesh else { return [] }
-        let clusterKeys: Set = ["role", "minimum_nodes", "enable", "master_nodes", "external_db"]
+        let clusterKeys: Set = [
+            "role", "minimum_nodes", "enabled", "enable", "master_nodes", "external_db",
+        ]
         return mesh.keys.compactMap { key in
             if settings.token == nil {
                 guard mesh.networkToken == nil, !key.path.hasPrefix("p2p.auto.") else { return nil }
@@ -30,7 +32,7 @@ struct UnusedKeys {
                 return key.unused("the mesh does not coordinate a cluster")
             }
             if key.value == "master_nodes", !mesh.hasSeveralMasters {
-                return key.unused("p2p.auto.ha.enable is false")
+                return key.unused("p2p.auto.ha.enabled is false")
             }
             return nil
         }

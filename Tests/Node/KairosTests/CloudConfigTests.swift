@@ -433,6 +433,32 @@ struct CloudConfigTests {
         #expect(warnings[1].contains("move ha under p2p.auto"))
     }
 
+    @Test(
+        "enabled and its deprecated spelling have the same effect, and must agree",
+        arguments: ["enabled", "enable"])
+    func enabledKeys(key: String) throws {
+        let start = "p2p:\n  network_token: \(networkToken)\n  auto: "
+        #expect(try settings(start + "{\(key): false}").said(.cluster) == nil)
+        let several = try settings(start + "{ha: {\(key): true}}")
+        #expect(several.warnings.isEmpty)
+        #expect(try several.token?.text == settings(start + "{ha: {master_nodes: 2}}").token?.text)
+        #expect(problems(start + "{enabled: true, enable: false}").count == 1)
+    }
+
+    @Test(
+        "An unknown key that may shape the cluster stops its bootstrap, but not the mesh or a running cluster",
+        arguments: ["auto: {ha: {replicas: 3}}", "auto: {enabld: false}", "ha: {}", "rol: worker"])
+    func unknownClusterKey(line: String) throws {
+        let text = "k3s: {enabled: true}\np2p:\n  network_token: \(networkToken)\n  \(line)"
+        let new = try settings(text)
+        #expect(new.token != nil && new.said(.cluster) == nil && new.plainK3s == nil)
+        #expect(new.warnings.first?.message.contains("no cluster") == true)
+        let member = try KairosSettings(
+            try CloudConfig([CloudConfigFile(name: "0.yaml", text: text)]),
+            on: KairosMachine(hasK3s: true, hasK0s: false, hasAgent: true, hasCluster: true))
+        #expect(member.said(.cluster) == ["k3s"])
+    }
+
     @Test("An invalid token is reported with a fix, and is not quoted")
     func invalidTokenReportsFix() throws {
         let found = problems("p2p:\n  network_token: YOUR_TOKEN_GOES_HERE")

@@ -10,6 +10,10 @@ import ProcessSupport
 /// This machine's cloud-config files, as read by `up --cloud-config` and the Kairos provider.
 package struct CloudConfigInput: Sendable {
     static let liveBootStateDirectory: String = "/run/edgevpn-visit"
+    /// K3s and k0s create these when they first run, in any role.
+    private static let clusterFiles: [String] = [
+        "/etc/rancher/node/password", "/var/lib/rancher/k3s/server/db", "/var/lib/k0s/pki",
+    ]
 
     package let settings: KairosSettings
     package let boot: BootKind
@@ -22,7 +26,8 @@ package struct CloudConfigInput: Sendable {
                 try CloudConfig(files),
                 on: KairosMachine(
                     hasK3s: locateProgram("k3s") != nil, hasK0s: locateProgram("k0s") != nil,
-                    hasAgent: locateProgram(BootstrapStages.agent) != nil))
+                    hasAgent: locateProgram(BootstrapStages.agent) != nil,
+                    hasCluster: Self.clusterFiles.contains { access($0, F_OK) == 0 }))
             if boot != .installed { settings.withholdVotes() }
             self.settings = settings
         } catch {
