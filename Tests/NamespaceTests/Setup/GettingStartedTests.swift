@@ -5,6 +5,7 @@ import Testing
 /// Runs the README and the getting-started pages, each on three fresh machines without Internet:
 ///
 ///     alpha, beta, gamma   192.168.60.1 to .3 on lan0, each with its own /etc, /usr, /var and /run
+///     build                has the checkout, and no network
 ///     switch               192.168.60.254, their gateway and DNS server
 ///
 /// Commands run as they are written. These programs are replaced by scripts in
@@ -42,8 +43,8 @@ struct GettingStartedTests {
         try await withLab(.cluster(machines: 3)) { lab in
             let site = try await TutorialSite(lab: lab)
             for command in session.commands {
-                guard command.location != "build" else {
-                    #expect(command.text == ".scripts/dist" && command.shown == ["..."])
+                guard command.text != ".scripts/dist" else {
+                    #expect(command.location == "build" && command.shown == ["..."])
                     continue
                 }
                 for machine in try site.machines(at: command.location) {
@@ -90,6 +91,7 @@ private struct TutorialSite {
         .path
 
     private var all: [TutorialMachine] = []
+    private let build: TutorialMachine
 
     init(lab: Lab) async throws {
         try Lab.requireTool("dpkg-deb", package: "dpkg")
@@ -101,6 +103,11 @@ private struct TutorialSite {
         try await router.start(["\(Self.standIns)/router"]).waitForOutput("listening")
         try await router.run(
             ["\(Self.standIns)/dist", try Lab.binary(), "\(lab.directory)/usb"], within: waitLimit)
+        build = try await TutorialMachine(host: lab.host("build"), boot: "\(Self.standIns)/boot")
+        try await build.check(
+            DocumentedCommand(
+                location: "build",
+                text: "mkdir dist && ln -s \(try Lab.binary()) dist/edgevpn-swift"))
         for (index, host) in hosts.enumerated() {
             try await host.ip("addr add 192.168.60.\(index + 1)/24 dev lan0")
             try await host.ip("route add default via 192.168.60.254")
@@ -109,6 +116,7 @@ private struct TutorialSite {
     }
 
     func machines(at location: String) throws -> [TutorialMachine] {
+        if location == "build" { return [build] }
         let selected = all.filter { location == "every" || $0.host.name == location }
         guard !selected.isEmpty else { throw LabFailure("no machine is called \(location)") }
         return selected
