@@ -34,6 +34,7 @@ extension APIRoutes {
         PlanScaling.self,
         PrepareRebuild.self,
         PresentAdmissions.self,
+        ProveOwnerKey.self,
         PublishRecord.self,
         PutEntry.self,
         ReadBackup.self,

@@ -143,6 +143,11 @@ extension DocumentedRoute {
                 SaveBackup.self, "saveBackup", "Write an encrypted backup",
                 "A server returns an existing backup if it is at most `maxAgeSeconds` old. Any "
                     + "other machine returns its newest intact copy. `id` selects a stored backup."),
+            Self(
+                ProveOwnerKey.self, "proveOwnerKey", "Record a copy of the owner key",
+                "`proofBase64` is the statement that `admin prove` signs. Without it, or with "
+                    + "`dryRun`, the node only reports whether a copy is known apart from the servers."
+            ),
             Self(ListBackups.self, "listBackups", "List the backups on this machine"),
             Self(
                 ReadBackup.self, "readBackup", "Read a part of an encrypted backup",

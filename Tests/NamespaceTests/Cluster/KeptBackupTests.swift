@@ -30,8 +30,18 @@ import Testing
             _ = try await startCluster(on: server, in: cluster)
             try keeper.start(["--role", "none", "--site", "office", "--keep-backups", "3"])
             try await wait(for: "backup-denied", on: server)
-            try await succeed(["access", "grant", keeper.name, "backup"] + key, on: server)
+            // The key file is on the server's own disk.
+            let grant = ["access", "grant", keeper.name, "backup"] + key
+            for refused in [grant, ["admin", "prove"] + key, ["set", "--keep-backups", "3"]] {
+                let result = try await server.ask(refused)
+                #expect(
+                    result.status == 3 && result.output.contains("owner key"), "\(result.output)")
+            }
+            try await succeed(grant + ["--force"], on: server)
             try await waitForCopies(1)
+            try await wait(for: "backup-key-unproven", on: server)
+            try await succeed(["admin", "prove"] + key, on: keeper)
+            try await wait(for: "backup-key-unproven", on: server, isPresent: false)
 
             let first = try #require(try await stored().first)
             var bytes = try Data(contentsOf: URL(filePath: first.path))

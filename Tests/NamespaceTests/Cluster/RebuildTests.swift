@@ -22,7 +22,7 @@ import Testing
 
             try keeper.start(["--role", "none", "--site", "office", "--keep-backups", "3"])
             try await old.waitForFinding("backup-denied")
-            try await old.succeed(["access", "grant", keeper.name, "backup", "--yes"] + key)
+            try await keeper.succeed(["access", "grant", keeper.name, "backup", "--yes"] + key)
             try await old.waitForFinding("backup-off-site")
             let copy = "\(cluster.lab.directory)/copy.backup"
             try await keeper.succeed(["cluster", "backup", "save", copy])

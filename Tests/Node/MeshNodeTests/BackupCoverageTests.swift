@@ -26,6 +26,33 @@ struct BackupCoverageTests {
 
     private static let recent: UInt64 = 4 * 86_400 - 600
 
+    @Test("A recent backup is a problem while its key may exist only on a server")
+    func unprovenKey() {
+        let id = NodeID(.zero)
+        let keeper = BackupCoverage.Keeper(
+            id: id, name: "nas", report: BackupReport(.working, newest: 900), isOffSite: true)
+        let coverage = BackupCoverage(
+            [keeper], watch: BackupWatch(), isOwnerKeySafe: false, at: 1_000)
+        for findings in [coverage.findings, coverage.findings(onKeeper: id)] {
+            #expect(findings.filter { $0.level == .problem }.map(\.code) == ["backup-key-unproven"])
+        }
+    }
+
+    @Test("A proof counts only for its owner and its mesh, and while its holder is not a server")
+    func keyProof() throws {
+        var random = SeededGenerator(seed: 1)
+        let key = SigningKey(seed: SecretBytes(random.bytes32()))
+        let (machine, mesh) = (NodeID(random.bytes32()), random.bytes(16))
+        for holder in [machine, nil] {
+            let proof = try OwnerKeyProof(
+                decoding: OwnerKeyProof(holder: holder, meshID: mesh, signedWith: key).encoded)
+            #expect(proof.holds(for: key.publicKey, meshID: mesh) { _ in true })
+            #expect(proof.holds(for: key.publicKey, meshID: mesh) { _ in false } == (holder == nil))
+            #expect(!proof.holds(for: machine, meshID: mesh) { _ in true })
+            #expect(!proof.holds(for: key.publicKey, meshID: mesh.reversed()) { _ in true })
+        }
+    }
+
     @Test(
         "A machine that keeps backups is healthy only with a copy, and reports a denial at once",
         arguments: [

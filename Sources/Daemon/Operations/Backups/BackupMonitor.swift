@@ -39,7 +39,12 @@ package struct BackupMonitor: Service {
             let (series, isServer) = await node.runtime.read {
                 ($0.backupSeries, $0.cluster.coordinator.view.role == .server)
             }
-            if isServer || node.runtime.options.keptBackups > 0 { await node.observeKeepers() }
+            if isServer || node.runtime.options.keptBackups > 0 {
+                await node.observeKeepers()
+                if let proof = await node.runtime.read({ $0.separateKeyProof }) {
+                    await node.runtime.publish(OwnerKeyProof.key, proof.encoded)
+                }
+            }
             if isServer, series != examinedSeries, await publishOrigin() { examinedSeries = series }
         }
     }

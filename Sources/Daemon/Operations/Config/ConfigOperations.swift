@@ -46,21 +46,24 @@ package struct ChangeConfig: NodeOperation {
                 fix: "send set, add, remove, unset or unsetAll")
         }
         try node.authorize(change)
-        let warning = try await exitWarning(on: node)
+        let warning = try await review(on: node)
         var result = try await node.settingsManager().change(change, by: node.author)
         if let warning { result.notes.append(warning) }
         return result
     }
 
-    /// Another machine has seen the problem in its plan.
-    private func exitWarning(on node: RunningNode) async throws(APIError) -> String? {
-        guard node.caller == nil, change.set?[NodeOption.exitNode.rawValue] != nil else {
+    /// Returns a warning about a local change. Another machine has seen the problems in its plan.
+    private func review(on node: RunningNode) async throws(APIError) -> String? {
+        let reviewed: [NodeOption] = [.exitNode, .keepBackups]
+        guard node.caller == nil, reviewed.contains(where: { change.set?[$0.rawValue] != nil })
+        else {
             return nil
         }
         let (before, after) = try await node.settingsManager().preview(change)
         let review = await node.runtime.read {
             OptionReview(from: before.options, to: after.options, on: $0)
         }
+        try review.requireOwnerKey()
         return try review.exitWarning()
     }
 }

@@ -14,6 +14,7 @@ package struct OptionReview: Sendable {
     private let new: DaemonOptions
     private var exitProblem: ConfigPlanModel.Problem?
     private var isOwnExit: Bool = false
+    private var lacksOwnerKey: Bool = false
 
     package init(from old: DaemonOptions, to new: DaemonOptions, on node: Node) {
         (self.old, self.new) = (old, new)
@@ -30,6 +31,11 @@ package struct OptionReview: Sendable {
             let count = problems.count
             reviewExitNode(name, node)
             exitProblem = problems.dropFirst(count).first
+        }
+        if old.keptBackups == 0, new.keptBackups > 0, node.backupSeries != nil, !node.isOwnerKeySafe
+        {
+            lacksOwnerKey = true
+            reject(ProveOwnerKey.problem, fix: ProveOwnerKey.fix)
         }
         reviewRoutes(node)
         reviewConnectivity(node)
@@ -49,6 +55,11 @@ package struct OptionReview: Sendable {
         guard let problem = exitProblem else { return nil }
         guard !isOwnExit else { throw APIError(.invalid, problem.text, fix: problem.fix) }
         return "\(problem.text)\(problem.requiresForce ? blockage : ""); \(problem.fix)"
+    }
+
+    /// - Throws: if the change starts to keep backups that could not be decrypted.
+    func requireOwnerKey() throws(APIError) {
+        if lacksOwnerKey { throw APIError(.refused, ProveOwnerKey.problem, fix: ProveOwnerKey.fix) }
     }
 
     private var blockage: String {

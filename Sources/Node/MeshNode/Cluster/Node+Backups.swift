@@ -68,6 +68,7 @@ extension Node {
                 id: entry.owner, name: name, report: report,
                 isOffSite: isOffSite && !serverSites.isEmpty)
         }
-        return BackupCoverage(keepers, watch: watch, at: now)
+        return BackupCoverage(
+            keepers, watch: watch, isOwnerKeySafe: keepers.isEmpty || isOwnerKeySafe, at: now)
     }
 }

@@ -89,6 +89,8 @@ extension FindingCode {
     package static let backupFailing = Self("backup-failing", .backups, .note, .problem)
     /// A machine with `keep-backups` has no space for another backup.
     package static let backupDiskFull = Self("backup-disk-full", .backups, .problem)
+    /// No copy of the owner key is [known apart from the servers](docs/reference/backups.md#proof-of-the-owner-key).
+    package static let backupKeyUnproven = Self("backup-key-unproven", .backups, .problem)
     /// A kept copy [no longer matches its checksum](docs/reference/backups.md#damaged-copies).
     package static let backupDamaged = Self(
         "backup-damaged", .backups, .problem,

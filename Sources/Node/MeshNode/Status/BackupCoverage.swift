@@ -21,12 +21,16 @@ package struct BackupCoverage: Sendable {
     private let keepers: [Keeper]
     private let watch: BackupWatch
     private let now: UInt64
+    private let isOwnerKeySafe: Bool
 
     /// Allows for a laptop that is off over a weekend.
     private static let ageLimit: UInt64 = 3 * 86_400
 
     /// - Parameter now: seconds since 1970.
-    package init(_ keepers: [Keeper], watch: BackupWatch, at now: UInt64) {
+    package init(
+        _ keepers: [Keeper], watch: BackupWatch, isOwnerKeySafe: Bool = true, at now: UInt64
+    ) {
+        self.isOwnerKeySafe = isOwnerKeySafe
         self.keepers = keepers.filter { $0.report.state != .off }.sorted { $0.name < $1.name }
         self.watch = watch
         self.now = now
@@ -59,14 +63,27 @@ package struct BackupCoverage: Sendable {
         let pending = Diagnostic(
             .backupPending, .starting, "this machine has not stored its first backup yet"
         ).lasting(watch.timeWithoutCopy(id))
-        return [summary] + failures + keepers.compactMap(damage) + (isEmpty ? [pending] : [])
+        return [summary] + keyFindings + failures + keepers.compactMap(damage)
+            + (isEmpty ? [pending] : [])
     }
 
     /// One finding about the newest copy, and one for each machine that cannot fetch any or has a
     /// damaged one.
     package var findings: [Diagnostic] {
-        [summary] + keepers.compactMap { failure(of: $0, isDefinite: false) }
+        [summary] + keyFindings + keepers.compactMap { failure(of: $0, isDefinite: false) }
             + keepers.compactMap(damage)
+    }
+
+    private var keyFindings: [Diagnostic] {
+        guard !keepers.isEmpty, !isOwnerKeySafe else { return [] }
+        let remedy = Remedy(
+            .manual(
+                "run `edgevpn-swift admin prove --admin-key FILE` with a copy on removable storage, or on a member that is not a server"
+            )
+        ).or(.run(.admin(.newOwner), on: .thisMachine), "if the key is lost")
+        let text =
+            "no copy of the owner key is known apart from the servers, so the backups may be unreadable"
+        return [Diagnostic(.backupKeyUnproven, text, remedy: remedy)]
     }
 
     private var summary: Diagnostic {

@@ -24,6 +24,7 @@ extension AdminSession {
         request.otherRisks = review.lockouts.map {
             AdminRisk(.force, $0, fix: "correct the policy")
         }
+        request.otherRisks += try await backupRisks(of: request.command.entries)
         var outcome = try await perform(request)
         outcome.changes = review.changes
         outcome.warnings = review.warnings + review.lockouts
@@ -67,6 +68,7 @@ extension AdminSession {
                     fix: "to end that, remove it from the policy's grants")
             ]
         }
+        request.otherRisks += try await backupRisks(of: request.command.entries)
         return try await perform(request)
     }
 

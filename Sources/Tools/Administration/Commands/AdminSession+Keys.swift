@@ -117,6 +117,8 @@ extension AdminSession {
             files += [adminFile].compactMap { $0 }
         }
         guard !prompt.isDryRun else { return outcome }
+        // The transfer is done, and `doctor` reports a missing proof.
+        _ = try? await presentProof(of: owner, in: file)
         let undeleted = storedPath.flatMap { unlink($0) == 0 ? nil : $0 }
         outcome.key = "\(owner.id)"
         outcome.keyFile = file
@@ -138,7 +140,7 @@ extension AdminSession {
         Set(try trust.ownerObjects.map { try nodeID($0, "object").bytes })
     }
 
-    private func requireOwner() throws(CommandFailure) {
+    func requireOwner() throws(CommandFailure) {
         guard key.id == state.owner else {
             throw .refused(
                 "this command requires the owner key, and key \(key.id.short) is only an admin",

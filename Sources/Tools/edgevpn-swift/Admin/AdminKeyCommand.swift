@@ -16,7 +16,8 @@ struct AdminKeyCommand: AsyncParsableCommand {
               edgevpn-swift admin add colleague.key
             """,
         subcommands: [
-            Add.self, Dismiss.self, Move.self, New.self, Acknowledge.self, Checkpoint.self,
+            Add.self, Dismiss.self, Move.self, New.self, Prove.self, Acknowledge.self,
+            Checkpoint.self,
             Export.self, Import.self,
         ])
 
@@ -98,6 +99,21 @@ struct AdminKeyCommand: AsyncParsableCommand {
                 node.client(), keys: keys, prompt: consent.prompt)
             try output.show(outcome) { outcome.text }
         }
+    }
+
+    struct Prove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "prove",
+            abstract: "Prove that a copy of the owner key would outlive the servers.",
+            discussion: """
+                Only the owner key decrypts backups, so setting them up requires this proof. On a \
+                member that is not a server, any copy counts. On a server, pass --admin-key with \
+                a file on removable storage, or with a pipe.
+                """)
+
+        @OptionGroup var admin: AdminOptions
+
+        func run() async throws { try await admin.run { try await $0.proveOwnerKey() } }
     }
 
     struct Acknowledge: AsyncParsableCommand {

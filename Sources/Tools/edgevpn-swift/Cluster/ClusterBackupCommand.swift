@@ -37,6 +37,9 @@ extension ClusterCommand {
             func run() async throws {
                 let saved = try await node.saveBackup(to: file, id: id)
                 try output.show(saved) { saved.path }
+                if (try? await node.local.ask(ProveOwnerKey()))?.isSafe == false {
+                    output.warn(["\(ProveOwnerKey.problem); \(ProveOwnerKey.fix)"])
+                }
             }
         }
 
