@@ -141,12 +141,14 @@ struct InstallTests {
             let (root, token) = try makeRoot(directory)
             let install: [String] = ["install", "--root", root]
             try #require(try Program.run(install + ["--as-package"]).code == 0)
-            var link = "etc/systemd/system/multi-user.target.wants/edgevpn-swift.service"
+            var links = ["etc/systemd/system/multi-user.target.wants/edgevpn-swift.service"]
             if manager == "OpenRC" {
                 try FileManager.default.removeItem(atPath: "\(root)/usr/lib")
                 try FileManager.default.moveItem(
                     atPath: "\(root)/usr/share/edgevpn-swift/init.d", toPath: "\(root)/etc/init.d")
-                link = "etc/runlevels/default/edgevpn-swift"
+                links = [
+                    "etc/runlevels/default/edgevpn-swift", "etc/runlevels/boot/edgevpn-swift-guard",
+                ]
             }
             let packaged = try inodes(below: root)
             let join: [String] = install + ["--token-file", token, "--listen", "7001"]
@@ -154,9 +156,8 @@ struct InstallTests {
             let dropIn = "etc/edgevpn/config.d/10-install.yaml"
             let changed = try inodes(below: root).filter { packaged[$0.key] != $0.value }.keys
             #expect(
-                Set(changed.filter { !link.hasPrefix("\($0)/") }) == [
-                    link, dropIn, "etc/edgevpn/token",
-                ])
+                Set(changed.filter { path in !links.contains { $0.hasPrefix("\(path)/") } })
+                    == Set(links + [dropIn, "etc/edgevpn/token"]))
             #expect(try Program.mode(of: "\(root)/etc/edgevpn/token") == 0o600)
 
             #expect(try Program.run(install + ["--cluster", "etcd"]).code == 0)

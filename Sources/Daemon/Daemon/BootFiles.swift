@@ -28,12 +28,15 @@ package enum BootFiles {
     static var ofService: [String] {
         let name = InstalledService.name
         let units = ["/etc", "/usr/lib", "/lib"].flatMap { root in
-            ["", ".d"].map { "\(root)/systemd/system/\(name).service\($0)" }
+            [".service", ".service.d", "-guard.service"].map {
+                "\(root)/systemd/system/\(name)\($0)"
+            }
         }
         return [
             InstalledService.configFile.parentPath, "/proc/self/exe",
             "/etc/systemd/system/multi-user.target.wants/\(name).service",
             "/etc/init.d/\(name)", "/etc/conf.d/\(name)", "/etc/runlevels/default/\(name)",
+            "/etc/init.d/\(name)-guard", "/etc/runlevels/boot/\(name)-guard",
         ] + units + StateLocation.markers
     }
 

@@ -32,6 +32,7 @@ package enum MeshDeparture {
             throw .operating(
                 "cannot move the datastore aside: \(error)", fix: "fix that error, then try again")
         }
+        StoppedProtection.releaseMesh(stateDirectory: directory.path)
         do throws(StorageError) {
             let datastore = SystemFile.names(in: directory.path).filter {
                 $0 == "cluster" || $0.hasPrefix("cluster.")

@@ -91,6 +91,10 @@ package enum NodeLauncher {
         if let sandbox { services.append(sandbox) }
         if let settings = node.settings {
             services.append(await ReloadOnHangup(settings, of: node.running))
+            let lasting = LastingSettingsService(settings: settings, runtime: node.service.runtime)
+            // A start that fails must leave the protection of the boot in place.
+            await lasting.publish(policy: node.service.initialPolicy)
+            services.append(lasting)
         }
         let environment = ProcessInput.current.environment
         if let notification {

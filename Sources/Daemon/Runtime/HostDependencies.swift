@@ -15,6 +15,8 @@ struct HostDependencies: Sendable {
     var peers: [SocketAddress] = []
     var proxies: [SocketAddress] = []
     var dhtNodes: [SocketAddress] = []
+    /// Whether the system resolver uses the node.
+    var hasResolver: Bool = false
 
     /// Each server costs a route and ten firewall rules, and a DHCP server can list dozens.
     static let serverLimit = 64

@@ -12,6 +12,7 @@ final class HostLink {
     private var dependencies: HostDependencies
     /// The dependencies that the reconciler has taken out of the tunnel.
     private var outsideServers: [IPAddress] = []
+    private var record: ProtectionRecord?
     /// Whether the reconciler's last status had no problem.
     private var wasWorking: Bool = false
 
@@ -22,8 +23,25 @@ final class HostLink {
     }
 
     /// Passes the options and the node's addresses and routes to the reconciler.
-    func update(_ options: DaemonOptions, _ node: Node) {
-        host?.update { $0.update(from: options, node, dependencies) }
+    ///
+    /// - Returns: the record to save, if it has changed.
+    func update(_ options: DaemonOptions, _ node: Node) -> ProtectionRecord? {
+        dependencies.hasResolver = host?.hasResolver ?? false
+        let former = record
+        host?.update { intent in
+            intent.update(from: options, node, dependencies)
+            record = ProtectionRecord(
+                interface: intent.interface, protection: intent.protection,
+                claims: node.subnetClaims, policy: node.machines.policyOptions,
+                hasKillSwitch: intent.exit?.blocks == true)
+        }
+        return record == former ? nil : record
+    }
+
+    /// Call it before the reconciler starts, so that its first pass keeps the claimed subnets.
+    func restore(_ saved: ProtectionRecord?, _ options: DaemonOptions, _ node: Node) {
+        _ = update(options, node)
+        record = saved
     }
 
     /// The change takes effect with the next ``update(_:_:)``.

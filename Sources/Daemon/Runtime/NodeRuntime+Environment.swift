@@ -27,7 +27,11 @@ extension NodeRuntime {
         if former?.localClients != found.localClients {
             names.setLocalClients(found.localClients)
         }
-        if former?.outside != found.outside { step(.outsideNetworks(found.outside)) }
+        if former?.outside != found.outside {
+            step(.outsideNetworks(found.outside))
+            // A local network takes the place of a subnet, also of one that has no router.
+            dataPlane.note(.all)
+        }
         if former?.pods != found.pods {
             host?.update { $0.forwarding?.pods = found.pods.networks }
             step(.pods(found.pods))
@@ -80,10 +84,11 @@ extension NodeRuntime {
     /// Call this only after the packet threads know the node's addresses and routes.
     func updateHost() {
         let options = options
-        node.peek { node in
-            hostLink.update(options, node)
+        let record = node.peek { node in
             if node.configuration.exitNode != nil { names.setExit(node.internetPath) }
+            return hostLink.update(options, node)
         }
+        if let record { try? state.save(.protection(record.encoded)) }
     }
 
     /// Passes what the reconciler observed to the node, which advertises only what the host can forward.
@@ -98,7 +103,7 @@ extension NodeRuntime {
         step(.internet(status.internet))
         step(.forwardable(status.forwardable))
         step(.lacksIPv6(status.lacksIPv6))
-        publish()
+        perform { $0.setFailingSubnets(status.failingSubnets) }
         hostLink.logOffers(of: node.configuration, status)
     }
 

@@ -83,14 +83,20 @@ package actor NodeRuntime {
     init(_ parts: consuming NodeComponents) {
         let configuration = parts.node.configuration
         thread = parts.thread
-        node = parts.node
+        var restored = parts.node
+        let saved = ProtectionRecord.load(
+            inDirectory: parts.store.directory.path, fileSystem: parts.privileges.fileSystem)
+        restored.subnetClaims = saved?.claims ?? SubnetClaims()
+        node = restored
         currentOptions = Mutex(parts.options)
         state = StateKeeper(
             parts.store, node: configuration.identity.node, privileges: parts.privileges,
             logger: parts.logger)
         dataPlane = DataPlaneLink(parts.plane)
-        hostLink = HostLink(
+        let link = HostLink(
             parts.host, proxies: parts.socketBridge.proxyRoutes.servers, logger: parts.logger)
+        link.restore(saved, parts.options, restored)
+        hostLink = link
         names = NameService(
             host: parts.host, proxy: parts.proxy, hasInterface: parts.interface != nil,
             logger: parts.logger)

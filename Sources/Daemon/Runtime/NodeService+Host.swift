@@ -88,6 +88,7 @@ extension HostIntent {
         ingress?.outsideServers = dependencies.outsideServers(options, node)
         addresses = interfaceAddresses(of: node)
         routes = node.routedSubnets
+        protect(options, node, dependencies)
         opensMulticastDNS = options.opensFirewall && options.settings.usesLocalDiscovery
         exit = options.settings.exitNode.map { _ in
             var exit = ExitIntent(
@@ -98,6 +99,24 @@ extension HostIntent {
             exit.directDNSServers = options.dns == .off ? nil : chosen.map(\.address.ip)
             return exit
         }
+    }
+
+    private mutating func protect(
+        _ options: DaemonOptions, _ node: Node, _ dependencies: HostDependencies
+    ) {
+        let networks = node.protectedNetworks(trusted: options.trustedNetworks)
+        let subnets = networks.subnets + networks.clusterNetworks
+        // The node may need a configured peer in a subnet to reach that subnet's router.
+        let peers = dependencies.peers.map(\.ip).filter { subnets.cover(IPPrefix(host: $0)) }
+        protection.networks = networks
+        protection.outsideServers = (ingress?.outsideServers ?? []).map(\.address) + peers.sorted()
+        protection.zone = dependencies.hasResolver ? "\(node.names.zone)" : nil
+        ingress?.usedServiceRange = networks.serviceRange
+        // A part of a routed network would be more specific than the route to the interface.
+        let routed = routes
+        unreachable =
+            networks.ranges + Set(subnets.filter(routed.cover) + routed).sorted()
+            + protection.sparingServers(subnets.filter { !routed.cover($0) })
     }
 }
 

@@ -169,6 +169,9 @@ package final class NodeStore {
         case .discoverySecret(let secret): adminLog.write(secret)
         case .firstContacts(let bytes): replace(firstContacts, with: bytes)
         case .timestamp(let stamp): replace(timestamp, with: stamp.bytes)
+        case .protection(let bytes):
+            replace(
+                ProtectionRecord.file(in: StateDirectory(directory, through: disk)), with: bytes)
         case .peerCache(let bytes): replace(peers, with: bytes)
         case .dhtContacts(let bytes): replace(dhtContacts, with: bytes)
         }

@@ -170,7 +170,7 @@ extension DurableRecord {
         switch (self, earlier) {
         case (.leaseVoters, .leaseVoters), (.firstContacts, .firstContacts),
             (.timestamp, .timestamp), (.peerCache, .peerCache), (.dhtContacts, .dhtContacts),
-            (.adminLog(_, isAppended: false), .adminLog):
+            (.protection, .protection), (.adminLog(_, isAppended: false), .adminLog):
             true
         default: false
         }

@@ -209,6 +209,8 @@ package enum DurableRecord: Sendable {
     case peerCache([UInt8])
     /// Nodes of the DHT, for the next start; need not be durable at once.
     case dhtContacts([UInt8])
+    /// What the host must block at the next boot. The interpreter writes it, and not the node.
+    case protection([UInt8])
 }
 
 package enum LogLevel: String, Sendable {

@@ -23,6 +23,7 @@ struct SimulatedDisk {
     private var compactedSize: Int = 0
     var adminLog: [UInt8] = []
     var discoverySecret: SecretBytes?
+    var subnetClaims: SubnetClaims = SubnetClaims()
     var datastore = LocalDatastore.none
     /// The address with which the datastore was last set up.
     var clusterAddress: IPAddress?
@@ -66,7 +67,7 @@ struct SimulatedDisk {
             }
             state.ledgerEntries.append(bytes)
             ledgerSize += bytes.count
-        case .ledgerShrank: break
+        case .ledgerShrank, .protection: break
         case .adminLog(let bytes, let isAppended): adminLog = (isAppended ? adminLog : []) + bytes
         case .discoverySecret(let secret): discoverySecret = secret
         case .firstContacts(let bytes): state.firstContacts = bytes

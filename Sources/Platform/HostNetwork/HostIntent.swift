@@ -15,6 +15,16 @@ package struct HostIntent: Codable, Hashable, Sendable {
     package var retiredAddresses: Set<InterfaceAddress> = []
     /// Destinations that the main table routes to the interface.
     package var routes: [IPPrefix] = []
+    /// Destinations that must not follow the default route; see ``LeakGuard``.
+    package var unreachable: [IPPrefix] = []
+    /// The zone whose DNS queries must not leave the machine; see ``ZoneBlock``.
+    package var blockedZone: String?
+    /// Whether the routes and the table of an earlier intent stay in the kernel as they are.
+    var keepsLeakGuard: Bool = false
+    var keepsZoneBlock: Bool = false
+    /// These two decide what stays after a clean stop.
+    package var protection: HostProtection = HostProtection()
+    package var lasting: LastingSettings = LastingSettings()
     /// `nil` for a plain tunnel.
     package var forwarding: ForwardingIntent?
     /// `nil` for a plain tunnel.
@@ -34,7 +44,7 @@ package struct HostIntent: Codable, Hashable, Sendable {
     /// Only a node's intent is encoded, so a decoded one has no tunnel and opens no port.
     private enum CodingKeys: String, CodingKey {
         case interface, isRunning, addresses, retiredAddresses, routes, forwarding, exit, opensInput
-        case ingress, opensMulticastDNS
+        case ingress, opensMulticastDNS, unreachable, protection, lasting
     }
 
     package init(interface: String) {
@@ -76,6 +86,8 @@ package struct IngressIntent: Codable, Hashable, Sendable {
     /// Whether the node runs Kubernetes, which listens on every address and outlives the node.
     package var hasKubernetes: Bool = false
     package var serviceRange: IPPrefix?
+    /// The range that the cluster's Services are known to use. ``serviceRange`` is only the default.
+    package var usedServiceRange: IPPrefix?
 
     package init(ranges: [IPPrefix]) { self.ranges = ranges }
 }

@@ -4,6 +4,8 @@ import NetAddress
 /// The host's network configuration at one moment, as read from the kernel.
 package struct HostState: Sendable {
     package var links: [NetworkInterface] = []
+    /// The addresses that a network has assigned for a limited time. Read only with an exit node.
+    package var leases: Set<InterfaceAddress> = []
     package var routes: [KernelRoute] = []
     package var rules: [KernelRule] = []
     /// Values by their path below /proc/sys.

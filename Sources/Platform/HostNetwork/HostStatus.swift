@@ -13,6 +13,8 @@ package struct HostStatus: Codable, Hashable, Sendable {
     package var internet: InternetFamilies = []
     /// The families in which everything that forwarding needs is in place.
     package var forwardable: InternetFamilies = []
+    /// The advertised subnets that a firewall blocks, or in which no host responds.
+    package var failingSubnets: Set<IPPrefix> = []
     /// Whether the interface lacks an IPv6 address that it should have.
     package var lacksIPv6: Bool = false
     /// Whether another program's firewall has an opening of ours.

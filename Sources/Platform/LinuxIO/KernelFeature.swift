@@ -81,7 +81,7 @@ extension NFRule.Statement {
         case .translate: [.nat]
         case .masquerade: [.nat, .masquerading]
         case .interface, .address, .port, .neighborDiscovery, .mark, .accept, .drop, .clampMSS,
-            .setMark:
+            .setMark, .notUDP, .otherUDPPort, .udpText:
             []
         }
     }

@@ -19,6 +19,8 @@ package struct KernelRoute: Hashable, Sendable {
         package let number: UInt8
 
         package static let kernel: Origin = Origin(number: 2)
+        /// Configured by the operator in a network manager.
+        package static let `static`: Origin = Origin(number: 4)
         package static let routerAdvertisement: Origin = Origin(number: 9)
         package static let dhcp: Origin = Origin(number: 16)
         /// Added by the reconciler. No program in iproute2's list uses 117 to 119.

@@ -27,7 +27,11 @@ extension Netlink {
     }
 
     /// Every address of every interface in this namespace, by interface index.
-    package func addresses() throws(NetlinkError) -> [UInt32: [InterfaceAddress]] {
+    ///
+    /// - Parameter onlyLeased: whether to list only those that expire, as from DHCP or SLAAC.
+    package func addresses(onlyLeased: Bool = false) throws(NetlinkError) -> [UInt32:
+        [InterfaceAddress]]
+    {
         var cache: OpaquePointer?
         let status = rtnl_addr_alloc_cache(socket, &cache)
         guard status == 0, let cache else { throw NetlinkError("list addresses", status) }
@@ -35,7 +39,8 @@ extension Netlink {
         var found: [UInt32: [InterfaceAddress]] = [:]
         var object = nl_cache_get_first(cache)
         while let address = object {
-            if let local = IPAddress(nl: rtnl_addr_get_local(address)) {
+            let isLeased = rtnl_addr_get_flags(address) & UInt32(IFA_F_PERMANENT) == 0
+            if isLeased || !onlyLeased, let local = IPAddress(nl: rtnl_addr_get_local(address)) {
                 let length = Int(rtnl_addr_get_prefixlen(address))
                 if let entry = InterfaceAddress(local, prefixLength: length) {
                     let index = UInt32(bitPattern: rtnl_addr_get_ifindex(address))

@@ -23,7 +23,7 @@ package struct AtomicFile: Sendable {
     }
 
     /// Reads a file without locking its directory.
-    static func load(
+    package static func load(
         _ path: String, kind: FileKind, limit: Int, _ fileSystem: any FileSystem
     ) throws(StorageError) -> (payload: [UInt8], version: UInt16)? {
         do throws(StorageError) {

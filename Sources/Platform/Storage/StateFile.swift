@@ -3,6 +3,7 @@ package enum StateFile: String, CaseIterable, Sendable {
     case identity, membership, defaults, options, exposed, servers
     case founding, leases, voters, ledger, revocations
     case peers, dht, contacts, port, timestamp, hardware, quarantine, trap, lock
+    case protection
     case adminLog = "admin-log"
     case discoverySecret = "discovery-secret"
     case optionHistory = "option-history"
@@ -31,7 +32,7 @@ package enum StateFile: String, CaseIterable, Sendable {
         case .founding, .foundingAmnesiac, .leases, .leasesAmnesiac: .twoSlots
         case .voters, .ledger, .discoverySecret: .fetched
         case .peers, .dht, .contacts, .port, .timestamp, .hardware, .quarantine, .trap, .lock,
-            .takenHostnames, .revocations:
+            .takenHostnames, .protection, .revocations:
             .rebuilt
         }
     }

@@ -25,6 +25,9 @@ package struct Installation {
     private static let localUnit = "/etc/systemd/system/edgevpn-swift.service"
     private static let waitUnitName = "edgevpn-swift-wait@.service"
     private static let localWaitUnit = "/etc/systemd/system/\(waitUnitName)"
+    private static let localGuardUnit = "/etc/systemd/system/\(guardName).service"
+    private static let guardScript = "/etc/init.d/\(guardName)"
+    private static let guardScriptLink = "/etc/runlevels/boot/\(guardName)"
     private static let script = "/etc/init.d/edgevpn-swift"
     private static let unitLink =
         "/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service"
@@ -93,7 +96,7 @@ package struct Installation {
         guard hasPackage, isPresent, exists(binary) else { return }
         let files = [
             Installation.unitLink, Installation.localUnit, Installation.localWaitUnit,
-            Installation.list, binary,
+            Installation.localGuardUnit, Installation.list, binary,
         ]
         .filter { exists($0) }.map { root + $0 }.joined(separator: " ")
         throw .refused(
@@ -200,6 +203,9 @@ package struct Installation {
         if exists(Installation.script) {
             links.append(Part(Installation.scriptLink, .link(to: Installation.script)))
         }
+        if exists(Installation.guardScript) {
+            links.append(Part(Installation.guardScriptLink, .link(to: Installation.guardScript)))
+        }
         return links.filter { !exists($0.path) }
     }
 
@@ -209,6 +215,7 @@ package struct Installation {
         // fails.
         let scripts = hasOpenRC ? "/etc/init.d" : "/usr/share/edgevpn-swift/init.d"
         let script = Part("\(scripts)/edgevpn-swift", openRCScript, mode: 0o755)
+        let bootScript = Part("\(scripts)/\(Self.guardName)", guardOpenRCScript, mode: 0o755)
         if layout == .package {
             let kairos = [
                 Part(Installation.provider, .link(to: program)),
@@ -217,7 +224,8 @@ package struct Installation {
                 Part("/etc/edgevpn/hooks/", .later),
             ]
             return [
-                Part(Installation.packageUnit, systemdUnit), script,
+                Part(Installation.packageUnit, systemdUnit), script, bootScript,
+                Part("\(Installation.packageUnits)/\(Self.guardName).service", guardUnit),
                 Part("\(Installation.packageUnits)/edgevpn-swift-pair.service", pairingUnit),
                 Part("\(Installation.packageUnits)/\(Installation.waitUnitName)", waitUnit),
                 Part("\(scripts)/edgevpn-swift-pair", pairingOpenRCScript, mode: 0o755),
@@ -229,9 +237,11 @@ package struct Installation {
             parts += enabling(
                 Part(Installation.localUnit, systemdUnit), by: Installation.unitLink)
             parts.append(Part(Installation.localWaitUnit, waitUnit))
+            parts.append(Part(Installation.localGuardUnit, guardUnit))
         }
         if hasOpenRC {
             parts += enabling(script, by: Installation.scriptLink)
+            parts += enabling(bootScript, by: Installation.guardScriptLink)
             parts += ["", ".1"].map { Part(InstalledService.logFile + $0, .later) }
         }
         return parts

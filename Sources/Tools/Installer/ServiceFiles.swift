@@ -14,7 +14,8 @@ extension Installation {
         [Unit]
         Description=edgevpn-swift peer-to-peer mesh VPN
         Documentation=man:edgevpn-swift(1)
-        After=network.target
+        Wants=\(Self.guardName).service
+        After=network.target \(Self.guardName).service
         # Network file systems are mounted after the node is ready, and unmounted before it stops.
         Wants=remote-fs-pre.target
         Before=remote-fs-pre.target
@@ -49,6 +50,56 @@ extension Installation {
 
         [Install]
         WantedBy=multi-user.target
+
+        """
+    }
+
+    static let guardName: String = "edgevpn-swift-guard"
+
+    /// Runs at every boot at which the node is enabled.
+    var guardUnit: String {
+        """
+        # Keeps the mesh's traffic off the network until the node has started.
+
+        [Unit]
+        Description=edgevpn-swift kill switch and unreachable routes
+        Documentation=man:edgevpn-swift(1)
+        DefaultDependencies=no
+        # nftables.service may flush all tables.
+        After=local-fs.target systemd-sysctl.service nftables.service
+        Wants=network-pre.target
+        Before=network-pre.target shutdown.target
+        Conflicts=shutdown.target
+        ConditionPathExists=\(InstalledService.tokenFile)
+
+        [Service]
+        Type=oneshot
+        RemainAfterExit=yes
+        ExecStart=\(program) \(StoppedProtection.bootArgument)
+        TimeoutStartSec=1min
+
+        """
+    }
+
+    /// The OpenRC equivalent of ``guardUnit``, for the boot runlevel.
+    var guardOpenRCScript: String {
+        """
+        #!/sbin/openrc-run
+        # Keeps the mesh's traffic off the network until the node has started.
+
+        description="edgevpn-swift kill switch and unreachable routes"
+
+        depend() {
+            after localmount sysctl nftables
+            before net networking
+        }
+
+        start() {
+            [ -s \(InstalledService.tokenFile) ] || return 0
+            ebegin "Blocking the mesh's traffic until the node starts"
+            \(program) \(StoppedProtection.bootArgument)
+            eend $?
+        }
 
         """
     }

@@ -93,6 +93,9 @@ enum Program {
             exit(HostCleanup.runGuard(Array(CommandLine.arguments.dropFirst(2))))
         }
         CoreDumps.forbid()
+        if CommandLine.arguments.dropFirst().first == StoppedProtection.bootArgument {
+            exit(StoppedProtection.applyAtBoot())
+        }
         if KairosProvider.isCalled(CommandLine.arguments.first ?? "") {
             exitProgram(KairosProvider.run(Array(CommandLine.arguments.dropFirst())))
         }

@@ -81,7 +81,7 @@ struct Machine {
             case .dhtContacts(let bytes): disk.dhtContacts = bytes
             case .firstContacts(let bytes): disk.firstContacts = bytes
             case .adminLog, .discoverySecret: disk.adminLog = node.adminLog
-            case .certificate, .timestamp: break
+            case .certificate, .timestamp, .protection: break
             }
         }
         return actions

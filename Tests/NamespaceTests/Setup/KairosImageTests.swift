@@ -64,6 +64,7 @@ struct KairosImageTests {
             #expect(
                 output.split(separator: "\n") == [
                     "/usr/bin/edgevpn-swift",
+                    "root/usr/lib/systemd/system/edgevpn-swift-guard.service",
                     "root/usr/lib/systemd/system/edgevpn-swift-pair.service",
                     "root/usr/lib/systemd/system/edgevpn-swift-wait@.service",
                     "root/usr/lib/systemd/system/edgevpn-swift.service", "root/usr/bin/kairos",

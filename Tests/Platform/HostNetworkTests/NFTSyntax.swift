@@ -36,6 +36,9 @@ extension NFRule {
         case .port(let transport, let side, let ports):
             list("\(transport) \(side.letter)port", ports.sorted().map(String.init), false)
         case .neighborDiscovery: "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }"
+        case .notUDP: "meta l4proto != udp"
+        case .otherUDPPort(let port): "udp dport != \(port)"
+        case .udpText(let offset, let text): "udp text at \(offset) is \(text)"
         case .connection(.new): "ct state new"
         case .connection(.establishedOrRelated): "ct state established,related"
         case .connection(.reply): "ct direction reply"

@@ -167,9 +167,11 @@ extension SettingsLoader {
             throw CommandFailure(NodeServiceError.storage(error))
         }
         let hidden = (try? resolve(inputs.sources)).map { notes(inputs, $0) } ?? []
+        let failures = StoppedProtection.release(
+            after: change, self, inputs.sources, stateDirectory: location.path)
         return ConfigChangeModel(
             running: false, applied: [], restartRequired: [],
-            notes: hidden + problems.map { "the node cannot start: \($0)" })
+            notes: hidden + failures + problems.map { "the node cannot start: \($0)" })
     }
 
     private func startProblems(_ sources: ConfigSources) -> [ConfigError] {

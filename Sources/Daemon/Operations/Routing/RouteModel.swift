@@ -47,6 +47,7 @@ package struct RouteModel: Codable, Hashable, Sendable {
         case .detached: state = .detached
         case .carried(let machine): (state, carrier) = (.accepted, name(machine))
         case .unreached: state = .unreached
+        case .notForwarded: (state, reason) = (.unreached, "its router cannot forward to it")
         case .refused(let text): (state, reason) = (.refused, text)
         case .denied:
             state = .refused
@@ -71,7 +72,8 @@ package struct RouteModel: Codable, Hashable, Sendable {
             return "\(network) through \(carrier ?? machines)"
                 + (others.isEmpty ? "" : ", standby \(others)")
                 + (resolvers.map { ", DNS \($0.joined(separator: ", "))" } ?? "")
-        case .unreached: return "\(network) from \(machines) is unreachable: no response"
+        case .unreached:
+            return "\(network) from \(machines) is unreachable: \(reason ?? "no response")"
         case .refused: return "\(network) from \(machines) is rejected: \(reason ?? "")"
         case .ignored: return "\(network) from \(machines) is not accepted on this machine"
         }

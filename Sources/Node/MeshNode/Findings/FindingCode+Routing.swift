@@ -38,6 +38,8 @@ extension FindingCode {
     package static let routeRejected = Self("route-rejected", .routes, .note)
     /// No router of an accepted route responds.
     package static let routeUnreachable = Self("route-unreachable", .routes, .waiting)
+    /// A subnet router is online, but does not reach its subnet.
+    package static let routeNotForwarded = Self("route-not-forwarded", .routes, .problem)
     /// This machine stopped advertising a subnet that it cannot forward to.
     package static let routeDetached = Self("route-detached", .routes, .note)
     /// This machine has no route to a subnet that it advertises.
@@ -71,6 +73,8 @@ extension FindingCode {
     package static let exitPolicyRule = Self("exit-policy-rule", .exit, .problem)
     /// A static route bypasses the exit node.
     package static let exitStaticRoute = Self("exit-static-route", .exit, .note)
+    /// The local network has assigned a public range, which stays in the exit node's tunnel.
+    package static let exitPublicLAN = Self("exit-public-lan", .exit, .note)
     /// This machine has a route to a pod subnet.
     package static let podsReachable = Self("pods-reachable", .pods, .good, vouchesForSection: true)
     /// A pod subnet is unreachable. Calico and Cilium need

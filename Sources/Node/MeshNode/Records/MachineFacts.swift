@@ -49,6 +49,8 @@ package struct MachineFacts: Hashable, Sendable {
         case discoveryRole = 18
         /// The ID prefixes of online members that the machine needs and has no path to. Default: none.
         case soughtMembers = 19
+        /// The configured subnets to which the machine cannot forward. Default: none.
+        case failingNetworks = 24
     }
 
     private var values: [UInt8: [UInt8]] = [:]

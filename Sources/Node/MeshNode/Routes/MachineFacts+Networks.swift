@@ -23,6 +23,13 @@ extension MachineFacts {
         set { setNetworks(newValue, .offeredNetworks) }
     }
 
+    /// The subnets that the machine is configured to route, but cannot forward to. It still
+    /// advertises those that have a link.
+    var failingNetworks: [IPPrefix] {
+        get { networks(.failingNetworks) }
+        set { setNetworks(newValue, .failingNetworks) }
+    }
+
     /// The prefixes within which the machine accepts subnet routes.
     package var acceptedNetworks: [IPPrefix] {
         get { networks(.acceptedNetworks) }

@@ -18,6 +18,7 @@ extension Routes {
         let now = context.now.boot
         var offers: [IPPrefix: [RouteCandidate]] = [:]
         var routers: [IPPrefix: [NodeID]] = [:]
+        var failedOver: [IPPrefix: [NodeID]] = [:]
         for (node, member) in machines.members {
             let networks = member.facts.offeredNetworks.filter {
                 machines.settings.accepts($0) && machines.mayAdvertise($0, node)
@@ -29,10 +30,24 @@ extension Routes {
                 routers[network, default: []].append(node)
             }
         }
+        for (network, candidates) in offers {
+            let isFailing = { (node: NodeID) in machines.fails(node, toForwardTo: network) }
+            guard candidates.contains(where: { $0.isResponsive && !isFailing($0.machine) }) else {
+                continue
+            }
+            offers[network] = candidates.filter { !isFailing($0.machine) }
+            failedOver[network] = routers[network]?.filter(isFailing)
+        }
         let clusterOffers = services.clusterNetworkOffers(cluster, machines, paths, at: now)
         clusterNetworks = Set(clusterOffers.keys)
         offers.merge(clusterOffers) { $1 }
         update(offers, routeRules(machines, paths), name: machines.label, &context)
+        var updated = claims
+        updated.update(self, machines)
+        if updated != claims {
+            claims = updated
+            context.act(.forwardingChanged(.all))
+        }
         if let service = services.clusterIPs, let range = service.prefixes.first,
             clusterOffers[range] != nil
         {
@@ -41,7 +56,9 @@ extension Routes {
             }
         }
         anycastRoutes = routers.sorted { $0.key < $1.key }.compactMap {
-            anycastRoute(to: $0.key, through: $0.value, machines, at: now)
+            anycastRoute(
+                to: $0.key, through: $0.value, replaced: failedOver[$0.key] ?? [], machines,
+                at: now)
         }
         updateResolvers(
             services.clusterResolver(routedSubnets: routedSubnets, machines)
@@ -51,18 +68,21 @@ extension Routes {
     /// Returns `nil` if the subnet's flows need not be pinned.
     ///
     /// - Parameter routers: including the absent ones.
+    /// - Parameter replaced: those of them that lose their flows, because they do not forward.
     private func anycastRoute(
-        to network: IPPrefix, through routers: [NodeID], _ machines: MachineDirectory,
-        at now: BootInstant
+        to network: IPPrefix, through routers: [NodeID], replaced: [NodeID],
+        _ machines: MachineDirectory, at now: BootInstant
     ) -> AnycastRoute? {
         // Without NAT, any router can take over a connection.
         let hasState =
             clusterNetworks.contains(network)
             || routers.contains { !machines.facts(of: $0).routesWithoutNAT }
         guard hasState, refusals[network] == nil else { return nil }
-        let route = machines.anycastRoute(
-            network, via: nextHops[network], keepers: machines.keepers(among: routers, at: now),
-            at: now)
+        let keepers = machines.keepers(among: routers.filter { !replaced.contains($0) }, at: now)
+        var route = machines.anycastRoute(
+            network, via: nextHops[network], keepers: keepers, at: now)
+        // No router is merely slow to reconnect if all others have reported their failure.
+        if !replaced.isEmpty, keepers.count == 1 { route.movesFlows = true }
         // Just after a start, a second router may still be unknown.
         return routers.count > 1 || !route.movesFlows ? route : nil
     }
@@ -103,8 +123,15 @@ extension Routes {
                 routers[network] = nodes.filter(isAllowed)
             }
         }
-        return routers.sorted { $0.key < $1.key }.map { network, routers in
-            RouteStatus(
+        for (network, nodes) in claims.routers where routers[network] == nil {
+            routers[network] = nodes.sorted()
+        }
+        return routers.sorted { $0.key < $1.key }.map { network, all in
+            // A router that does not forward is no standby.
+            let carrier = nextHops[network]?.machine
+            let isServed = carrier.map { !machines.fails($0, toForwardTo: network) } ?? false
+            let routers = isServed ? all.filter { !machines.fails($0, toForwardTo: network) } : all
+            return RouteStatus(
                 network: network, lan: machines.lan(of: network), offeredBy: routers,
                 acceptedBy: machinesAccepting(network, machines),
                 resolvers: machines.resolvers(of: network),
@@ -125,14 +152,28 @@ extension Routes {
             return .denied
         }
         if isOwn {
-            return advertised(machines.settings).contains(network) ? .offeredHere : .detached
+            guard advertised(machines.settings).contains(network) else { return .detached }
+            return failing.contains(network) ? .notForwarded : .offeredHere
         }
-        if let carrier = nextHops[network] { return .carried(by: carrier.machine) }
+        if let carrier = nextHops[network]?.machine {
+            return machines.fails(carrier, toForwardTo: network)
+                ? .notForwarded : .carried(by: carrier)
+        }
         if let refusal = refusals[network] {
             let names = machines.hostnames
             return .refused(refusal.text { names[$0] ?? $0.short })
         }
-        return machines.settings.accepts(network) ? .unreached : .notAccepted
+        guard machines.settings.accepts(network) else { return .notAccepted }
+        let isDetached = routers.contains {
+            machines.members[$0]?.isPresent == true && machines.fails($0, toForwardTo: network)
+        }
+        return isDetached ? .notForwarded : .unreached
+    }
+}
+
+extension MachineDirectory {
+    fileprivate func fails(_ router: NodeID, toForwardTo network: IPPrefix) -> Bool {
+        members[router]?.facts.failingNetworks.contains(network) ?? false
     }
 }
 
@@ -146,6 +187,8 @@ package struct RouteStatus: Hashable, Sendable {
         case carried(by: NodeID)
         /// The route is accepted, but has no reachable router.
         case unreached
+        /// Its router is online, but reports that it cannot forward to the subnet.
+        case notForwarded
         /// The route matches the accepted prefixes but was rejected, for this reason.
         case refused(String)
         /// The access policy does not allow the routers to advertise the subnet.

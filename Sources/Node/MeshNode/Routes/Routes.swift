@@ -26,6 +26,9 @@ struct Routes: Sendable {
     var internet: InternetFamilies
     /// The families in which the host can forward safely.
     var forwardable: InternetFamilies = [.ipv4, .ipv6]
+    /// The advertised subnets to which the host does not forward, although they have a link.
+    var failing: Set<IPPrefix> = []
+    var claims: SubnetClaims = SubnetClaims()
     var exit: ExitNodeTracker
     /// The subnets that are routed for `--cluster-network`.
     var clusterNetworks: Set<IPPrefix> = []
@@ -79,6 +82,10 @@ struct Routes: Sendable {
     func describe(in facts: inout MachineFacts, _ settings: NodeSettings) {
         facts.offeredNetworks = advertised(settings)
         facts.mappedNetworks = settings.mappedNetworks
+        let offered = facts.offeredNetworks
+        facts.failingNetworks = settings.subnets.filter {
+            failing.contains($0) || !offered.contains($0)
+        }
         facts.acceptedNetworks = settings.acceptedNetworks
         facts.podNetworks = pods.local.networks
         // A machine with pods is past the bootstrap, and both facts may not fit in one entry.
@@ -88,6 +95,7 @@ struct Routes: Sendable {
         facts.routesWithoutNAT = !settings.masqueradesRoutes && !settings.offeredNetworks.isEmpty
         // It only speeds up a failover, so it yields to the other facts.
         if facts.encoded.count > MachineFacts.encodedLimit { facts.routesWithoutNAT = false }
+        if facts.encoded.count > MachineFacts.encodedLimit { facts.failingNetworks = [] }
     }
 
     /// Returns the subnets routed via a member.

@@ -129,8 +129,18 @@ extension NodeStatus {
     }
 
     fileprivate var unreachableRoutes: [Diagnostic] {
-        routes.filter { $0.state == .unreached }.map { route in
+        routes.compactMap { route in
             let routers = route.offeredBy.map(machine)
+            // A router's own host reports the cause.
+            if route.state == .notForwarded, !route.offeredBy.contains(id),
+                let router = routers.first
+            {
+                return Diagnostic(
+                    .routeNotForwarded,
+                    "\(route.network) is unreachable: \(routers.names(joinedBy: "and")) cannot forward to it",
+                    remedy: Remedy(.run(.doctor, on: .machine(router))))
+            }
+            guard route.state == .unreached else { return nil }
             return Diagnostic(
                 .routeUnreachable,
                 "\(route.network) from \(routers.names(joinedBy: "and")) is unreachable: no response",

@@ -1,4 +1,7 @@
 import LinuxIO
+import MeshBase
+import MeshNode
+import NetAddress
 
 /// Runs passes of the reconciler: observe, compare, apply, and again until nothing differs.
 ///
@@ -24,6 +27,22 @@ struct Convergence {
     private var watch: TableWatch = TableWatch()
     /// Whether each feature that was probed is missing.
     private var probes: [KernelFeature: Bool] = [:]
+
+    private var subnetWatch: SubnetWatch = SubnetWatch()
+    private var watchedSubnets: [SubnetWatch.Subnet] = []
+    private var nextSubnetCheck: BootInstant = .zero
+
+    var isWatchingSubnets: Bool { !watchedSubnets.isEmpty }
+
+    /// Probes the advertised subnets, at most once per second. Returns whether a verdict has changed.
+    mutating func checkSubnets(at now: BootInstant) -> Bool {
+        guard nextSubnetCheck <= now, let neighbors = isWatchingSubnets ? Netlink.neighbors() : []
+        else { return false }
+        nextSubnetCheck = now + .milliseconds(900)
+        let former = subnetWatch.unresponsive
+        subnetWatch.observe(neighbors, in: watchedSubnets, at: now).forEach(Netlink.probe)
+        return subnetWatch.unresponsive != former
+    }
 
     var hasTables: Bool { desired?.tables.isEmpty == false }
 
@@ -79,7 +98,9 @@ struct Convergence {
                         "the kernel has other rules than were loaded; another process may be changing them"
                     )
                 }
-                let status = desired.status(of: host, failures: failures)
+                watchedSubnets = desired.watchedSubnets(on: host)
+                var status = desired.status(of: host, failures: failures)
+                status.add(unresponsive: subnetWatch.unresponsive, among: watchedSubnets)
                 if host.firewall != nil, desired.flows.isEmpty { usesFirewall = status.hasOpenings }
                 return status
             }

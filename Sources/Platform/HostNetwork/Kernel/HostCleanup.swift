@@ -1,6 +1,7 @@
 import Glibc
 import LinuxIO
 import MeshBase
+import NetAddress
 
 /// Removes what a process left on the host because it was killed.
 package enum HostCleanup {
@@ -35,10 +36,64 @@ package enum HostCleanup {
         var intent = HostIntent(interface: words[0])
         intent.tunnel = TunnelIntent(routes: [], table: table, hasRules: table != 0)
         intent.keepsIngress = true
+        intent.keepsLeakGuard = true
+        intent.keepsZoneBlock = true
         CleanupGuard.waitForParentExit()
         if words[2] == "true" { TunnelDNS.unregister(interface: words[0]) }
         var convergence = Convergence()
         return (try? convergence.run(intent))?.findings.isEmpty == true ? 0 : 1
+    }
+
+    /// Applies the intent of a stopped node, unless a node has run since the boot. Returns what failed.
+    package static func protectAtBoot(_ intent: HostIntent) -> [Diagnostic] {
+        do throws(NetlinkError) {
+            let mark = PersistentDevice.mark(intent.interface)
+            let links = try Netlink().interfaces()
+            if links.contains(where: { $0.name == intent.interface || $0.alias == mark }) {
+                return []
+            }
+            var convergence = Convergence()
+            return try convergence.run(intent, readsFirewall: false).failures
+        } catch {
+            return [Diagnostic(.hostUnreadable, "\(error)", remedy: .readKernelLog)]
+        }
+    }
+
+    /// Removes parts of a stopped node's protection, and adds nothing. Returns what failed.
+    ///
+    /// - Parameter networks: the destinations that no longer need to be unreachable.
+    package static func release(
+        _ interface: String, killSwitch: Bool, zone: Bool, networks: [IPPrefix]
+    ) -> [Diagnostic] {
+        guard killSwitch || zone || !networks.isEmpty else { return [] }
+        do throws(NetlinkError) {
+            let netlink = try Netlink()
+            // Another node may use the interface now.
+            if try netlink.interfaces().contains(where: { $0.name == interface && $0.hasCarrier }) {
+                return []
+            }
+            let (metric, pinned) = (
+                LeakGuard.metric(for: interface), PinnedRoutes.table(for: interface)
+            )
+            for route in try netlink.routes()
+            where route.kind == .unreachable && networks.cover(route.destination) {
+                let isOwn = route.isLeakGuard && route.metric == metric || route.table == pinned
+                if isOwn { try netlink.remove(route) }
+            }
+            for name in NFTable.allNames()
+            where zone && name.table == NFTable.zonePrefix + interface {
+                try? NFTable.delete(name)
+            }
+            guard killSwitch else { return [] }
+            var intent = HostIntent(interface: interface)
+            intent.keepsIngress = true
+            intent.keepsLeakGuard = true
+            intent.keepsZoneBlock = true
+            var convergence = Convergence()
+            return try convergence.run(intent).failures
+        } catch {
+            return [Diagnostic(.hostUnreadable, "\(error)", remedy: .readKernelLog)]
+        }
     }
 
     /// Removes everything of `interface` and of every other interface that has left a trace,
@@ -59,11 +114,13 @@ package enum HostCleanup {
                 traces.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) })
         }
         var result = Result()
+        var runningMetrics: Set<UInt32> = []
         for name in names.sorted() {
             PersistentDevice.waitForPreviousGuard(name)
             let links = try netlink.interfaces()
             guard !links.contains(where: { $0.name == name && $0.hasCarrier }) else {
                 result.running.append(name)
+                runningMetrics.insert(LeakGuard.metric(for: name))
                 continue
             }
             ResolverIntegration.removeLeftovers(interface: name)
@@ -73,6 +130,11 @@ package enum HostCleanup {
             var convergence = Convergence()
             result.failures += try convergence.run(HostIntent(interface: name)).findings
             if kept != nil || !convergence.applied.isEmpty { result.cleaned.append(name) }
+        }
+        // These routes may be the only trace of an interface, and do not reveal its name.
+        for route in try netlink.routes()
+        where route.isLeakGuard && !runningMetrics.contains(route.metric) {
+            try netlink.remove(route)
         }
         return result
     }

@@ -19,6 +19,7 @@ package final class HostReconciler: Sendable {
         var hasStopped: Bool = false
         var cleanup: CleanupGuard?
         var resolver: ResolverIntegration?
+        var isResolverPending: Bool = false
     }
 
     private let shared: Mutex<Shared>
@@ -68,6 +69,7 @@ package final class HostReconciler: Sendable {
         let next = make()
         shared.withLock { shared in
             shared.resolver = next
+            shared.isResolverPending = next != nil
             shared.status.resolver = next == nil ? [] : [IntegrationProblem.pending.finding]
         }
         bell.ring()
@@ -86,6 +88,11 @@ package final class HostReconciler: Sendable {
     private func convergeResolver() -> Duration? {
         guard let resolver, let outcome = resolver.converge() else { return nil }
         shared.withLock { if $0.resolver === resolver { $0.status.resolver = [outcome.finding] } }
+        if outcome != .failure(.pending),
+            shared.withLock({ exchange(&$0.isResolverPending, with: false) })
+        {
+            bell.ring()
+        }
         if outcome == .success(.file) {
             // Only its directory reports that resolv.conf was replaced.
             for path in [ResolvConf.path, "/etc"] + ResolvConfWriter.outputDirectories {
@@ -141,7 +148,8 @@ package final class HostReconciler: Sendable {
 
     /// Removes everything but the interface, and what must keep protecting the host.
     ///
-    /// - Parameter isRestart: whether the kill switch and the ingress table stay until the next run.
+    /// - Parameter isRestart: whether all protection stays until the next run, and not only that of
+    ///   the lasting settings.
     package func stop(isRestart: Bool = false) {
         let (intent, cleanup) = shared.withLock { shared in
             defer { shared.cleanup = nil }
@@ -153,6 +161,15 @@ package final class HostReconciler: Sendable {
         guard let intent else { return }
         var final = intent.removal
         if let ingress = intent.ingress {
+            var lasting = intent.lasting
+            // A kill switch that a flag or a fallback has turned off stays off.
+            lasting.hasKillSwitch = lasting.hasKillSwitch && intent.exit?.blocks == true
+            final = HostIntent(stopped: intent.interface, intent.protection, lasting)
+            if isRestart {
+                final.unreachable = intent.protection.sparingServers(intent.protection.networks.all)
+                final.blockedZone = intent.protection.zone
+            }
+            if resolver == nil { final.blockedZone = nil }
             final.keepsIngress =
                 isRestart || ingress.hasKubernetes || Self.hasDependents(intent.interface)
             // The addresses must go before the table that protects them.
@@ -217,7 +234,9 @@ package final class HostReconciler: Sendable {
         let isPoll = schedule.nextPoll <= start
         if changes.ownTables || isPoll && convergence.hasTables { convergence.tables = nil }
         if changes.otherTables || isPoll { convergence.firewall = nil }
-        if changes.network || changes.ownTables || isPoll || !convergence.sysctlsHold {
+        let hasVerdict = convergence.checkSubnets(at: start)
+        if changes.network || changes.ownTables || isPoll || hasVerdict || !convergence.sysctlsHold
+        {
             if let intent { pass(&convergence, intent) }
             schedule.recordPass(
                 from: start, to: SystemClock.boot(), madeChanges: !convergence.applied.isEmpty)
@@ -227,7 +246,9 @@ package final class HostReconciler: Sendable {
         {
             schedule.pollQuickly(from: start)
         }
-        return schedule.nextWake(after: start, checksSysctls: !convergence.sysctls.isEmpty)
+        return schedule.nextWake(
+            after: start,
+            checksSysctls: !convergence.sysctls.isEmpty || convergence.isWatchingSubnets)
     }
 
     private func pass(
@@ -235,6 +256,9 @@ package final class HostReconciler: Sendable {
     ) {
         let before = status
         var after = before
+        var intent = intent
+        // An earlier run's block stays until the system resolver uses the node.
+        intent.keepsZoneBlock = shared.withLock { $0.isResolverPending && !$0.hasStopped }
         do throws(NetlinkError) {
             after = try convergence.run(intent, readsFirewall: readsFirewall)
         } catch {

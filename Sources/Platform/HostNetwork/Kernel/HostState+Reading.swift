@@ -19,6 +19,7 @@ extension HostState {
         if !standby.isEmpty { names += (["all"] + standby).map(Sysctl.reversePathFilter) }
         for name in names { sysctls[name] = Sysctl.read(name) }
         guard intent.exit != nil else { return }
+        leases = Set(try netlink.addresses(onlyLeased: true).values.joined())
         // Any public address serves, since this is only a lookup in the routing tables.
         for network in prefixes("1.0.0.0 2001:1::") {
             internetInterfaces[network.family] = netlink.interface(towards: network.address)

@@ -37,7 +37,7 @@ package enum MemberRoutes {
     ) -> [Diagnostic] {
         guard let mesh = host.link(named: interface) else { return [] }
         let own = Set(host.links.flatMap(\.addresses).map(\.ip))
-        let main = host.routes.filter { $0.table == KernelRoute.mainTable }
+        let main = host.routes.filter { $0.table == KernelRoute.mainTable && !$0.isLeakGuard }
         // The reconciler adds a missing address or route, and reports it if that fails.
         let ranges = mesh.addresses.map(\.prefix).compacted.filter { range in
             main.contains { $0.destination == range && $0.uses(mesh.index) }

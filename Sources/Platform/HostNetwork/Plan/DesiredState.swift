@@ -41,6 +41,9 @@ package struct DesiredState: Sendable {
         routes = ((intent.isRunning ? onLink : []) + intent.routes).compactMap {
             routeToInterface($0)
         }
+        routes += LeakGuard.routes(for: intent).filter {
+            $0.destination.address.isIPv4 || host.sysctls[Sysctl.forwarding(.ipv6, "all")] != nil
+        }
         // Without IPv6 in the kernel, its tables cannot be loaded, and nothing can leak through it.
         let families = IPFamily.allCases.filter {
             $0 == .ipv4 || host.sysctls[Sysctl.forwarding(.ipv6, "all")] != nil
@@ -50,7 +53,11 @@ package struct DesiredState: Sendable {
         let forwarding = supportedForwarding()
         for family in families {
             let policy = PolicyRouting(
-                family: family, intent: intent, host: host, topology: topology)
+                family: family, intent: intent, host: host, topology: topology,
+                outside: networks?.outside ?? topology.external)
+            if let zone = intent.blockedZone {
+                tables.append(ZoneBlock.table(for: zone, interface: intent.interface, family))
+            }
             if canDivert { policy.add(to: &self) } else { policy.addKillSwitch(to: &self) }
             guard let forwarding else { continue }
             ForwardingPlan(

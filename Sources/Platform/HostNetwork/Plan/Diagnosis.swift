@@ -52,6 +52,15 @@ extension DesiredState {
         status.failures = (unsupported + explained).filter { $0.level >= .problem }.distinct
         let blocked = isConfined ? flows.flatMap { host.firewall?.findings(for: $0) ?? [] } : []
         status.findings = (unsupported + explained + findings + blocked).distinct
+        for subnet in intent.forwarding?.subnets ?? [] where !blocked.isEmpty {
+            let drops = flows.filter {
+                !$0.isFromLAN && [$0.source, $0.destination].contains(subnet.lan)
+            }
+            .flatMap { host.firewall?.findings(for: $0) ?? [] }
+            if drops.contains(where: { $0.level >= .problem }) {
+                status.failingSubnets.insert(subnet.advertised)
+            }
+        }
         return status
     }
 

@@ -65,6 +65,7 @@ extension DesiredState {
         let wanted = Set(tables.map(\.name))
         changes = host.tables.keys.filter {
             !wanted.contains($0) && !($0.isIngress && intent.keepsIngress)
+                && !($0.isZoneBlock && intent.keepsZoneBlock)
         }
         .sorted { $0.description < $1.description }.map { .deleteTable($0) }
         if intent.exit == nil, isClaimed { changes.append(.release(exitClaim)) }
@@ -80,7 +81,7 @@ extension DesiredState {
     }
 
     func isConfined(on host: HostState) -> Bool {
-        tables.allSatisfy { $0.outline == host.tables[$0.name] }
+        tables.allSatisfy { $0.name.isZoneBlock || $0.outline == host.tables[$0.name] }
     }
 
     /// New addresses come first, because the kernel deletes routes with an interface's last address.
@@ -101,7 +102,12 @@ extension DesiredState {
         let pinned = PinnedRoutes.table(for: intent.interface)
         var present = Set(host.routes.map(\.effect))
         let wanted = Set(routes.map(\.effect))
+        let guardMetric = LeakGuard.metric(for: intent.interface)
         let stale = host.routes.filter { route in
+            if route.isLeakGuard {
+                return route.metric == guardMetric && !intent.keepsLeakGuard
+                    && !wanted.contains(route.effect)
+            }
             let isOwn =
                 route.table == PolicyRouting.exitTable
                 ? ownsExitTable
@@ -120,8 +126,11 @@ extension DesiredState {
         let missing = routes.filter { present.insert($0.effect).inserted }
         // A table holds only one route to a destination.
         let replaced = stale.filter { old in
-            old.table == pinned
-                && missing.contains { $0.table == pinned && $0.destination == old.destination }
+            let isExclusive =
+                old.table == pinned
+                || old.table == PolicyRouting.exitTable && old.destination.length > 0
+            return isExclusive
+                && missing.contains { $0.table == old.table && $0.destination == old.destination }
         }
         var changes: [HostChange] =
             replaced.map { .removeRoute($0) } + missing.map { .addRoute($0) }
@@ -151,7 +160,8 @@ extension DesiredState {
 extension KernelRoute {
     /// The route without the fields that do not affect where packets go.
     fileprivate var effect: KernelRoute {
-        KernelRoute(destination, hops: hops, kind: kind, table: table)
+        KernelRoute(
+            destination, hops: hops, kind: kind, table: table, metric: isLeakGuard ? metric : 0)
     }
 }
 

@@ -20,7 +20,7 @@ struct HostTopology {
         let mesh = host.link(named: intent.interface)?.index
         let all = host.routes.filter {
             $0.table != PolicyRouting.exitTable && !PinnedRoutes.tables.contains($0.table)
-                && $0.kind != .throw && $0.kind != .local
+                && $0.kind != .throw && $0.kind != .local && !$0.isLeakGuard
         }
         let routes = all.filter { !$0.uses(mesh) }
         let routed = all.filter { $0.uses(mesh) && $0.origin != .node }.map(\.destination)
@@ -67,10 +67,48 @@ struct HostTopology {
         bridges.intersection(interfaces).sorted().map { [.from([$0]), .to([$0]), .accept] }
     }
 
-    /// The networks that the machine reaches directly while it uses an exit node.
+    /// The networks that are attached to the machine, or belong to its site.
     var localNetworks: [IPPrefix] {
         (routes.filter(\.isLocal).map(\.destination) + assigned.map(\.prefix))
             .filter { !$0.isPartOfDefaultRoute }.compacted
+    }
+
+    /// The networks that the machine reaches directly while it uses an exit node.
+    ///
+    /// A network can assign any range, and would then receive the traffic for that range's servers.
+    /// A public range is therefore direct only if the operator has configured it.
+    func directNetworks(leases: Set<InterfaceAddress>) -> [IPPrefix] {
+        let uplinks = uplinks(.ipv4).union(uplinks(.ipv6))
+        let configured = links.filter(\.isUp).flatMap { link in
+            // A delegated IPv6 prefix expires too, but belongs to the hosts behind this machine.
+            link.addresses.filter {
+                !leases.contains($0) || !$0.ip.isIPv4 && !uplinks.contains(link.name)
+            }
+        }.map(\.prefix)
+        let attached = Set(assigned.map(\.prefix))
+        let added = routes.filter { route in
+            // Some DHCP clients add the route of an address themselves.
+            let isOfAddress =
+                route.origin == .kernel || route.isAnnounced
+                || attached.contains(route.destination) && !route.hasGateway
+                    && route.origin != .static
+            return route.isLocal && !isOfAddress
+        }.map(\.destination)
+        let site = (routes.filter(\.isLocal).map(\.destination) + attached).filter(
+            (AddressRanges.site + AddressRanges.link).cover)
+        return (site + (configured + added).filter(\.isSiteSized)).compacted
+    }
+
+    /// The next hops of the default routes.
+    var gateways: [IPPrefix] {
+        routes.filter { $0.destination.length == 0 }.flatMap(\.hops).compactMap(\.gateway)
+            .map { IPPrefix(host: $0) }.compacted
+    }
+
+    /// The local networks that these interfaces lead to.
+    func networks(on names: Set<String>) -> [IPPrefix] {
+        routes.filter { $0.isLocal && !interfaces(of: [$0]).isDisjoint(with: names) }
+            .map(\.destination)
     }
 
     /// The networks that an exit node keeps closed: everything that may be part of its site.

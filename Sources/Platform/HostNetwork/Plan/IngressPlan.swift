@@ -9,7 +9,7 @@ import NetAddress
 /// 2. `nodeports` also runs before it, and closes the NodePorts of the mesh's own Services.
 /// 3. `services` runs after it, because a ClusterIP can lead to the API.
 /// 4. `ports` covers the machine's other addresses.
-/// 5. `output` and `forward` drop what a route would send to the LAN instead of the tunnel.
+/// 5. `output`, `untranslated` and `forward` drop what a route would send to the LAN instead of the tunnel.
 ///
 /// With br_netfilter, the prerouting hook also sees the frames that a bridge passes between other
 /// hosts. Most checks for a bridge therefore wait for `ports` or `forward`.
@@ -61,6 +61,7 @@ struct IngressPlan {
                         + closingPodsOnBridges(closedPods.filter(networks.localPods.cover))),
                 // After destination NAT, this hook would still report the previous interface.
                 chain("output", .output, -140, leaks),
+                chain("untranslated", .output, 0, untranslatedServices),
                 chain("forward", .forward, -10, forward),
             ])
     }
@@ -119,7 +120,14 @@ struct IngressPlan {
 
     private var forward: Rules {
         topology.acceptingBridgedFrames(on: bridges) + forgedSources(on: bridges) + leaks
-            + closingPodsOnBridges(closedPods)
+            + untranslatedServices + closingPodsOnBridges(closedPods)
+    }
+
+    /// A ClusterIP for which Kubernetes has no rule would follow the default route.
+    private var untranslatedServices: Rules {
+        guard let range = wanted.usedServiceRange else { return [] }
+        let exempt = wanted.trusted + topology.networks(on: networks.outside).filter(range.covers)
+        return [[.to(networks.outside), .destination([range]), .destination(not: exempt), .drop]]
     }
 
     private func closingPodsOnBridges(_ pods: [IPPrefix]) -> Rules {

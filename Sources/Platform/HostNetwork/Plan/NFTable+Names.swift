@@ -5,7 +5,8 @@ extension NFTable {
     static let mainPrefix: String = "edgevpn-swift-"
     static let exitPrefix: String = "edgevpn-exit-"
     static let ingressPrefix: String = "edgevpn-ingress-"
-    static let prefixes: [String] = [mainPrefix, exitPrefix, ingressPrefix]
+    static let zonePrefix: String = "edgevpn-zone-"
+    static let prefixes: [String] = [zonePrefix, mainPrefix, exitPrefix, ingressPrefix]
 
     /// Whether a table with this name belongs to any node on this machine.
     static func isOwn(_ table: String) -> Bool { prefixes.contains { table.hasPrefix($0) } }
@@ -16,6 +17,7 @@ extension NFTable {
 
 extension NFTable.Name {
     var isIngress: Bool { table.hasPrefix(NFTable.ingressPrefix) }
+    var isZoneBlock: Bool { table.hasPrefix(NFTable.zonePrefix) }
 }
 
 /// The statements of each rule of a chain, for any address family.

@@ -35,6 +35,9 @@ struct PinnedRoutes {
                 outside.contains { network.covers($0.destination) }
             }
         let pinned = state.intent.routes + contested
+        let orphaned = state.intent.orphanedSubnets.filter { network in
+            outside.contains { $0.isAnnounced && network.covers($0.destination) }
+        }
         // No network can announce a blackhole or a route to a container.
         var exceptions = others.filter { route in
             pinned.cover(route.destination)
@@ -54,8 +57,9 @@ struct PinnedRoutes {
                 KernelRoute($0.destination, hops: $0.hops, kind: $0.kind, table: table)
             }
             + pinned.compactMap { state.routeToInterface($0, table: table) }
+        let blocked = orphaned.map { KernelRoute($0, kind: .unreachable, table: table) }
         var seen: Set<IPPrefix> = []
-        let routes = candidates.filter { seen.insert($0.destination).inserted }
+        let routes = (candidates + blocked).filter { seen.insert($0.destination).inserted }
         for family in IPFamily.allCases where seen.contains(where: { $0.family == family }) {
             let conflicts = (contested + servers.map(\.destination)).only(family)
             let consequence =

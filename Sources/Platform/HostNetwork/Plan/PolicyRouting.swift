@@ -19,6 +19,8 @@ struct PolicyRouting {
     let intent: HostIntent
     let host: HostState
     let topology: HostTopology
+    /// The interfaces that lead to neither containers nor pods.
+    let outside: Set<String>
 
     private var mesh: Set<String> { [intent.interface] }
     private var isIPv4: Bool { family == .ipv4 }
@@ -132,8 +134,11 @@ struct PolicyRouting {
     // MARK: - An exit node
 
     private var localNetworks: [IPPrefix] {
-        topology.localNetworks + (intent.forwarding?.subnets.map(\.lan) ?? [])
+        topology.directNetworks(leases: host.leases) + (intent.forwarding?.subnets.map(\.lan) ?? [])
     }
+
+    /// Whether no node will update the rules when the machine's networks change, as at boot.
+    private var isUnattended: Bool { intent.forwarding == nil }
 
     /// The rules by which other VPNs keep their own packets out of tunnels.
     private var otherMarks: [KernelRule] {
@@ -145,9 +150,12 @@ struct PolicyRouting {
     private func add(_ exit: ExitIntent, to state: inout DesiredState) {
         let table = Self.exitTable
         let local = localNetworks.only(family).compacted
-        state.routes += local.map {
-            KernelRoute($0, kind: .throw, table: table)
-        }
+        // A reverse path filter would drop the ARP requests of a gateway that is routed to the tunnel.
+        // The kill switch still drops packets to it.
+        let gateways = topology.gateways.only(.ipv4).only(family).filter { !local.cover($0) }
+        let orphaned = intent.orphanedSubnets.only(family).filter { !local.cover($0) }
+        state.routes += (local + gateways).map { KernelRoute($0, kind: .throw, table: table) }
+        state.routes += orphaned.map { KernelRoute($0, kind: .unreachable, table: table) }
         state.routes += family.defaultRoute.map {
             KernelRoute($0, kind: .unreachable, table: table, metric: 20_000)
         }
@@ -167,6 +175,13 @@ struct PolicyRouting {
                     isIPv4: isIPv4, priority: Self.exitPriorities.lowerBound,
                     table: KernelRoute.mainTable, mark: mark))
         }
+        if isUnattended {
+            // Networks that appear later stay reachable, if the firewall rule finds them private.
+            state.rules.append(
+                KernelRule(
+                    isIPv4: isIPv4, priority: Self.exitPriorities.lowerBound,
+                    table: KernelRoute.mainTable, ignoresDefaultRoute: true))
+        }
         state.rules.append(
             KernelRule(
                 isIPv4: isIPv4, priority: Self.exitPriorities.upperBound, table: table,
@@ -174,7 +189,7 @@ struct PolicyRouting {
         state.tables.append(
             NFTable(
                 NFTable.Family(family), NFTable.exitPrefix + intent.interface,
-                tunnelChains(exit) + (exit.blocks ? killSwitch : []) + [dnsRedirection(exit)]))
+                tunnelChains(exit) + (exit.blocks ? killSwitch : []) + dnsRedirection(exit)))
         state.findings += findings(exit) + otherMarks.compactMap(transparentProxyFinding)
     }
 
@@ -184,7 +199,8 @@ struct PolicyRouting {
                 exit.listensTLS && transport == .tcp ? [exit.port, 443] : [exit.port]
             return [
                 .from(not: mesh), .localAddress(.destination),
-                .port(transport, .destination, ports), .setMark(ExitIntent.mark),
+                .port(transport, .destination, isUnattended ? [] : ports),
+                .setMark(ExitIntent.mark),
             ]
         }
         // A client accepts replies only from the address that it has contacted, so they cannot use
@@ -204,9 +220,15 @@ struct PolicyRouting {
         ]
         // The exit node accepts only this machine's address in the mesh as a source.
         let own = intent.addresses.map { IPPrefix(host: $0.ip) }
-        let requests: Rules = [
+        var requests: Rules = [
             [.to(mesh), .source(not: own), .destination(not: topology.meshNetworks), .masquerade]
         ]
+        requests += NFRule.Transport.allCases.map {
+            [
+                .to(mesh), .source(not: own), .destination(exitServers(exit)),
+                .port($0, .destination, [53]), .connection(.destinationTranslated), .masquerade,
+            ]
+        }
         return connectionMarks(ExitIntent.mark) + [
             // Before iptables' raw table, where a firewall may check the reverse path.
             NFTable.Chain("mark_peers", hook: .prerouting, priority: -301, for: [family], incoming),
@@ -219,10 +241,10 @@ struct PolicyRouting {
     }
 
     private var killSwitch: [NFTable.Chain] {
+        let direct = localNetworks + AddressRanges.link + (isUnattended ? AddressRanges.site : [])
         let block: Rules = [
             [
-                .to(not: ["lo", intent.interface]),
-                .destination(not: localNetworks + AddressRanges.link), .drop,
+                .to(not: ["lo", intent.interface]), .destination(not: direct), .drop,
             ]
         ]
         let marked: [NFRule.Statement] = [.mark(ExitIntent.mark), .accept]
@@ -249,22 +271,46 @@ struct PolicyRouting {
     }
 
     /// A router on the local network would pass DNS queries on to its provider.
-    private func dnsRedirection(_ exit: ExitIntent) -> NFTable.Chain {
-        var rules: Rules = []
-        if let direct = exit.directDNSServers,
-            let own = intent.addresses.first(where: { IPFamily($0.ip) == family })
-        {
-            let redirect = NFRule.Statement.translate(.destination, to: IPPrefix(host: own.ip))
-            rules = [
-                [.mark(ExitIntent.mark), .accept],
-                [.to(["lo", intent.interface]), .accept],
-                [.destination(direct.map { IPPrefix(host: $0) }), .accept],
-                [.port(.udp, .destination, [53]), redirect],
-                [.port(.tcp, .destination, [53]), redirect],
-            ]
+    ///
+    /// This machine's queries go to the node. Those of containers and of hosts behind the machine go
+    /// to the exit node, because the node and the input firewall may not accept these clients.
+    private func dnsRedirection(_ exit: ExitIntent) -> [NFTable.Chain] {
+        guard let direct = exit.directDNSServers else { return [] }
+        func redirecting(_ match: [NFRule.Statement], to servers: [IPPrefix]) -> Rules {
+            let action: NFRule.Statement =
+                servers.only(family).first.map { .translate(.destination, to: $0) } ?? .drop
+            return [NFRule.Transport.udp, .tcp].map {
+                match + [.port($0, .destination, [53]), action]
+            }
         }
-        return NFTable.Chain(
-            "redirect_dns", .nat, hook: .output, priority: -100, for: [family], rules)
+        let chosen: [NFRule.Statement] = [.destination(direct.map { IPPrefix(host: $0) }), .accept]
+        var own: Rules = [
+            [.mark(ExitIntent.mark), .accept], [.to(["lo", intent.interface]), .accept], chosen,
+        ]
+        own += redirecting([], to: intent.addresses.map { IPPrefix(host: $0.ip) })
+
+        let uplinks = topology.uplinks(.ipv4).union(topology.uplinks(.ipv6))
+        var forwarded: Rules = [[.localAddress(.destination), .accept], chosen]
+        forwarded += redirecting(
+            [
+                .from(not: outside.union(["lo", intent.interface])),
+                .destination(topology.networks(on: outside)),
+            ], to: exitServers(exit))
+        forwarded += redirecting(
+            [.from(outside.subtracting(uplinks)), .destination(topology.networks(on: uplinks))],
+            to: exitServers(exit))
+        return [
+            NFTable.Chain("redirect_dns", .nat, hook: .output, priority: -100, for: [family], own),
+            // After Kubernetes, which translates the address of the cluster's DNS server.
+            NFTable.Chain(
+                "redirect_forwarded_dns", .nat, hook: .prerouting, priority: -99, for: [family],
+                forwarded),
+        ]
+    }
+
+    private func exitServers(_ exit: ExitIntent) -> [IPPrefix] {
+        guard case .mesh(_, let addresses) = exit.path else { return [] }
+        return addresses.map { IPPrefix(host: $0) }
     }
 
     /// A transparent proxy (TPROXY) marks packets for a table that delivers every address locally.
@@ -334,6 +380,18 @@ struct PolicyRouting {
                     "a static route sends traffic to \(first)\(others) past the exit node",
                     remedy: Remedy(.shell("ip route del \(first)"), "if that is not intended")
                         .then(.manual("remove the route from the network configuration"))))
+        }
+        let tunneled = host.links.filter { outside.contains($0.name) }.flatMap(\.addresses)
+            .map(\.prefix).only(family).filter {
+                $0.length < $0.address.bitWidth - 2 && !localNetworks.cover($0)
+            }
+        if let network = tunneled.first {
+            let route = "add a static route to the hosts that you need to the network configuration"
+            findings.append(
+                Diagnostic(
+                    .exitPublicLAN,
+                    "the local network \(network) has public addresses, so it is not reached directly",
+                    remedy: Remedy(.manual(route), "if you trust this network")))
         }
         return findings
     }

@@ -14,9 +14,10 @@ import Synchronization
 ///     verify     a query to the first server in resolv.conf
 ///
 /// The files would outlive a killed node, so a child process (the guard) restores them when the node
-/// exits. systemd-resolved forgets a link when the interface is deleted.
+/// exits. systemd-resolved forgets a link when the interface is deleted. The guard first installs the
+/// ``ZoneBlock``, so that queries for mesh names do not reach the host's own servers.
 package final class ResolverIntegration: Sendable {
-    /// The guard's first argument; the interface name follows.
+    /// The guard's first argument; the interface name and the zone follow.
     package static let guardArgument = "internal-resolver-guard"
 
     private let reverseZones: [String]
@@ -217,12 +218,13 @@ package final class ResolverIntegration: Sendable {
     private func apply(
         _ plan: ResolverPlan, _ goal: ResolverGoal, _ session: inout Session
     ) -> Result<DNSIntegrationMode, IntegrationProblem>? {
-        let needsGuard = [.success(.file), .success(.resolvconf)].contains(plan.outcome)
+        let needsGuard = [.success(.file), .success(.resolvconf), .success(.resolved)]
+            .contains(plan.outcome)
         let removes = plan.outcome != .success(.resolved) && !plan.steps.isEmpty
         do throws(IntegrationProblem) {
             // The lock comes first: a node in another network namespace may use the same files.
             if needsGuard || removes, session.endGuard == nil {
-                session.endGuard = try startGuard()
+                session.endGuard = try startGuard(zone: goal.zone)
             }
             // Other nodes must know this one before resolv.conf lists it, or it becomes their upstream.
             if case .success = plan.outcome, !goal.interface.isEmpty {
@@ -260,11 +262,11 @@ package final class ResolverIntegration: Sendable {
         }
     }
 
-    private func startGuard() throws(IntegrationProblem) -> CleanupGuard {
+    private func startGuard(zone: String) throws(IntegrationProblem) -> CleanupGuard {
         do throws(SystemCallError) {
             try SystemFile.makeDirectory(RunDirectory.path)
             return try CleanupGuard(
-                ["/proc/self/exe", Self.guardArgument, link.interface],
+                ["/proc/self/exe", Self.guardArgument, link.interface, zone],
                 lockPath: ResolverLock.path(ofNode: mount.tag), timeout: 0)
         } catch {
             throw error.code == EWOULDBLOCK ? .locked : .system(error)
@@ -309,8 +311,13 @@ package final class ResolverIntegration: Sendable {
 
     /// The guard's main function: waits for the node to exit, cleans up, and returns an exit code.
     package static func runGuard(_ arguments: [String]) -> Int32 {
-        guard arguments.count == 1 else { return 2 }
+        guard arguments.count == 2 else { return 2 }
+        // Prepared now, because queries reach the LAN from the moment at which the interface is gone.
+        let block = IPFamily.allCases.filter { _ in !arguments[0].isEmpty }.map {
+            ZoneBlock.table(for: arguments[1], interface: arguments[0], $0)
+        }
         CleanupGuard.waitForParentExit()
+        for table in block { try? NFTable.load([table]) }
         return ResolverLock.cleaningUp { removeFiles(interface: arguments[0]) } ? 0 : 1
     }
 }

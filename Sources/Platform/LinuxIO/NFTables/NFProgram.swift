@@ -59,6 +59,19 @@ struct NFProgram {
             // Solicitations and advertisements (RFC 4861 sections 4.3 and 4.4).
             loadHeader(of: UInt8(IPPROTO_ICMPV6), offset: 0, count: 1)
             match(.icmpv6Type, [[135], [136]])
+        case .notUDP:
+            load(NFT_META_L4PROTO)
+            compare([NFRule.Transport.udp.rawValue], isNegated: true)
+        case .otherUDPPort(let port):
+            loadHeader(of: NFRule.Transport.udp.rawValue, offset: 2, count: 2)
+            compare(port.bigEndian.memoryBytes, isNegated: true)
+        case .udpText(let offset, let text):
+            loadHeader(of: NFRule.Transport.udp.rawValue, offset: offset, count: UInt32(text.count))
+            let caseBit: UInt8 = 0x20
+            let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
+            let kept: [UInt8] = text.map { letters.contains($0 | caseBit) ? ~caseBit : .max }
+            mask(kept)
+            compare(zip(text, kept).map { $0 & $1 })
         case .connection(.new): testBits(Self.newState, of: NFT_CT_STATE)
         case .connection(.establishedOrRelated):
             testBits(Self.establishedAndRelatedStates, of: NFT_CT_STATE)

@@ -26,6 +26,12 @@ package struct NFRule: Hashable, Sendable {
         case localAddress(Side, isNegated: Bool = false)
         case port(Transport, Side, Set<UInt16>)
         case neighborDiscovery
+        case notUDP
+        /// The packet is UDP, and for another port than this one.
+        case otherUDPPort(than: UInt16)
+        /// The packet is UDP, and has up to 16 bytes of text at this offset from the start of its
+        /// header. Letters match in either case.
+        case udpText(offset: UInt32, [UInt8])
         case connection(Connection)
         case mark(UInt32, mask: UInt32 = .max)
         case connectionMark(UInt32)
