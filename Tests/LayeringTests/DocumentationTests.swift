@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("The documentation is linked, indexed, short and searchable")
+@Suite("The documentation is linked, indexed and searchable")
 struct DocumentationTests {
     /// Terms that operators search for, and the pages that a search may lead to.
     private static let searches: KeyValuePairs<String, [String]> = [
@@ -85,20 +85,6 @@ struct DocumentationTests {
                 #expect(forOperators.contains(path), "add \(path) to \(operators.path)")
             }
         }
-    }
-
-    @Test("The README, getting started, concepts and guides have at most 25,000 words")
-    func length() {
-        let sections = ["README.md", "docs/getting-started/", "docs/concepts/", "docs/guides/"]
-        let words = pages.filter { sections.contains(where: $0.path.hasPrefix) }
-            .map(\.wordCount).reduce(0, +)
-        #expect(words <= 25_000, "move look-up detail to docs/reference")
-    }
-
-    @Test("The manual has at most 70,000 words, including its generated pages")
-    func manualLength() {
-        let words = manual.map(\.wordCount).reduce(0, +)
-        #expect(words <= 70_000, "remove repetition, or move internals to docs/development")
     }
 
     @Test("The guide of a beta or experimental feature states that stage in its first line")

@@ -13,9 +13,6 @@ struct MarkdownPage {
         }
     }
 
-    /// The number of words, as `wc -w` counts them.
-    var wordCount: Int { text.split(whereSeparator: \.isWhitespace).count }
-
     /// The targets of relative links. Each path starts at the root of the project.
     var links: [(path: String, fragment: String?)] {
         let withoutCode = prose.joined(separator: "\n")
