@@ -95,6 +95,12 @@ package struct AssembledNode: Sendable {
         let routes = APIRoutes(on: node)
         services += [CallService(node, logger: logger), BackupKeeper(node, logger: logger)]
         services.append(BackupMonitor(node))
+        if !isEmbedded, token.policy != nil, token.afterBootstrap != nil {
+            services.append(
+                InstalledToken(
+                    runtime: service.runtime, meshID: token.meshID, sandbox: sandbox, logger: logger
+                ))
+        }
         if let settings = self.settings {
             services.append(SettingsService(controller: settings, runtime: service.runtime))
         }

@@ -19,6 +19,8 @@ package protocol NodeSandbox: NodePrivileges, ConfigReader, Service {
     func apiToken(isReadOnly: Bool) throws(CommandFailure) -> String
     /// Has the helper run ``IdentityRenewal/setAside(at:runner:)``.
     func setAsideCopy() throws(NodeServiceError) -> String
+    /// Has the helper run ``InstalledToken/restrict(ofMesh:at:logger:)``.
+    func restrictInstalledToken(ofMesh meshID: [UInt8])
     /// Has the helper run ``DatastoreLaunch/obstacle(_:_:)``.
     func datastoreObstacle() -> DatastorePreflightError?
     /// Has the helper run ``DatastoreLaunch/start(in:key:logger:report:)``.

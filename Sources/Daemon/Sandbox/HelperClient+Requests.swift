@@ -114,6 +114,10 @@ extension HelperClient: NodeSandbox, KernelBroker {
         }
     }
 
+    func restrictInstalledToken(ofMesh meshID: [UInt8]) {
+        _ = try? call(.restrictInstalledToken(meshID: meshID))
+    }
+
     func datastoreObstacle() -> DatastorePreflightError? {
         do throws(HelperFailure) {
             return try call(.checkDatastore).value()

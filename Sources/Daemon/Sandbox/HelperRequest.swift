@@ -18,6 +18,7 @@ package enum HelperRequest: Codable, Sendable {
     /// The key decrypts join grants.
     case startDatastore(key: [UInt8])
     case setAsideCopy
+    case restrictInstalledToken(meshID: [UInt8])
 
     case readConfiguration
     case readAddressRange

@@ -41,6 +41,8 @@ extension RootHelper {
                 try wait { [self] in
                     try await IdentityRenewal.setAside(at: setup.location, runner: launch.runner)
                 })
+        case .restrictInstalledToken(let meshID):
+            InstalledToken.restrict(ofMesh: meshID, logger: logger)
         case .readConfiguration: return value(try setup.loader.readFiles(after: setup.inputs))
         case .readAddressRange: return value(try readAddressRange())
         case .apiToken(let isReadOnly):

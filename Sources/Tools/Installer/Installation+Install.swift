@@ -122,7 +122,12 @@ extension Installation {
                 fix: "\(EdgevpnToken.truncationFix); if your mesh does use this token, save it to "
                     + "\(root)\(InstalledService.tokenFile) yourself")
         }
-        _ = try parseToken(text, path: "token")
+        let token = try parseToken(text, path: "token")
+        if let stored = installed.flatMap({ try? NetworkToken(anyFormat: $0) }),
+            token.afterBootstrap?.text == stored.text || stored.afterBootstrap?.text == token.text
+        {
+            return nil
+        }
         let given = trimmedText(Array(text.utf8))
         guard installed == nil || installed == given else {
             let file: String = root + InstalledService.tokenFile

@@ -191,7 +191,10 @@ private struct NodeServiceFiles {
         var given = settings.options.mapValues(\.values)
         // Keep the state on the partition that survives upgrades.
         if given[.stateDirectory] == nil { given[.stateDirectory] = ["/usr/local/.edgevpn"] }
-        self.token = token.text + "\n"
+        // The node replaces the token after the bootstrap.
+        let installed = fileText(InstalledService.tokenFile, limit: 65_536)
+        let restricted = token.afterBootstrap.map { $0.text + "\n" }
+        self.token = restricted.flatMap { $0 == installed ? $0 : nil } ?? token.text + "\n"
         options = Self.mark + "\n" + ServiceConfigFile.text(given)
     }
 

@@ -48,6 +48,18 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: root) == [])
     }
 
+    @Test("A second install with the original token keeps the token that the node has stored")
+    func keepsTokenAfterBootstrap() throws {
+        let installation = Installation(root: root, layout: .local, documents: [])
+        let original = try newToken()
+        try installation.install(flags: [.token: [original]], configFile: nil, k3s: K3sFiles())
+        let stored = try #require(NetworkToken(parsing: original).afterBootstrap).text + "\n"
+        try stored.write(
+            toFile: root + InstalledService.tokenFile, atomically: false, encoding: .utf8)
+        try installation.install(flags: [.token: [original]], configFile: nil, k3s: K3sFiles())
+        #expect(try read(InstalledService.tokenFile) == stored)
+    }
+
     @Test("The unit waits for the state directory's disk, and leaves the directory to the node")
     func unitLeavesStateDirectoryToNode() throws {
         try FileManager.default.createDirectory(

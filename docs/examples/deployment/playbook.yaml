@@ -20,8 +20,8 @@
         dest: /opt/edgevpn-swift/edgevpn-swift
         mode: "0755"
 
-    - name: Copy the token
-      ansible.builtin.copy: {src: token, dest: /etc/edgevpn/token, mode: "0600"}
+    - name: Copy the token, which the node replaces after the cluster bootstrap
+      ansible.builtin.copy: {src: token, dest: /etc/edgevpn/token, mode: "0600", force: false}
       no_log: true
       notify: Restart the node
 

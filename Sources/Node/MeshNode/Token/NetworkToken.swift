@@ -48,10 +48,21 @@ package struct NetworkToken: Sendable {
     /// Whether ``policy`` comes from this machine's cloud-config, so that other machines may have
     /// another. The text stores it, because the Kairos provider passes the token on in a file.
     package var hasLocalPolicy: Bool {
-        get { (trailingFields.first ?? 0) & 1 != 0 }
+        get { self[flag: 1] }
+        set { self[flag: 1] = newValue }
+    }
+
+    /// Whether a machine stored this token when the mesh had a cluster; see ``afterBootstrap``.
+    package private(set) var isFromCluster: Bool {
+        get { self[flag: 2] }
+        set { self[flag: 2] = newValue }
+    }
+
+    private subscript(flag bit: UInt8) -> Bool {
+        get { (trailingFields.first ?? 0) & bit != 0 }
         set {
-            trailingFields =
-                [(trailingFields.first ?? 0) & ~1 | (newValue ? 1 : 0)] + trailingFields.dropFirst()
+            let flags = (trailingFields.first ?? 0) & ~bit | (newValue ? bit : 0)
+            trailingFields = [flags] + trailingFields.dropFirst()
         }
     }
 
@@ -174,6 +185,16 @@ extension NetworkToken {
         var token = self
         token.issuers = issuers.filter { !$0.delegation.roles.contains(.voter) }
         token.voterGrants = []
+        return token
+    }
+
+    /// The token that replaces this one on a machine once the mesh has a cluster.
+    ///
+    /// `nil` if this token creates no voters, or comes from an edgevpn token, which yields every key.
+    package var afterBootstrap: NetworkToken? {
+        guard grantsVoters, !isDerived, !hasLocalPolicy else { return nil }
+        var token = grown()
+        token.isFromCluster = true
         return token
     }
 
