@@ -96,6 +96,7 @@ extension Node {
             case MachineRecord.bucket: membership.read(entry, &context)
             case LedgerBucket.cluster where entry.key.hasPrefix(ServiceShard.keyPrefix):
                 context.revisions.services &+= 1
+            case LedgerBucket.cluster where entry.key == ClusterEvidence.key: readEvidence(entry)
             case LedgerBucket.cluster:
                 if trust.rules.mayHaveFormerMembers {
                     cluster.registerFormerVoters(in: entry, among: members, &context)
@@ -167,6 +168,7 @@ extension Node {
         case .helloRejected(let hello):
             acceptAdmission(in: hello)
             greetIfIsolated(hello)
+            reportCluster(to: hello)
             guard let (notice, request) = joins.receive(hello, trust, members, &context) else {
                 return
             }
@@ -176,6 +178,7 @@ extension Node {
             acceptAdmission(in: welcome)
             guard restricted.open(welcome, trust.rules, membership, &context) else { return }
             membership.connectRestrictedTunnel(welcome, &context)
+        case .joinNotice(.clusterExists): foundCluster(.rejection)
         case .joinNotice(let notice): joins.receive(notice, &context)
         case .send, .sendWithTTL, .socket, .channelsChanged, .introduced, .rejected, .dropped,
             .resolveConfigured, .signal:

@@ -91,6 +91,7 @@ extension Node {
         if identityCheck.phase == .checking { cluster.beginHold() }
         cluster.beginLog(configuration, record: restored.founding, &context)
         cluster.adoptOwner(trust.rules, rereading: [], &context)
+        updateClusterSearch()
         access.logPolicy(&context)
         configuration.logUnusedInvitation(&context)
         updateFounders()
@@ -170,6 +171,7 @@ extension Node {
 
     private mutating func runPeriodicWork() {
         stale.invalidateDue(records.zoneContent, forgetting, services, context)
+        if context.isDue(clusterSearch.deadline) { stale.insert(.clusterSearch) }
         guard membership.beginSearch(at: context.now.boot) else { return }
         endPastVisits()
         membership.savePeerCache(&context)

@@ -39,6 +39,7 @@ package struct Node {
     var services = Services()
     var restricted: RestrictedSessions
     var identityCheck: IdentityCheck
+    var clusterSearch: ClusterSearch
     var forgetting = Forgetting()
     var overhead: OverheadMeter
     var stale = StaleState()
@@ -69,6 +70,7 @@ package struct Node {
         membership = Members(configuration, restored: restored, at: now.boot)
         records = Records(configuration, restored: restored, rules: trust.rules, at: now.boot)
         cluster = Cluster(configuration, restored: restored, at: now.boot)
+        clusterSearch = ClusterSearch(token: configuration.token, at: now.boot)
         routes = Routes(configuration)
         guests = Guests(node: configuration.identity.node)
         joins = Joins(key: configuration.identity.signingKey, at: now.boot)
@@ -238,7 +240,9 @@ package struct Node {
                 earlier(reachability.deadline, identityCheck.deadline(reachability.paths)),
                 earlier(membership.deadline, earlier(restricted.deadline, forgetting.deadline))),
             earlier(
-                earlier(earlier(trust.deadline, records.deadline), cluster.deadline),
+                earlier(
+                    earlier(trust.deadline, records.deadline),
+                    earlier(cluster.deadline, clusterSearch.deadline)),
                 earlier(
                     earlier(routes.deadline, routes.exit.deadline),
                     earlier(earlier(guests.deadline, calls.deadline), services.deadline))))

@@ -155,6 +155,14 @@ extension Founding {
     /// Why this node does not become a voter now; `nil` when it should.
     func voterSelectionObstacle(at now: BootInstant) -> VoterSelectionObstacle? {
         guard let policy, isCandidate else { return .notAllowed }
+        // The search is reported last, because too few machines are the more lasting obstacle.
+        if priorClusterObstacle == .clusterExists { return .clusterExists }
+        return electorateObstacle(under: policy, at: now) ?? priorClusterObstacle
+    }
+
+    private func electorateObstacle(under policy: GenesisPolicy, at now: BootInstant)
+        -> VoterSelectionObstacle?
+    {
         if foreignOutcome != nil { return .clusterExists }
         if !policyRivals.isEmpty { return .otherPolicy }
         guard rules.choosesVoters, policy.quorum > 1 else { return nil }

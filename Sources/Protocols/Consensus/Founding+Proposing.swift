@@ -50,6 +50,7 @@ extension Founding {
             return "the bootstrap policy requires you to run `edgevpn-swift cluster init` on one "
                 + "machine"
         }
+        if let obstacle = priorClusterObstacle { return obstacle.text }
         if let barrier = resetBarrier, now < barrier {
             return
                 "the bootstrap was reset; the voters wait \(Int((barrier - now).inSeconds)) s in "

@@ -82,6 +82,9 @@ extension Founding {
                 "this node's bootstrap claim was abandoned; moving its data to a backup directory"
             )
         }
+        if let obstacle = priorClusterObstacle, obstacle == .clusterExists {
+            return (.waiting, obstacle.text)
+        }
         if isCandidate {
             return (.waiting, voterSelectionObstacle(at: latest)?.text ?? "about to vote")
         }
@@ -191,6 +194,7 @@ extension Founding {
         if let contest { fingerprint.mix(contest.alarmAt) }
         if lacksAddress { fingerprint.mix(lacksAddress) }
         if lacksDatastore { fingerprint.mix(-1) }
+        if priorCluster != .notFound { fingerprint.mix(priorCluster.rawValue) }
         if let allowedFounders {
             fingerprint.mix(allowedFounders.count)
             for founder in allowedFounders.sorted() { fingerprint.mix(founder) }

@@ -47,6 +47,7 @@ package struct Founding: Sendable {
     var foreignOutcome: (policy: GenesisPolicy, certificate: DecisionCertificate)?
     var tally = VoteTally()
     var voterSelection: VoterSelection
+    package internal(set) var priorCluster: PriorCluster = .notFound
     /// Not persisted here; reloaded from the ledger after each start.
     var choice: SplitBrainChoice?
     /// The newest appointments of these duties, which are also reloaded from the ledger.
@@ -371,6 +372,10 @@ extension Founding {
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) throws(FoundingCommandError) {
         if isReady { throw FoundingCommandError("the cluster already exists") }
+        if priorClusterObstacle == .clusterExists {
+            throw FoundingCommandError(
+                "the mesh already has a cluster; run `edgevpn-swift doctor` for the next steps")
+        }
         // With a quorum of one, this command makes the node the voter.
         if policy?.quorum == 1, configuration.mayBecomeVoter, !configuration.isVoter {
             operatorWantsInit = true

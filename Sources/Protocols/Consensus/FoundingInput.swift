@@ -25,6 +25,9 @@ package enum FoundingInput: Hashable, Sendable {
     case addressable(Bool)
     /// Whether this machine has the programs to run the datastore. Without them it still votes.
     case runnable(Bool)
+    /// The state of the search for a cluster that this node has not joined. It applies from the next
+    /// input.
+    case priorCluster(PriorCluster)
     /// The nodes that the access policy allows to be servers; `nil` without a policy. The others
     /// still vote, but cannot propose a claim.
     case founders(Set<NodeID>?)
@@ -76,6 +79,7 @@ extension Founding {
         case .runnable(let isRunnable):
             lacksDatastore = !isRunnable
             timeout(at: now, random: &random, into: &actions)
+        case .priorCluster(let state): priorCluster = state
         case .founders(let nodes):
             allowedFounders = nodes
             timeout(at: now, random: &random, into: &actions)

@@ -1,6 +1,7 @@
 /// Why an eligible node has not become a voter yet.
 enum VoterSelectionObstacle: Hashable, Sendable {
     case notAllowed
+    case searching
     case clusterExists
     case otherPolicy
     case tooFewMachines(Int, of: Int, needed: Int)
@@ -14,6 +15,7 @@ enum VoterSelectionObstacle: Hashable, Sendable {
     var text: String {
         switch self {
         case .notAllowed: "this node cannot become a voter"
+        case .searching: "checking whether the mesh already has a cluster"
         case .clusterExists: "a cluster already exists; waiting for its bootstrap certificate"
         case .otherPolicy: "another machine uses a different bootstrap policy"
         case .tooFewMachines(let here, let expected, let needed):

@@ -9,6 +9,7 @@ package struct DHTAgent: Sendable {
     private var rendezvous: [Secret: Rendezvous] = [:]
     private var announcers: [Secret: PeerAnnouncer] = [:]
     private var exchanges: [Secret: SignalExchange] = [:]
+    private var beacon: Beacon?
     private var effort: DHTEffort = DHTEffort()
     /// The time of the last timeout, to notice a step of the wall clock.
     private var lastTimeout: Now?
@@ -43,6 +44,7 @@ package struct DHTAgent: Sendable {
         node = DHTNode(configuration: configuration, at: now, random: &random)
         self.rendezvous[.token] = rendezvous
         exchanges[.token] = rendezvous?.signalExchange
+        beacon = rendezvous?.beacon
     }
 
     // MARK: - Configuration
@@ -103,8 +105,16 @@ package struct DHTAgent: Sendable {
     package mutating func setEffort(_ effort: DHTEffort, at now: BootInstant) {
         guard effort != self.effort else { return }
         self.effort = effort
+        beacon?.setEffort(effort)
         applyEffort(at: now)
     }
+
+    /// The beacon is always under the token's secret.
+    package mutating func setBeaconRole(_ role: Beacon.Role?, at now: BootInstant) {
+        beacon?.setRole(role, at: now)
+    }
+
+    package var hasFoundBeacon: Bool { beacon?.isFound == true }
 
     private mutating func applyEffort(at now: BootInstant) {
         for secret in Secret.allCases {
@@ -164,7 +174,7 @@ package struct DHTAgent: Sendable {
     }
 
     package var deadline: BootInstant? {
-        var next = node.deadline
+        var next = earlier(node.deadline, beacon?.deadline(on: node))
         for each in rendezvous.values { next = earlier(next, each.deadline) }
         for each in announcers.values { next = earlier(next, each.schedule.nextRound) }
         for each in exchanges.values { next = earlier(next, each.deadline) }
@@ -187,6 +197,9 @@ package struct DHTAgent: Sendable {
                 node.timeout(at: now.boot, random: &random, into: &results)
             }
         }
+        var lookup: [DHTAction] = []
+        beacon?.timeout(on: &node, at: now.boot, random: &random, into: &lookup)
+        take(lookup, at: now, random: &random, into: &actions)
         for secret in Secret.allCases {
             var results: [DHTAction] = []
             exchanges[secret]?.timeout(on: &node, at: now, random: &random, into: &results)
@@ -219,7 +232,9 @@ package struct DHTAgent: Sendable {
         _ results: [DHTAction], at now: Now, random: inout SeededGenerator,
         into actions: inout [DHTAction]
     ) {
-        for result in results where !takeSignals(result, at: now, random: &random, into: &actions) {
+        for result in results {
+            if takeBeacon(result, at: now, random: &random, into: &actions) { continue }
+            if takeSignals(result, at: now, random: &random, into: &actions) { continue }
             switch result {
             case .lookupFinished(let operation, let lookupResult):
                 if announcements.remove(operation) != nil {
@@ -267,6 +282,18 @@ package struct DHTAgent: Sendable {
         }
     }
 
+    /// Returns whether `result` belongs to the beacon.
+    private mutating func takeBeacon(
+        _ result: DHTAction, at now: Now, random: inout SeededGenerator,
+        into actions: inout [DHTAction]
+    ) -> Bool {
+        var write: [DHTAction] = []
+        guard beacon?.handle(result, on: &node, at: now.boot, random: &random, into: &write) == true
+        else { return false }
+        take(write, at: now, random: &random, into: &actions)
+        return true
+    }
+
     /// Returns whether `result` belongs to an exchange of signals.
     private mutating func takeSignals(
         _ result: DHTAction, at now: Now, random: inout SeededGenerator,
@@ -283,6 +310,7 @@ package struct DHTAgent: Sendable {
     }
 
     private mutating func restartSearches(at now: BootInstant) {
+        beacon?.restart(at: now)
         for secret in Secret.allCases {
             rendezvous[secret]?.schedule.restart(at: now)
             announcers[secret]?.schedule.restart(at: now)

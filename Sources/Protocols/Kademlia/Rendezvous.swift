@@ -57,6 +57,9 @@ package struct Rendezvous: Sendable {
     /// A new exchange of signals for the same node and secret.
     var signalExchange: SignalExchange { SignalExchange(node: node, secret: secret) }
 
+    /// A new beacon under the same secret.
+    var beacon: Beacon { Beacon(secret: secret) }
+
     private var ownTag: UInt64 { node.bytes.prefix64 }
 
     // MARK: - Inputs

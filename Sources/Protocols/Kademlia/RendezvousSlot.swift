@@ -12,6 +12,7 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
     package static let count: UInt8 = 8
     /// The ``SignalSlot`` follows the slots for records.
     static let signalIndex: UInt8 = count
+    static let beaconIndex: UInt8 = count + 1
     package static let epochLength: Int64 = 3_600
 
     package init(epoch: Int64, index: UInt8) {

@@ -37,6 +37,21 @@ struct ElectorateTests {
         #expect(mesh.voters.count == min(machines, Self.three.identityLimit))
     }
 
+    @Test("A candidate does not vote while it searches for a cluster, or has found one")
+    func waitsForPriorCluster() throws {
+        var mesh = site(3)
+        for state in [PriorCluster.searching, .found] {
+            for node in mesh.nodes { try mesh.take(.priorCluster(state), on: node) }
+            mesh.run(seconds: 300)
+            #expect(mesh.voters.isEmpty)
+        }
+        #expect(mesh.view(0)?.reason.contains("a cluster already exists") == true)
+        #expect(throws: FoundingCommandError.self) { try mesh.take(.operatorInit, on: nodeID(0)) }
+        for node in mesh.nodes { try mesh.take(.priorCluster(.notFound), on: node) }
+        mesh.run(seconds: 20)
+        #expect(mesh.view(0)?.phase == .ready)
+    }
+
     @Test("No machine becomes a voter while fewer than a quorum are online")
     func noVotersBelowQuorum() {
         var mesh = site(2)

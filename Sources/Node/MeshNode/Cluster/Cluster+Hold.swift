@@ -28,7 +28,7 @@ extension Cluster {
         guard holdsFounding else { return false }
         switch input {
         case .owner, .operatorInit, .operatorTakeover, .operatorOrder, .operatorFollow, .stake,
-            .split:
+            .split, .priorCluster:
             return false
         case .message, .timeout:
             // Senders retransmit their messages.

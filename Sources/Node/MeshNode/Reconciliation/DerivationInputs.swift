@@ -58,6 +58,8 @@ struct DerivationInputs: Sendable {
     let forwardedEndpoints: [SocketAddress]
     let isLinkCrowded: Bool
     let isDHTOnline: Bool
+    /// `nil` unless the node looks for a cluster.
+    let reach: ClusterSearch.Reach?
     let discoveryRole: DiscoveryRole?
     let soughtMembers: Set<NodeID>?
     let isHeld: Bool
@@ -95,6 +97,7 @@ struct DerivationInputs: Sendable {
         forwardedEndpoints = node.reachability.forwardedEndpoints
         isLinkCrowded = node.reachability.isLinkCrowded
         isDHTOnline = node.reachability.dht?.agent.node.isOnline == true
+        reach = node.isSeekingCluster ? node.searchReach : nil
         discoveryRole = node.reachability.dht?.duty.role
         soughtMembers = node.reachability.dht?.sought
         isHeld = node.cluster.hold != nil

@@ -7,6 +7,7 @@ package enum DerivedState: Int, CaseIterable, Sendable {
     case memberScan
     case addresses, services, serviceRoutes, names, ownFacts, routes
     case links, homeRelay, neighbors, probePlan, discovery
+    case clusterSearch
     case clusterPeers, reachableVoters, bootstrapResult, datastoreResult, histories, site
     /// Comes after the cluster, whose machines are never forgotten.
     case forgotten
@@ -102,8 +103,9 @@ extension StaleState {
             if new.hasRetiredMachines || new.sparesListedMachines { insert(.forgotten) }
         }
         if old.revisions.bootstrap != new.revisions.bootstrap {
-            insert(.addressRange, .bootstrapResult, .histories)
+            insert(.addressRange, .clusterSearch, .bootstrapResult, .histories)
         }
+        if old.reach != new.reach { insert(.clusterSearch) }
         if old.revisions.datastore != new.revisions.datastore {
             insert(.datastoreResult, .histories, .services)
             if new.sparesListedMachines { insert(.forgotten) }

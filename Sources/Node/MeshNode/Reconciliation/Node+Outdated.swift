@@ -52,6 +52,7 @@ extension Node {
                     $0.membership.neighborhood.isLinkCrowded,
                 ]
             } && hasNoEffects
+        case .clusterSearch: return keeps(state) { $0.cluster.founding.priorCluster }
         case .clusterPeers:
             // Every input makes the cores run their timers, so their copy of it is compared.
             let revoked = trust.rules.state.revoked

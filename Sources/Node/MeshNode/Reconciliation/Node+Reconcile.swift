@@ -136,6 +136,7 @@ extension Node {
             membership.neighborhood.isLinkCrowded = reachability.isLinkCrowded
             reachability.adaptDiscovery(to: membership, trust.log, &context)
             reachability.updateDHTDuty(membership, settings, at: now)
+        case .clusterSearch: updateClusterSearch()
         case .clusterPeers:
             cluster.updateRevocations(trust.rules.state.revoked, &context)
             cluster.updateServerTarget(trust.rules.state, &context)

@@ -29,7 +29,9 @@ struct BootstrapAdvice {
         guard founding.phase != .ready, cluster.phase != .none else { return nil }
         var advice = self
         advice.discardGuard = discardGuard
-        let (remedy, reason) = (advice.remedy, cluster.reason.isEmpty ? "" : ": \(cluster.reason)")
+        let remedy = advice.remedy
+        let cause = node.clusterEvidence.map { "the mesh already has a cluster (\($0.text))" }
+        let reason = cluster.reason.isEmpty ? "" : ": \(cause ?? cluster.reason)"
         guard ![.refused, .fenced, .alarm].contains(cluster.phase) else {
             return Diagnostic(
                 .clusterRefused, "this node will not bootstrap or join a cluster\(reason)",
@@ -68,6 +70,7 @@ struct BootstrapAdvice {
                 "if you cannot correct that")
         }
         if let owner = founding.owner { return remedy(forFounder: owner, policy) }
+        if let evidence = node.clusterEvidence { return remedy(after: evidence) }
         if case .designated(let founder) = policy.mode,
             policy.quorum == 1 || !isOnline(founder) || !mayServe(founder)
         {
@@ -88,6 +91,20 @@ struct BootstrapAdvice {
         let condition = "if this machine belongs in the cluster"
         return node.entryOption.map { Remedy(.configure($0, on: .thisMachine), condition) }
             ?? Remedy(.run(.clusterRejoin, on: .thisMachine), condition)
+    }
+
+    /// How to join a cluster that this node has evidence of, or to replace it.
+    private func remedy(after evidence: ClusterEvidence) -> Remedy {
+        let admit = Remedy.Action.run(.admit(node.id), on: .admin)
+        let isLost = "if that cluster's servers are permanently lost"
+        guard evidence != .rejection else {
+            return Remedy(admit).or(.useToken(.newInvitation, on: .thisMachine))
+                .or(replacement(isLost))
+        }
+        let start = Remedy(.start([Remedy.Machine(nil, name: "a machine of that cluster")]))
+            .or(.run(.set(.additionalPeer), on: .thisMachine), "if one is running at another site")
+        return start.or(node.hasAdminKey ? Remedy(admit, "if the token is closed") : Remedy())
+            .or(replacement(isLost))
     }
 
     // MARK: - With a founder

@@ -85,7 +85,7 @@ package struct Joins: Sendable {
         let replace = Remedy.Action.useToken(.newInvitation, on: .thisMachine)
         let admit = Remedy.Action.run(.admit(key.publicKey), on: .admin)
         return switch notice {
-        case nil:
+        case nil, .clusterExists?:
             problem(
                 "no member has responded to this machine's invitation",
                 Remedy(.manual("set `--peer HOST:PORT`"), "if members are online").or(

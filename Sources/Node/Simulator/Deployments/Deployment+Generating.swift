@@ -6,7 +6,7 @@ import MeshBase
 extension Deployment {
     package init(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 0x0DD_D1CE)
-        let traits = Trait.allCases.filter { $0 != .hub && random.oneIn(3) }
+        let traits = Trait.allCases.filter { $0 != .hub && $0 != .added && random.oneIn(3) }
         let hasBootFaults = random.oneIn(3)
         let options = Option.allCases.filter { $0 != .publicDHT }.filter {
             Option.bootFaults.contains($0) ? hasBootFaults && random.oneIn(2) : random.oneIn(4)
@@ -47,6 +47,20 @@ extension Deployment {
             events[index].argument = random.pick(0...DeploymentRun.Drill.all.rawValue)
         }
         if random.oneIn(5) { addScaling(&random) }
+        if random.oneIn(3) { addQuorum(&random) }
+    }
+
+    /// Adds enough machines for another bootstrap to the running cluster, usually at a new site.
+    private mutating func addQuorum(_ random: inout SeededGenerator) {
+        guard let count = policy?.quorum, count <= 4, let last = machines.last else { return }
+        var changed = self
+        changed.sites.append(Site(nat: .portRestricted, latency: random.pick(1...50)))
+        let site = random.oneIn(4) ? last.site : sites.count
+        changed.machines += (1...count).map {
+            Machine(last.index + $0, site: site, [.late, .added])
+        }
+        if site != last.site, usedSites.count == 1 { changed.removeHubs(&random) }
+        if changed.isValid { self = changed }
     }
 
     /// Prefers a position before a fault, which then interrupts the role changes.

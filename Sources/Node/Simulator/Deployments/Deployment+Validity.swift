@@ -52,6 +52,10 @@ extension Deployment {
                     || voters.count - policy.serverQuorum >= policy.quorum)
     }
 
+    private var hasClusterBeforeLateMachines: Bool {
+        token != .meshOnly && startsUnattended && !options.contains(.diskLoss)
+    }
+
     /// The small range has 13 addresses, and a guest needs one.
     private var hasEnoughAddresses: Bool {
         !options.contains(.smallAddressRange) || machines.count <= 12
@@ -59,6 +63,9 @@ extension Deployment {
 
     private func isValid(_ machine: Machine) -> Bool {
         if machine.has(.hub), !mayBeHub(machine) { return false }
+        if machine.has(.added), !machine.has(.late) || !hasClusterBeforeLateMachines {
+            return false
+        }
         if machine.has(.ephemeral), isInCluster(machine) { return false }
         if machine.has(.growthToken), token == .meshOnly || machine.has(.invited) { return false }
         if machine.has(.otherPolicy), !token.isDerived || machine.has(.growthToken) { return false }

@@ -44,7 +44,7 @@ package struct Deployment: Hashable, Sendable {
         /// Whether the operator can create the policy and the invitations on it.
         var mayBeFirst: Bool { traits.isDisjoint(with: [.late, .invited, .ephemeral]) }
         var mayServe: Bool { role == .auto || role == .server }
-        var mayVote: Bool { mayServe && !has(.invited) && !has(.growthToken) }
+        var mayVote: Bool { mayServe && traits.isDisjoint(with: [.invited, .growthToken, .added]) }
     }
 
     package enum Trait: String, CaseIterable, Sendable {
@@ -58,6 +58,8 @@ package struct Deployment: Hashable, Sendable {
         case branchRouter
         /// Its cloud-config specifies another bootstrap policy.
         case otherPolicy
+        /// A late machine with the original token, which does not count it.
+        case added
     }
 
     package enum Token: String, CaseIterable, Sendable {

@@ -199,7 +199,7 @@ extension DeploymentRun {
                 $0.options.subtract(Deployment.Option.bootFaults)
                 for position in $0.machines.indices {
                     $0.machines[position].traits.subtract([
-                        .invited, .growthToken, .otherPolicy, .late,
+                        .invited, .growthToken, .otherPolicy, .late, .added,
                     ])
                 }
             }

@@ -232,6 +232,8 @@ extension NodeLogReplay {
             tell(isAddressable ? "the node has an IPv4 address" : "the node has no IPv4 address")
         case .runnable(let isRunnable):
             tell("the machine \(isRunnable ? "can" : "cannot") run the datastore")
+        case .priorCluster(let state):
+            tell("the search for an existing cluster: \(state.rawValue)")
         case .founders(let nodes):
             tell("the access policy allows as founder: \(nodes.map { list($0.sorted()) } ?? "any")")
         case .owner(let owner, _):

@@ -17,7 +17,7 @@ package struct RejectedContact: Sendable {
     package var suites: UInt8 { message.suites }
 }
 
-/// A member's response to the hello of an invited node that has not joined yet.
+/// A member's response to the hello of a node that has not joined yet.
 ///
 /// It is only a hint: any token holder that sees the hello can forge it.
 ///
@@ -31,6 +31,8 @@ package enum JoinNotice: UInt8, Sendable, CaseIterable {
     case notYetValid = 3
     case expired = 4
     case usedUp = 5
+    /// The token is closed, and the mesh has a cluster. The other notices are for invited nodes.
+    case clusterExists = 6
 }
 
 /// First contact between nodes of which one cannot accept the other yet.
@@ -74,10 +76,10 @@ extension PathFinder {
         guard let transaction = try? reader.readBytes(ContactMessage.transactionCount),
             let notice = (try? reader.readByte()).flatMap(JoinNotice.init)
         else { throw .malformed }
-        guard firstContact.isJoining, let target = firstContact.target(of: transaction) else {
-            throw .unexpected
-        }
-        firstContact.record(notice, from: target, at: now)
+        guard firstContact.isJoining == (notice != .clusterExists),
+            let target = firstContact.target(of: transaction)
+        else { throw .unexpected }
+        if firstContact.isJoining { firstContact.record(notice, from: target, at: now) }
         actions.append(.joinNotice(notice))
     }
 

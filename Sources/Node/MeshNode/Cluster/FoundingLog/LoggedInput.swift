@@ -55,6 +55,7 @@ extension FoundingInput {
         case .datastoreFenced: "datastore-fenced"
         case .addressable(let isAddressable): "addressable \(word(isAddressable))"
         case .runnable(let isRunnable): "runnable \(word(isRunnable))"
+        case .priorCluster(let state): "prior-cluster \(state.rawValue)"
         case .founders(let nodes): "founders \(nodes.map { words($0.sorted()) { "\($0)" } } ?? "-")"
         case .owner(let owner, let kept):
             "owner \(owner.map { "\($0)" } ?? "-") \(words(kept) { word($0) })"
@@ -90,6 +91,11 @@ extension FoundingInput {
         case "datastore-fenced": self = .datastoreFenced
         case "addressable": self = .addressable(try words.flag())
         case "runnable": self = .runnable(try words.flag())
+        case "prior-cluster":
+            guard let state = PriorCluster(rawValue: String(try words.word())) else {
+                throw LogParseError()
+            }
+            self = .priorCluster(state)
         case "founders":
             self = .founders(
                 try words.optional { words throws(LogParseError) in Set(try words.nodes()) })
