@@ -54,6 +54,41 @@ struct RouteSimulationTests {
         #expect(carrier(world) == other)
     }
 
+    @Test("A router that reports that it does not forward is replaced, and is no standby")
+    func failingRouter() throws {
+        let network = try #require(IPPrefix(Self.network))
+        let world = try world(seed: 1)
+        world.run(until: world.now + .seconds(60))
+        let first = try #require(carrier(world))
+        _ = world.perform(on: first) { $0.setFailingSubnets([network]) }
+        #expect(world.run(until: world.now + .seconds(5)) { carrier($0) == 3 - first })
+        #expect(world.status(of: first)?.routes.map(\.state) == [.notForwarded])
+        #expect(world.status(of: 0)?.routes.first?.offeredBy.count == 1)
+        _ = world.perform(on: 3 - first) { $0.setFailingSubnets([network]) }
+        world.run(until: world.now + .seconds(5))
+        #expect(world.status(of: 0)?.routes.map(\.state) == [.notForwarded])
+    }
+
+    @Test("A subnet stays protected while its routers are off, until they withdraw it")
+    func protection() throws {
+        let network = try #require(IPPrefix(Self.network))
+        let world = try world(seed: 1)
+        world.run(until: world.now + .seconds(60))
+        for router in 1...2 { world.crash(router, downTime: .seconds(120)) }
+        world.run(until: world.now + .seconds(60))
+        #expect(world.node(of: 0)?.routedSubnets == [])
+        #expect(world.node(of: 0)?.protectedNetworks().subnets == [network])
+        #expect(world.node(of: 3)?.protectedNetworks().subnets == [])
+        world.run(until: world.now + .seconds(120))
+        for router in 1...2 {
+            var settings = try #require(world.node(of: router)).configuration.settings
+            settings.offeredNetworks = []
+            world.inject(.settings(settings), into: router)
+        }
+        world.run(until: world.now + .seconds(10))
+        #expect(world.node(of: 0)?.protectedNetworks().subnets == [])
+    }
+
     @Test("A standby router may send from its subnet only while it is online")
     func standby() throws {
         let world = try world(seed: 1)

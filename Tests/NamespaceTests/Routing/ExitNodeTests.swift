@@ -184,10 +184,16 @@ extension MeshTests {
                 }
                 #expect(try await scene.count("leaked") == 0)
 
+                // A stored setting outlasts a clean stop, and can be removed without the node.
+                #expect(try await anna.ask(["set", "--exit-node", "rita"]).status == 0)
                 for process in [next, exit] {
                     process.send(SIGTERM)
                     #expect(try await process.end(within: .seconds(20)) == 0)
                 }
+                try await scene.expectNoLeak("anna's node has stopped")
+                try await anna.host.run([
+                    try Lab.binary(), "unset", "exit-node", "--state-dir", anna.state,
+                ])
                 #expect(try await Self.state(of: anna) == before[0])
                 #expect(try await Self.state(of: rita) == before[1])
                 #expect(try await scene.reaches(Self.world))

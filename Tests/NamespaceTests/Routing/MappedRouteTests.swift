@@ -38,8 +38,9 @@ extension MeshTests {
 
                 try await machines[1].host.ip("link set lan1 down")
                 try await eventually("the router withdraws the route when it loses the real LAN") {
-                    try await !anna.host.ip("route").contains("10.201.1.0/24")
+                    try await !anna.host.ip("route").contains("10.201.1.0/24 dev")
                 }
+                #expect(try await anna.host.ip("route").contains("unreachable 10.201.1.0/24"))
             }
         }
 

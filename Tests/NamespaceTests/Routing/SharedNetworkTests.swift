@@ -75,12 +75,30 @@ extension MeshTests {
                 #expect(
                     try await anna.ask(["status"]).output.contains("7.0/24 through \(first)"))
                 try await hub.ip("link set \(port) up")
+                try await eventually("both routers are there again") {
+                    try await anna.ask(["status"]).output.contains(
+                        "7.0/24 through \(first), standby \(second)")
+                }
+
+                // The link stays up, as with a wrong VLAN.
+                let isolated = first == "rita" ? "port0" : "port1"
+                try await hub.ip("link set \(isolated) nomaster")
+                try await eventually("the standby takes over\n\(client.output)") {
+                    try await anna.host.pings(Self.printers[0])
+                }
+                let doctor = try await router(first).ask(["doctor"]).output
+                #expect(doctor.contains("no host in the advertised subnet"), "\(doctor)")
 
                 // The next start cleans up after a crash.
                 nodes[second]?.send(SIGKILL)
                 try await nodes[second]?.end(within: .seconds(20))
                 nodes[second] = try await router(second).up()
-                for process in Array(nodes.values) + [client] { process.send(SIGTERM) }
+                for process in nodes.values { process.send(SIGTERM) }
+                try await eventually("the subnet has no router") {
+                    try await !anna.host.ip("route").contains("192.168.7.0/24 dev")
+                }
+                #expect(try await anna.host.ip("route").contains("unreachable 192.168.7.0/24"))
+                client.send(SIGTERM)
                 for process in Array(nodes.values) + [client] {
                     #expect(try await process.end(within: .seconds(20)) == 0)
                 }

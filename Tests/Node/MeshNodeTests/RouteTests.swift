@@ -157,7 +157,7 @@ struct RouteTests {
         #expect(
             MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [
                 .ephemeral, .homeRelay, .voterCandidate, .routesWithoutNAT, .relayLimitReached,
-                .visitor,
+                .visitor, .failingNetworks,
             ])
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
         // A node with these facts is not in a cluster, so it has no pods.

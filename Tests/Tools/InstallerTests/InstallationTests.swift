@@ -70,6 +70,9 @@ import Testing
         #expect(unit.contains("\nRequiresMountsFor=/var/lib/edgevpn\n"))
         #expect(!unit.contains("StateDirectory"))
         #expect(unit.contains("\nWants=remote-fs-pre.target\nBefore=remote-fs-pre.target\n"))
+        #expect(unit.contains("\nWants=edgevpn-swift-guard.service\n"))
+        let boot = try read("/etc/systemd/system/edgevpn-swift-guard.service")
+        #expect(boot.contains("\nWants=network-pre.target\nBefore=network-pre.target "))
         let wait = try read("/etc/systemd/system/edgevpn-swift-wait@.service")
         #expect(wait.contains("\nExecStart=/usr/local/bin/edgevpn-swift wait-for %i\n"))
     }

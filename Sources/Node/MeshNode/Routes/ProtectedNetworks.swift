@@ -69,7 +69,9 @@ extension Node {
             result.clusterNetworks = routes.heldSubnets(
                 among: routes.claims.clusterNetworks, machines)
         }
-        guard settings.runsDatastore else { return result }
+        guard settings.runsDatastore, !cluster.coordinator.hasLeftCluster,
+            !routes.pods.local.networks.isEmpty
+        else { return result }
         result.serviceRange = services.clusterIPs?.prefixes.first
         let nodes = cluster.servers + cluster.coordinator.view.agents.map(\.node)
         let pods = nodes.flatMap { members[$0]?.facts.podNetworks ?? [] }.filter { network in

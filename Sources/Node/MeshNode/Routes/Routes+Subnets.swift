@@ -123,7 +123,8 @@ extension Routes {
                 routers[network] = nodes.filter(isAllowed)
             }
         }
-        for (network, nodes) in claims.routers where routers[network] == nil {
+        for (network, nodes) in claims.routers
+        where routers[network] == nil && machines.settings.accepts(network) {
             routers[network] = nodes.sorted()
         }
         return routers.sorted { $0.key < $1.key }.map { network, all in

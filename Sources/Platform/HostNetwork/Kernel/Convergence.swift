@@ -30,6 +30,7 @@ struct Convergence {
 
     private var subnetWatch: SubnetWatch = SubnetWatch()
     private var watchedSubnets: [SubnetWatch.Subnet] = []
+    private var echoProbes: [EchoProbe] = []
     private var nextSubnetCheck: BootInstant = .zero
 
     var isWatchingSubnets: Bool { !watchedSubnets.isEmpty }
@@ -40,7 +41,10 @@ struct Convergence {
         else { return false }
         nextSubnetCheck = now + .milliseconds(900)
         let former = subnetWatch.unresponsive
-        subnetWatch.observe(neighbors, in: watchedSubnets, at: now).forEach(Netlink.probe)
+        let replies = Set(echoProbes.filter { $0.hasReply() }.map(\.host))
+        let probes = subnetWatch.observe(neighbors, replies: replies, in: watchedSubnets, at: now)
+        for neighbor in probes { Netlink.probe(neighbor) }
+        echoProbes = subnetWatch.pings.compactMap { EchoProbe($0) }
         return subnetWatch.unresponsive != former
     }
 

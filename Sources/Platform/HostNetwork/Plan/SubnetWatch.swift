@@ -26,13 +26,14 @@ package struct SubnetWatch: Sendable {
         var lastResponse: BootInstant
         /// The hosts that have responded, the latest first.
         var hosts: [Neighbor.Key] = []
+        var echoes: EchoEvidence = EchoEvidence()
     }
 
     /// After this silence one host is probed, and after the next all that are known.
-    private static let quietTime: Duration = .seconds(3)
-    private static let doubtTime: Duration = .seconds(5)
+    static let quietTime: Duration = .seconds(3)
+    static let doubtTime: Duration = .seconds(5)
     /// The kernel gives up on a host after three probes in three seconds.
-    private static let failureTime: Duration = .seconds(9)
+    static let failureTime: Duration = .seconds(9)
     /// How long the failure of an address that has never responded counts. It may have no host.
     private static let failureLifetime: Duration = .seconds(30)
     /// Enough that a few hosts which are switched off do not fail a subnet.
@@ -42,15 +43,22 @@ package struct SubnetWatch: Sendable {
     /// The advertised prefixes of the subnets in which no host responds.
     package private(set) var unresponsive: Set<IPPrefix> = []
 
+    /// The hosts to ping after ``observe(_:replies:in:at:)``.
+    package private(set) var pings: [IPAddress] = []
+
     package init() {}
 
     /// Call it once per second. Returns the neighbors to probe.
+    ///
+    /// - Parameter replies: the hosts that have responded to the previous ``pings``.
     package mutating func observe(
-        _ neighbors: [Neighbor], in subnets: [Subnet], at now: BootInstant
+        _ neighbors: [Neighbor], replies: Set<IPAddress> = [], in subnets: [Subnet],
+        at now: BootInstant
     ) -> [Neighbor] {
         let former = evidence
         evidence = [:]
         unresponsive = []
+        pings = []
         var probes: [Neighbor] = []
         for subnet in subnets {
             let entries = neighbors.filter {
@@ -66,6 +74,8 @@ package struct SubnetWatch: Sendable {
             let latest = resolved.prefix(Self.hostLimit).map(\.key)
             known.hosts = Array(
                 (latest + known.hosts.filter { !latest.contains($0) }).prefix(Self.hostLimit))
+            pings += known.echoes.observe(hosts: latest.map(\.address), replies: replies, at: now)
+            if known.echoes.hasFailed { unresponsive.insert(subnet.advertised) }
             evidence[subnet] = known
 
             let silence = now - known.lastResponse
