@@ -28,11 +28,16 @@ package struct ProviderEvent: Hashable, Sendable {
     private struct Payload: Decodable {
         var config: String?
         var provider: String?
+        var type: String?
     }
 
     private var payload: Payload? {
         try? JSONDecoder().decode(Payload.self, from: Data(data.utf8))
     }
+
+    /// Whether an `agent.install` event waits for a cloud-config. With a type, such as `auto`, it only
+    /// announces an installation that has one (Kairos, `sdk/bus/events.go`).
+    package var awaitsPairing: Bool { (payload?.type ?? "").isEmpty }
 
     /// The cloud-config that the agent merged, or `nil` if the payload has none.
     package var cloudConfig: CloudConfigFile? {

@@ -60,7 +60,10 @@ package enum KairosProvider {
             return answer
         }
         if name == .providerInfo { return versions() }
-        if name == .install { return KairosPairing.respond(existing: event.cloudConfig) }
+        if name == .install {
+            guard event.awaitsPairing else { return ProviderResponse() }
+            return KairosPairing.respond(existing: event.cloudConfig)
+        }
         guard let config = event.cloudConfig else {
             return ProviderResponse(error: "the event contains no cloud-config")
         }

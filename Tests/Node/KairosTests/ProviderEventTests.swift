@@ -32,6 +32,15 @@ struct ProviderEventTests {
                 == Array(#"{"data":"","error":"","log":"b","state":"a"}"#.utf8))
     }
 
+    @Test(
+        "Only an installation without a type waits for pairing",
+        arguments: ["", "auto", "manual", "interactive", "future"])
+    func installationTypes(type: String) throws {
+        let json = ##"{"data":"{\"config\":\"\",\"type\":\"\##(type)\"}"}"##
+        #expect(try #require(ProviderEvent(json: Array(json.utf8))).awaitsPairing == type.isEmpty)
+        #expect(ProviderEvent(json: Array(#"{"data":"{}"}"#.utf8))?.awaitsPairing == true)
+    }
+
     @Test("The installer prompts for a token, and for K3s if it is installed")
     func prompts() throws {
         let with = ProviderResponse(to: .interactiveInstall, hasK3s: true) { "new" }?.data ?? ""
