@@ -22,6 +22,8 @@ class Cluster:
         """Boots a new machine and installs the product. Without kubelet.service, the node runs the kubelet itself."""
         machine = self.site.machine("%s-%d" % (name, len(self.site.machines) + 1))
         machine.write("/etc/hostname", name + "\n")
+        # A machine that is prepared again under its name is the same hardware.
+        machine.write("/serial-number", name + "-7f3a9c52")
         if not has_unit:
             (machine.files / "lib/systemd/system/kubelet.service").unlink()
         machine.boot()

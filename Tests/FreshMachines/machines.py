@@ -25,6 +25,10 @@ for controller in $4; do
     mkdir "sys/fs/cgroup/$controller"
     mount -t cgroup -o "$controller" cgroup "sys/fs/cgroup/$controller"
 done
+if [ -f serial-number ]; then
+    mount -t tmpfs tmpfs sys/firmware
+    install -D serial-number sys/firmware/devicetree/base/serial-number
+fi
 mount -t tmpfs -o mode=755 tmpfs dev
 mkdir dev/net dev/pts dev/shm
 # Nodes of its own: through a bind mount, a machine could change the modes of the host's.

@@ -1,3 +1,4 @@
+import AdminLog
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -53,24 +54,80 @@ struct HostnameSimulationTests {
         #expect(cases.count == 4)
     }
 
-    @Test("The first holder gets its hostname back after an outage, and keeps it across restarts")
-    func restarts() throws {
-        let mesh = try mesh(seed: 2)
-        mesh.start(2)
-        try expectHolder(1, in: mesh)
-        mesh.world.shutDown(1, downTime: .seconds(150))
-        try expectHolder(2, on: [0, 2], in: mesh)
-        mesh.run(seconds: 150)
-        for index in [2, 0, 1] {
-            try expectHolder(1, in: mesh)
-            mesh.start(index)
+    private func forget(_ node: NodeID, replacement: NodeID? = nil, in mesh: AdministeredMesh)
+        throws
+    {
+        let version = try mesh.node(0).records.ledger.version(of: node)
+        try mesh.submit(on: 0) { signer in
+            let entries = try replacement.map {
+                try signer.replace(node, credential: nil, with: $0)
+            }
+            return AdminCommand(
+                entries: try signer.forget(node, through: version).entries
+                    + (entries?.entries ?? []))
         }
-        try expectHolder(1, in: mesh)
     }
 
-    @Test("A machine that replaces one that has just failed is never advised to rename itself")
+    /// Expects that `holder` has the name n1 on the observers during this whole time.
+    private func expectName(
+        staysWith holder: NodeID, on observers: [Int], seconds: Int, in mesh: AdministeredMesh,
+        sourceLocation: SourceLocation = #_sourceLocation
+    ) {
+        let hasMoved = mesh.world.run(until: mesh.world.now + .seconds(seconds)) { world in
+            observers.contains { world.node(of: $0)?.machines.member(named: "n1") != holder }
+        }
+        #expect(!hasMoved, "\(mesh.world.traceTail(30))", sourceLocation: sourceLocation)
+    }
+
+    @Test(
+        "An offline machine keeps its hostname, whatever the clocks and whichever node restarts",
+        arguments: 1...4 as ClosedRange<UInt64>)
+    func offlineHolder(seed: UInt64) throws {
+        let mesh = try mesh(seed: seed) { $0.faults.wallClockError = 86_400 }
+        mesh.world.shutDown(1, downTime: .seconds(1_000_000))
+        mesh.start(2)
+        expectName(staysWith: mesh.ids[1], on: [0], seconds: 50, in: mesh)
+        for index in [2, 0] {
+            mesh.start(index)
+            expectName(staysWith: mesh.ids[1], on: [0, 2], seconds: 50, in: mesh)
+        }
+        let advice = try #require(try finding(on: 2, in: mesh))
+        let command = "forget \(mesh.ids[1]) --replaced-by \(try mesh.id(2))"
+        #expect(advice.level == .problem && advice.remedy.text.contains(command))
+    }
+
+    @Test("A forgotten machine that returns does not get its hostname back")
+    func forgottenHolderReturns() throws {
+        let mesh = try mesh(seed: 2)
+        mesh.world.shutDown(1, downTime: .seconds(1_000_000))
+        mesh.start(2)
+        mesh.run(seconds: 5)
+        try forget(mesh.ids[1], in: mesh)
+        try expectHolder(2, on: [0, 2], in: mesh)
+        mesh.start(1)
+        expectName(staysWith: try mesh.id(2), on: [0, 2], seconds: 60, in: mesh)
+        try expectHolder(2, in: mesh)
+    }
+
+    @Test("The hostname goes to the chosen successor, and not to an earlier namesake")
+    func chosenSuccessor() throws {
+        let mesh = try AdministeredMesh(seed: 2, machines: 2, spare: 2)
+        for index in 2...3 {
+            mesh.world.changeSettings(of: index) { $0.hostname = "n1" }
+            mesh.run(seconds: 20)
+            mesh.start(index)
+        }
+        mesh.world.shutDown(1, downTime: .seconds(1_000_000))
+        mesh.run(seconds: 5)
+        try forget(mesh.ids[1], replacement: try mesh.id(3), in: mesh)
+        try expectHolder(3, on: [0, 2, 3], in: mesh)
+        expectName(staysWith: try mesh.id(3), on: [0, 2, 3], seconds: 45, in: mesh)
+    }
+
+    @Test("A reinstalled machine gets its hostname, and is never advised to rename itself")
     func immediateReplacement() throws {
         let mesh = try mesh(seed: 2)
+        mesh.world.setSerialNumber(1, of: 2)
         mesh.world.crash(1)
         mesh.start(2)
         var levels: Set<Diagnostic.Level?> = []
@@ -80,6 +137,24 @@ struct HostnameSimulationTests {
         }
         #expect(levels == [.starting, nil])
         try expectHolder(2, on: [0, 2], in: mesh)
+
+        // The previous disk starts in another machine.
+        mesh.world.setSerialNumber(7, of: 1)
+        mesh.start(1)
+        expectName(staysWith: try mesh.id(2), on: [0, 2], seconds: 45, in: mesh)
+    }
+
+    @Test("Missing or shared identifiers move no hostname", arguments: [nil, 1] as [Int?])
+    func worthlessEvidence(serialNumber: Int?) throws {
+        let mesh = try mesh(seed: 2)
+        for index in 1...2 {
+            mesh.world.setSerialNumber(serialNumber, of: index)
+            mesh.start(index)
+            mesh.run(seconds: 10)
+        }
+        mesh.world.shutDown(1, downTime: .seconds(1_000_000))
+        mesh.start(2)
+        expectName(staysWith: mesh.ids[1], on: [0, 2], seconds: 60, in: mesh)
     }
 
     @Test("An older machine that is renamed does not take the hostname")
@@ -127,8 +202,8 @@ struct HostnameSimulationTests {
         }
     }
 
-    @Test("A client follows a reinstalled exit node only once its predecessor is forgotten")
-    func reinstalledExitNode() throws {
+    @Test("A client follows the namesake of its exit node only once that exit node is forgotten")
+    func namesakeOfExitNode() throws {
         let mesh = try mesh(seed: 5) {
             $0.exits = [1, 2]
             $0.exitNodes = [0: "n1"]
@@ -142,13 +217,12 @@ struct HostnameSimulationTests {
         #expect(exit()?.machine == mesh.ids[1] && exit()?.state.families.isEmpty == false)
 
         mesh.world.shutDown(1, downTime: .seconds(1_000_000))
-        try expectHolder(2, on: [0, 2], in: mesh)
-        mesh.run(seconds: 25)
+        mesh.start(0)
+        mesh.run(seconds: 45)
         #expect(try mesh.node(0).internetPath == .nowhere)
         #expect(exit()?.remedy.text.contains("forget \(mesh.ids[1])") == true)
 
-        let version = try mesh.node(0).records.ledger.version(of: mesh.ids[1])
-        try mesh.submit(on: 0) { try $0.forget(mesh.ids[1], through: version) }
+        try forget(mesh.ids[1], in: mesh)
         try mesh.expect(within: 5, "the client follows") {
             try exit()?.machine == mesh.id(2) && exit()?.state.families.isEmpty == false
         }

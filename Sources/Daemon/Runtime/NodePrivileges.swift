@@ -16,6 +16,8 @@ package protocol NodePrivileges: Sendable {
 
     func stateLocation(chosen: String?) throws(StorageError) -> StateLocation
     func hardwareFingerprint() -> Bytes32
+    /// See ``HardwareSecret``.
+    func hardwareSecret(isUUIDPublic: Bool) -> Bytes32?
     /// This machine's own pod networks.
     func podNetworks(stateDirectory: String) -> [IPPrefix]
     /// The address with which this machine joined its datastore.
@@ -49,6 +51,10 @@ package struct OwnPrivileges: NodePrivileges {
     }
 
     package func hardwareFingerprint() -> Bytes32 { HardwareFingerprint.current() }
+
+    package func hardwareSecret(isUUIDPublic: Bool) -> Bytes32? {
+        HardwareSecret.current(isUUIDPublic: isUUIDPublic)
+    }
 
     package func podNetworks(stateDirectory: String) -> [IPPrefix] {
         LocalPods.ownNetworks(stateDirectory: stateDirectory)

@@ -155,6 +155,9 @@ package final class NodeService: Service {
         configuration.identityOrigin = NodeService.identityOrigin(
             isStored: hadIdentity, hardware: privileges.hardwareFingerprint(), in: store.directory,
             logger)
+        configuration.hardwareSecret = privileges.hardwareSecret(
+            isUUIDPublic: config.settings.clusterKind.isKubernetes
+        ).map { SecretBytes($0) }
         configuration.outsideNetworks =
             (try? OutsideNetwork.current(except: device?.name)) ?? []
         configuration.canOpenSockets = true

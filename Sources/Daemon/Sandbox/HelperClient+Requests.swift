@@ -31,6 +31,10 @@ extension HelperClient: NodeSandbox, KernelBroker {
     func removeAPISocket(at path: String) { _ = try? call(.removeAPISocket) }
     func openTunDevice() throws(SystemCallError) -> Int32 { try descriptor(.openTunDevice) }
 
+    func hardwareSecret(isUUIDPublic: Bool) -> Bytes32? {
+        query(.hardwareSecret(isUUIDPublic: isUUIDPublic))
+    }
+
     func outputBlock(interface: String?, port: UInt16) -> OutputBlock? {
         query(.outputBlock(port: port))
     }

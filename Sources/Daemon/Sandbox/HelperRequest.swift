@@ -35,6 +35,7 @@ package enum HelperRequest: Codable, Sendable {
     case releaseDeviceGuard
 
     case hardwareFingerprint
+    case hardwareSecret(isUUIDPublic: Bool)
     case podNetworks
     case clusterAddress
     case firewallRemedies

@@ -81,6 +81,8 @@ extension RootHelper {
             session.withLock { $0.releaseDevice = release }
         case .releaseDeviceGuard: session.withLock { $0.releaseDevice.take() }?()
         case .hardwareFingerprint: return value(own.hardwareFingerprint())
+        case .hardwareSecret(let isUUIDPublic):
+            return value(own.hardwareSecret(isUUIDPublic: isUUIDPublic))
         case .podNetworks: return value(own.podNetworks(stateDirectory: setup.statePath))
         case .clusterAddress: return value(own.clusterAddress(stateDirectory: setup.statePath))
         case .firewallRemedies:

@@ -115,6 +115,7 @@ extension Node {
         reconcile(.guests)
         reconcile(.guestRemovals)
         records.publish(configuration.certificate, &context)
+        records.publishHardware(secret: configuration.hardwareSecret, &context)
         records.restoreHostnameClaim(at: context.now.wall)
         records.restoreAddressRange(mesh)
         records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)
@@ -172,7 +173,9 @@ extension Node {
     private mutating func runPeriodicWork() {
         stale.invalidateDue(records.zoneContent, forgetting, services, context)
         if context.isDue(clusterSearch.deadline) { stale.insert(.clusterSearch) }
+        if context.isDue(records.claimReview.deadline) { reviewClaims() }
         guard membership.beginSearch(at: context.now.boot) else { return }
+        reviewClaims()
         endPastVisits()
         membership.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)

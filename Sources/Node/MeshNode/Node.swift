@@ -88,6 +88,7 @@ package struct Node {
     package var machines: MachineDirectory {
         MachineDirectory(
             id: id, settings: settings, ipv4: ipv4, ipv6: ipv6, ownFacts: records.facts,
+            ownHardware: records.hardware,
             members: members, ipv4Range: ipv4Range, meshID: configuration.token.meshID,
             meshName: configuration.token.name, rules: trust.rules, evaluator: access.evaluator,
             appointedFounder: access.appointedFounder)

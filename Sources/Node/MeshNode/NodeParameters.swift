@@ -113,6 +113,8 @@ package struct NodeParameters: Sendable {
     package var listenPort: UInt16
     /// Stored keys may be a copy of a running machine's, which the node checks at its start.
     package var identityOrigin = IdentityOrigin.generated
+    /// Derived from identifiers that survive a reinstallation and that no other machine can read.
+    package var hardwareSecret: SecretBytes?
     /// The networks that this machine reaches without the mesh at startup.
     package var outsideNetworks: [OutsideNetwork] = []
     /// The local pod networking state at startup.

@@ -336,7 +336,7 @@ package struct SimulatedDatastores {
         }
         let predecessor = admission.predecessor(among: cluster.members.map(\.name))
         if needsQuorum, admission.preference != .agent, let predecessor {
-            if !admission.liveSameHostnameMembers.contains(predecessor) {
+            if !admission.livePredecessors.contains(predecessor) {
                 clusters[admission.cluster]?.members.removeAll { $0.name == predecessor }
             }
             return .postponed(joiner: joiner.node, nonce: admission.nonce, .busy)

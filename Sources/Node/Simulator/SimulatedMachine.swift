@@ -16,6 +16,8 @@ final class SimulatedMachine {
     var settings: NodeSettings
     var address: SocketAddress
     var disk: SimulatedDisk
+    /// Stands for the serial number, which survives the loss of the disk; `nil` if there is none.
+    var serialNumber: Int?
     /// The machines of one site reach each other without a router, and receive its multicast.
     var site = 0
     var gateway = SimulatedGateway()
@@ -85,6 +87,7 @@ final class SimulatedMachine {
     ) {
         self.index = index
         self.token = token
+        serialNumber = index
 
         settings = NodeSettings(hostname: "n\(index)")
         settings.usesLocalDiscovery = usesLocalDiscovery
@@ -163,6 +166,7 @@ final class SimulatedMachine {
             configuration.clusterAddress = disk.clusterAddress
         }
         configuration.identityOrigin = identityOrigin
+        configuration.hardwareSecret = serialNumber.map { SecretBytes(sha256(Array("\($0)".utf8))) }
         configuration.isDurable = !disk.isFailing
         if token.soleFounder == identity.node {
             configuration.wantedServers = NetworkToken.defaultServerCount

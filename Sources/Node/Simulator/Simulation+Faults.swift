@@ -103,6 +103,11 @@ extension Simulation {
         tell("\(machine.name) loses its disk")
     }
 
+    /// Changes the hardware that a machine has from its next start.
+    package func setSerialNumber(_ number: Int?, of index: Int) {
+        machines[index].serialNumber = number
+    }
+
     /// Gives a machine another address, as DHCP may.
     package func move(_ index: Int) {
         addressesGiven += 1

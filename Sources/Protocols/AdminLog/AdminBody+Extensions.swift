@@ -74,6 +74,7 @@ extension AdminBody {
                 version: try reader.readUInt64(), count: Int(try reader.readByte()))
             guard ServerCount.allowed.contains(servers.count) else { throw .field("servers") }
             self = .scale(servers)
+        case 18: self = .replace(try reader.readNodeID(), successor: try reader.readNodeID())
         default: throw .field("kind")
         }
         guard encoded == content else { throw .field("encoding") }

@@ -32,6 +32,8 @@ package enum AdminBody: Hashable, Sendable {
     case checkpoint(Checkpoint)
     /// Sets the number of the cluster's servers. Any admin's entry is stored, but only an owner's counts.
     case scale(ServerCount)
+    /// Makes a machine the successor of a forgotten one.
+    case replace(NodeID, successor: NodeID)
     /// A kind from a later release. It is stored and replicated like any admin's entry.
     case unknown(kind: UInt8, content: [UInt8])
 }
@@ -203,6 +205,7 @@ extension AdminBody {
         case .grant: 15
         case .checkpoint: 16
         case .scale: 17
+        case .replace: 18
         case .unknown(let kind, _): kind
         }
     }
@@ -273,6 +276,9 @@ extension AdminBody {
             }
         case .checkpoint(let checkpoint):
             checkpoint.encode(into: &writer)
+        case .replace(let node, let successor):
+            writer.write(node.bytes)
+            writer.write(successor.bytes)
         case .scale(let servers):
             writer.write(servers.version)
             writer.write(UInt8(clamping: servers.count))

@@ -82,7 +82,7 @@ extension AdminBody {
         switch self {
         case .revoke, .dismiss, .rotate, .expose, .acknowledge: true
         case .appoint, .transfer, .invite, .admit, .policy, .join, .forget, .assign, .names, .grant,
-            .checkpoint, .scale, .unknown:
+            .checkpoint, .scale, .replace, .unknown:
             false
         }
     }

@@ -243,6 +243,24 @@ package struct AdminSigner: Sendable {
         try command([.forget(node, through: version)])
     }
 
+    /// Gives `successor` the hostname, the server slot, the groups and the grant of a machine that
+    /// the same command forgets. The access policy is a separate entry.
+    ///
+    /// - Parameter credential: that of the forgotten machine.
+    package func replace(_ node: NodeID, credential: Credential?, with successor: NodeID)
+        throws(AdminCommandProblem) -> AdminCommand
+    {
+        let groups = state.groups(of: node, credential: credential)
+        var result = try admit([], assigning: groups.isEmpty ? [:] : [successor: groups])
+        if let access = state.grants[node]?.access, access != 0 {
+            let existing = state.grants[successor]?.access ?? 0
+            result.entries += try grant(access | existing, to: successor).entries
+            result.entries += try grant(0, to: node).entries
+        }
+        result.entries += try command([.replace(node, successor: successor)]).entries
+        return result
+    }
+
     /// Retires this key's history, unless that would free less than `minimumSavings` bytes.
     package func checkpoint(_ scope: CheckpointScope, minimumSavings: Int = 1)
         throws(AdminCommandProblem) -> AdminEntry?

@@ -28,6 +28,8 @@ package struct AdminState: Hashable, Sendable {
     package private(set) var policy: SignedPolicy?
     /// For each retired machine, the last ledger version that does not count as its return.
     package private(set) var forgotten: [NodeID: UInt64] = [:]
+    /// The forgotten machines that each machine replaces.
+    package private(set) var predecessors: [NodeID: Set<NodeID>] = [:]
     /// The revoked machines that were in the cluster.
     package private(set) var exposures: [NodeID: Exposure] = [:]
     private(set) var acknowledged: Set<NodeID> = []
@@ -98,6 +100,8 @@ package struct AdminState: Hashable, Sendable {
             policy = SignedPolicy(hash: entry.hash, version: version, content: content)
         case .forget(let node, let version):
             forgotten[node] = max(version, forgotten[node] ?? 0)
+        case .replace(let node, let successor):
+            predecessors[successor, default: []].insert(node)
         case .expose(let node, let exposure):
             if exposures[node]?.wasServer != true { exposures[node] = exposure }
         case .acknowledge(let nodes):

@@ -6,8 +6,8 @@ import NetAddress
 /// - Only a machine itself can publish records at its hostname, and never a CNAME.
 /// - At any other name, the records of all authors are merged. A CNAME excludes all other records
 ///   (RFC 1034 section 3.6.2), so in a conflict the author with the lowest ID wins.
-/// - Records that point to a dead or departed machine are not served, and a service with no
-///   remaining targets is not listed.
+/// - A record that points to an offline machine is omitted only while its name has another target. A
+///   name without records would send clients on to their next search domain.
 package struct PublishedZone: Hashable, Sendable {
     package private(set) var records: [ResourceRecord] = []
     package private(set) var patterns: [PatternRecords] = []
@@ -31,8 +31,7 @@ package struct PublishedZone: Hashable, Sendable {
             case .pattern(let pattern):
                 patterns.append(
                     PatternRecords(
-                        pattern: pattern,
-                        records: publication.content.records.filter { hosts.isServed($0.data) }))
+                        pattern: pattern, records: hosts.served(publication.content.records)))
             case .name(let name):
                 if let machine = hosts.owner(of: name), machine != publication.author { continue }
                 let isHost = hosts.owner(of: name) != nil
@@ -50,7 +49,12 @@ package struct PublishedZone: Hashable, Sendable {
             room -= rule.pattern.size
             return false
         }
-        serve(claimed, order, hosts, zone: zone)
+        for name in order {
+            records += hosts.served(claimed[name]?.records ?? []).map {
+                ResourceRecord(name, $0.data, ttl: $0.ttl)
+            }
+        }
+        records += browsingRecords(zone)
     }
 
     /// The served records by owner name or pattern.
@@ -61,30 +65,6 @@ package struct PublishedZone: Hashable, Sendable {
             result[.pattern(rule.pattern), default: []].formUnion(rule.records.map(\.data))
         }
         return result
-    }
-
-    private mutating func serve(
-        _ claimed: [DNSName: Claim], _ order: [DNSName], _ hosts: MachineNames, zone: DNSName
-    ) {
-        var gone: Set<DNSName> = []
-        var served: [(DNSName, PublishedRecord)] = []
-        for name in order {
-            guard let all = claimed[name]?.records else { continue }
-            let left = all.filter { hosts.isServed($0.data) }
-            let locations = { (records: [PublishedRecord]) in
-                records.contains { $0.data.isLocator }
-            }
-            if locations(all), !locations(left) {
-                gone.insert(name)
-            } else {
-                served += left.map { (name, $0) }
-            }
-        }
-        for (name, record) in served {
-            if case .ptr(let target) = record.data, gone.contains(target) { continue }
-            records.append(ResourceRecord(name, record.data, ttl: record.ttl))
-        }
-        records += browsingRecords(zone)
     }
 
     /// Returns the DNS-SD records for service type enumeration (RFC 6763 section 9) and browsing
@@ -181,22 +161,18 @@ private struct MachineNames {
 
     func owner(of name: DNSName) -> Int? { owners[name] }
 
-    func isServed(_ data: RecordData) -> Bool {
-        switch data {
-        case .address(let ip): !deadAddresses.contains(ip)
-        case .srv(let service): !deadNames.contains(service.target)
-        case .mx(_, let name), .ptr(let name), .cname(let name): !deadNames.contains(name)
-        case .ns, .soa, .txt, .opaque: true
-        }
+    /// Omits the records of one name that point to an offline machine, if clients have an alternative.
+    func served(_ records: [PublishedRecord]) -> [PublishedRecord] {
+        let typesWithTarget = Set(records.filter { !isOffline($0.data) }.map(\.data.type))
+        return records.filter { !isOffline($0.data) || !typesWithTarget.contains($0.data.type) }
     }
-}
 
-extension RecordData {
-    /// Whether the record locates a host or service (A, AAAA, SRV or MX).
-    fileprivate var isLocator: Bool {
-        switch self {
-        case .address, .srv, .mx: true
-        case .ns, .cname, .ptr, .soa, .txt, .opaque: false
+    private func isOffline(_ data: RecordData) -> Bool {
+        switch data {
+        case .address(let ip): deadAddresses.contains(ip)
+        case .srv(let service): deadNames.contains(service.target)
+        case .mx(_, let name): deadNames.contains(name)
+        case .ptr, .cname, .ns, .soa, .txt, .opaque: false
         }
     }
 }

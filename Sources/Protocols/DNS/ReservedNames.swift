@@ -3,8 +3,6 @@ import NetAddress
 /// The names of a zone that belong to its cluster. No record, wildcard or pattern of a member
 /// applies to them, even while they have no address.
 package struct ReservedNames: Hashable, Sendable {
-    /// The hostnames of offline machines, which the zone's own wildcard must not replace.
-    package var absentHosts: Set<DNSName> = []
     private var names: [DNSName: String] = [:]
     /// By the parent of a wildcard.
     private var subtrees: [DNSName: String] = [:]
@@ -51,7 +49,7 @@ package struct ReservedNames: Hashable, Sendable {
         guard name.parent == zone, let bytes = name.labels.first else { return false }
         let label = String(decoding: bytes.map(foldCase), as: UTF8.self)
         return label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
-            && !Self.implicitLabels.contains(label) && !absentHosts.contains(name)
+            && !Self.implicitLabels.contains(label)
             && names[name] == nil
     }
 }

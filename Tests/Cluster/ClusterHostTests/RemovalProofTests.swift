@@ -96,8 +96,8 @@ struct RemovalProofTests {
             return box.next()
         }
 
-        /// A machine with the third server's hostname asks to join.
-        func admitNamesake(living: Set<String>) -> HostReport? {
+        /// The third server's next installation asks to join.
+        func admitSuccessor(living: Set<String>) -> HostReport? {
             let joiner = HostIdentity(
                 name: "n3-444444", node: testNode(4), ipv4: testAddress(204), ipv6: .v6(0, 4),
                 dnsName: "n3.mesh.internal")
@@ -105,7 +105,8 @@ struct RemovalProofTests {
                 nonce: [], joiner: joiner, joinerKey: testKey(4).publicKey,
                 request: Array("k3s/1".utf8), preference: .auto, serverLimit: 3, replaces: 0,
                 cluster: cluster)
-            admission.liveSameHostnameMembers = living
+            admission.predecessors = ["n3-333333"]
+            admission.livePredecessors = living
             return ask(.admit(admission))
         }
 
@@ -127,14 +128,14 @@ struct RemovalProofTests {
         #expect(server.log.text.contains("removing the server n3-333333") == isDeleted)
     }
 
-    @Test("A joiner replaces the server with its hostname only when that node is down in the mesh")
+    @Test("A joiner replaces its predecessor only when that node is down in the mesh")
     func joinerReplacesOnlyOfflineServer() {
         let server = Server()
         write(server.scratch.path + "/pods", "shop db-0 n3-333333\n")
-        let answer = server.admitNamesake(living: ["n3-333333"])
+        let answer = server.admitSuccessor(living: ["n3-333333"])
         #expect(answer == .postponed(joiner: testNode(4), nonce: [], .anotherJoining))
         #expect(!server.hasDeletedNode)
-        _ = server.admitNamesake(living: [])
+        _ = server.admitSuccessor(living: [])
         #expect(server.hasDeletedNode)
         #expect(run(["/bin/cat", server.scratch.path + "/pods"]).output == "")
         #expect(server.log.text.contains("n3-444444 replaces it"), "\(server.log.text)")
@@ -197,7 +198,7 @@ struct RemovalProofTests {
     func postponement() {
         let server = Server()
         write(server.scratch.path + "/failure", "database space exceeded")
-        for _ in 0..<2 { _ = server.admitNamesake(living: []) }
+        for _ in 0..<2 { _ = server.admitSuccessor(living: []) }
         #expect(
             server.log.text
                 == "postponed the join of n3-444444: GET /api/v1/nodes: database space exceeded")

@@ -299,12 +299,13 @@ final class ClusterNode {
         let machine = isInstalled ? try installedK3s() : wrapper
         var words = try command((isInstalled ? [] : k3sOptions) + options)
         if clock != nil { words[0] = try Lab.dynamicBinary() }
-        runs.append(try host.start(machine + (faked ?? []) + words))
+        runs.append(try host.start(host.hardware + machine + (faked ?? []) + words))
     }
 
     /// Starts the daemon with these options alone, on a machine where K3s is installed.
     func startInstalled(_ options: [String]) throws {
-        runs.append(try host.start(try installedK3s() + [try Lab.binary(), "up"] + options))
+        let machine = host.hardware + (try installedK3s())
+        runs.append(try host.start(machine + [try Lab.binary(), "up"] + options))
     }
 
     /// The command line of the daemon.

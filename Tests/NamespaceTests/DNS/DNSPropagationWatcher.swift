@@ -27,22 +27,22 @@ struct DNSPropagationWatcher: Sendable {
         lab = try #require(machines.first).host.lab
     }
 
-    /// Waits until every server resolves `name`, or until every server returns NXDOMAIN.
-    func all(answer name: String, _ isThere: Bool, within limit: Duration) async throws {
+    /// Waits until every server resolves `name`.
+    func all(answer name: String, within limit: Duration) async throws {
         let id = UInt16(lab.randomNumber(in: 1...65_535))
         var query = DNSMessage(id: id, flags: .recursionDesired)
         query.questions = [DNSQuestion(try #require(DNSName("\(name).lab.internal")), .aaaa)]
         let bytes = query.encoded()
         var open = servers
         try await eventually(
-            "\(isThere ? "" : "not ")\(name)", within: limit, every: .milliseconds(20)
+            name, within: limit, every: .milliseconds(20)
         ) {
             open.removeAll { server in
                 while case .datagram(let datagram) = server.socket.receive() {
                     guard let reply = try? DNSMessage(decoding: datagram.bytes),
                         reply.id == query.id
                     else { continue }
-                    if isThere ? !reply.answers.isEmpty : reply.code == .nameError { return true }
+                    if !reply.answers.isEmpty { return true }
                 }
                 server.socket.send(bytes, to: nil)
                 return false

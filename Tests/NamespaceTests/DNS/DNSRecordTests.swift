@@ -49,47 +49,35 @@ extension MeshTests {
                 try await anna.does("dns rm www")
                 try await carl.resolves("www", "A", to: nil)
 
-                // Records that point to a dead node disappear.
+                // A dead node keeps its name and its records.
                 process.send(SIGKILL)
-                for name in ["anna", "db", "wiki._http._tcp", "_services._dns-sd._udp"] {
-                    try await carl.resolves(name, "ANY", to: nil, within: .seconds(60))
-                }
+                try await carl.waitForPeer(anna, "dead", within: .seconds(60))
+                for name in ["anna", "db"] { try await carl.resolves(name, "A", to: [address]) }
+                try await carl.resolves("wiki._http._tcp", "SRV", to: ["anna.lab.internal."])
             }
         }
 
-        /// Measures how long a hostname takes to appear and disappear on NAMES_NODES nodes (default
-        /// 20).
-        @Test("Hostnames appear and disappear on every node of a large mesh")
+        /// Measures how long a hostname takes to appear on NAMES_NODES nodes (default 20).
+        @Test("Hostnames appear on every node of a large mesh")
         func hostnamesPropagateInLargeMesh() async throws {
             try await withMesh(.nodes(20)) { mesh in
                 let names = (1...setting("NAMES_NODES", default: 20)).map { "node\($0)" }
-                let machines = try await mesh.lan(names + ["late", "lost"])
+                let machines = try await mesh.lan(names + ["late"])
                 let others = Array(machines.prefix(names.count))
-                var running = try others.map { try $0.start() }
-                running.append(try machines[names.count + 1].start())
+                let running = try others.map { try $0.start() }
                 for (machine, process) in zip(others, running) {
                     try await machine.answers(process)
                 }
                 let watch = try await DNSPropagationWatcher(others)
-                for name in names + ["lost"] {
-                    try await watch.all(answer: name, true, within: .seconds(120))
+                for name in names {
+                    try await watch.all(answer: name, within: .seconds(120))
                 }
 
                 let late = machines[names.count]
-                var begin = ContinuousClock.now
-                let process = try late.start()
-                try await watch.all(answer: "late", true, within: .seconds(60))
+                let begin = ContinuousClock.now
+                _ = try late.start()
+                try await watch.all(answer: "late", within: .seconds(60))
                 report("a node's start until all answer its name", [.now - begin])
-
-                begin = ContinuousClock.now
-                process.send(SIGTERM)
-                try await watch.all(answer: "late", false, within: .seconds(60))
-                report("an orderly leave until no node answers its name", [.now - begin])
-
-                begin = ContinuousClock.now
-                running[names.count].send(SIGKILL)
-                try await watch.all(answer: "lost", false, within: .seconds(120))
-                report("a killed node until no node answers its name", [.now - begin])
             }
         }
     }

@@ -154,20 +154,21 @@ extension MeshTests {
             }
         }
 
-        @Test("A dead node's DNS name is removed")
-        func deadNodeDNSNameIsRemoved() async throws {
+        @Test("A dead node keeps its DNS name")
+        func deadNodeKeepsDNSName() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
                 var processes: [LabProcess] = []
                 for machine in machines { processes.append(try await machine.up()) }
                 let carl = machines[2]
                 for machine in machines.dropLast() { try await machine.waitForPeer(carl, "alive") }
+                let address = try await carl.status().node.ipv6
                 processes[2].send(SIGKILL)
                 for machine in machines.dropLast() {
                     try await machine.waitForPeer(carl, "dead", within: .seconds(60))
                     let server = try #require(try await machine.status().node.ipv4)
                     let answer = try await machine.resolve("carl.lab.internal", "AAAA", at: server)
-                    #expect(answer.code == "NXDOMAIN")
+                    #expect(answer.data == [address])
                 }
             }
         }

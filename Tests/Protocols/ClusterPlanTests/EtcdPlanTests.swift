@@ -138,7 +138,7 @@ struct EtcdPlanTests {
     }
 
     /// A reinstalled machine gets its slot back once its previous member has been down long enough.
-    @Test("A joiner replaces an unreachable member with the same hostname")
+    @Test("A joiner replaces an unreachable member only if that is its predecessor")
     func joinerReplacesUnreachableMember() {
         var admission = admission()
         admission.joiner.name = "b-222222"
@@ -147,6 +147,8 @@ struct EtcdPlanTests {
         func step(_ silence: [UInt64: Duration]) -> EtcdPlan.AdmissionStep {
             EtcdPlan.admissionStep(admission, members: members, silence: silence)
         }
+        #expect(step([9: EtcdPlan.silenceLimit]) == .grantAgent, "a namesake")
+        admission.predecessors = ["b-999999"]
         #expect(step([:]) == .grantAgent)
         #expect(step([9: .zero]) == .postpone(.anotherJoining))
         #expect(step([9: EtcdPlan.silenceLimit]) == .remove(9))
@@ -160,7 +162,8 @@ struct EtcdPlanTests {
     func liveMemberIsNotReplaced() {
         var admission = admission()
         admission.joiner.name = "b-222222"
-        admission.liveSameHostnameMembers = ["b-999999"]
+        admission.predecessors = ["b-999999"]
+        admission.livePredecessors = ["b-999999"]
         let members = [member(1, "a-111111", at: 1), member(9, "b-999999", at: 9)]
         let step = EtcdPlan.admissionStep(admission, members: members, silence: [9: .seconds(600)])
         #expect(step == .postpone(.anotherJoining))
@@ -170,6 +173,7 @@ struct EtcdPlanTests {
     func wipedMachineAtItsOldAddress() {
         var admission = admission()
         admission.joiner.name = "b-222222"
+        admission.predecessors = ["b-999999"]
         let members = [member(1, "a-111111", at: 1), member(9, "b-999999", at: 2)]
         let step = EtcdPlan.admissionStep(admission, members: members, silence: [9: .seconds(30)])
         #expect(step == .remove(9))

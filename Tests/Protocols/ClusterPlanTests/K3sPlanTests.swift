@@ -192,15 +192,15 @@ struct K3sPlanTests {
 
     private func step(
         _ nodes: [DatastoreNode], preference: RolePreference = .auto, replaces: UInt64 = 0,
-        reservation: String? = nil, living: Set<String> = [], isShared: Bool = false
+        reservation: String? = nil, living: Set<String> = [], isReinstalled: Bool = true
     ) -> MembershipPlan.AdmissionStep {
         var admission = Admission(
             nonce: Array(0..<16), joiner: identity,
             joinerKey: StaticPublicKey(Bytes32(word0: 1, word1: 1, word2: 1, word3: 1)),
             request: [1], preference: preference, serverLimit: 3, replaces: replaces,
             cluster: ClusterIdentity(generation: 1, caHash: hash))
-        admission.liveSameHostnameMembers = living
-        admission.isHostnameShared = isShared
+        admission.predecessors = isReinstalled ? ["pi-999999", "pi-ffffff"] : []
+        admission.livePredecessors = living
         return MembershipPlan.admissionStep(admission, nodes: nodes, reservation: reservation)
     }
 
@@ -243,7 +243,7 @@ struct K3sPlanTests {
         #expect(step([founder, own]) == .remove("pi-1a2b3c"))
     }
 
-    @Test("A reinstalled machine with the same hostname replaces its previous Node")
+    @Test("A reinstalled machine replaces its previous Node, and a namesake does not")
     func reinstalledMachineReplacesNode() {
         let others = [node("a-000001", 1), node("b-000002", 2)]
         // Same identity, but data and node password lost: the joiner must confirm.
@@ -251,16 +251,14 @@ struct K3sPlanTests {
         #expect(step(others + [own]) == .confirm(own.id))
         #expect(step(others + [own], replaces: own.id) == .remove("pi-1a2b3c"))
         #expect(step(others + [own], replaces: own.id + 1) == .confirm(own.id))
-        // New identity, same hostname: replaced once the old Node is not ready.
+        // New identity, same hardware: replaced once the old Node is not ready.
         let old = node("pi-ffffff", 6, ready: false)
         #expect(step(others + [old]) == .remove("pi-ffffff"))
         #expect(step(others + [node("pi-ffffff", 6)]) == .postpone(.anotherJoining))
-        // Another live machine may have the same hostname.
         #expect(step(others + [old], living: ["pi-ffffff"]) == .postpone(.anotherJoining))
-        #expect(step(others + [old], isShared: true) == .grantAgent)
-        #expect(step([others[0], old], isShared: true) == .reserve)
-        // A hostname that several members use identifies none of them.
-        #expect(step([others[0], node("pi-eeeeee", 7), old]) == .grantAgent)
+        #expect(step(others + [old], isReinstalled: false) == .grantAgent)
+        #expect(step([others[0], old], isReinstalled: false) == .reserve)
+        #expect(step([others[0], node("pi-eeeeee", 7), old]) == .remove("pi-ffffff"))
     }
 
     @Test("A Node is not deleted because the joiner has its address")

@@ -152,23 +152,4 @@ struct ReadinessTests {
         let lost = [1, 2].map { Remedy.Machine(mesh.node($0), name: "n\($0)") }
         #expect(mesh.run(for: .seconds(30)) { steps($0) == [.clusterRestore(without: lost)] })
     }
-
-    @Test("Two machines with one hostname are distinguished once they have run concurrently")
-    func distinguishesConcurrentDuplicateHostnames() throws {
-        var mesh = SimulatedMesh.threeServers(of: 4)
-        mesh.hostnames[3] = "n2"
-        mesh.hosts[3].isBrokenAsAgent = true
-        mesh.restart(3)
-        mesh.run(for: .seconds(90)) { _ in false }
-        mesh.crash(2, withProcess: true)
-        mesh.run(for: .seconds(60)) { _ in false }
-        let admissions = mesh.history.compactMap { entry -> Admission? in
-            guard case .admit(let admission) = entry.command else { return nil }
-            return admission.joiner.node == mesh.node(3) ? admission : nil
-        }
-        let (first, last) = (try #require(admissions.first), try #require(admissions.last))
-        #expect(first.liveSameHostnameMembers == [mesh.name(2)] && !first.isHostnameShared)
-        #expect(
-            last.liveSameHostnameMembers.isEmpty && last.predecessor(among: [mesh.name(2)]) == nil)
-    }
 }

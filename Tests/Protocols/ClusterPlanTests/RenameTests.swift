@@ -8,11 +8,13 @@ import Testing
 struct RenameTests {
     /// Reports the membership to every coordinator, with other hostnames for some machines.
     private func rename(_ mesh: inout SimulatedMesh, _ hostnames: [Int: String]) {
-        let peers = mesh.nodes.indices.map { index in
-            ClusterPeer(
+        let peers = mesh.nodes.indices.map { index -> ClusterPeer in
+            var peer = ClusterPeer(
                 id: mesh.node(index), staticKey: mesh.key(index),
                 ipv4: .v4(0x0A01_0001 + UInt32(index)), ipv6: .v6(0xFD00 << 48, UInt64(index)),
                 hostname: hostnames[index] ?? "n\(index)", isAlive: mesh.nodes[index].isUp)
+            if let former = mesh.predecessors[index] { peer.predecessors = [mesh.node(former)] }
+            return peer
         }
         for index in mesh.nodes.indices {
             mesh.apply(index) { $0.membershipChanged(peers, at: $1, random: &$2, into: &$3) }
@@ -36,15 +38,17 @@ struct RenameTests {
         #expect(rejoined, "\(mesh.stateDescription)")
     }
 
-    @Test("A new machine with a renamed server's previous hostname does not replace that server")
-    func previousHostnameIsReused() throws {
+    @Test(
+        "A new machine with an offline server's previous or present hostname does not replace it",
+        arguments: ["n2", "shed"])
+    func hostnameIsReused(hostname: String) throws {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .auto])
         mesh.crash(3)
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
         mesh.crash(2, withProcess: true)
         mesh.restart(3)
-        rename(&mesh, [2: "shed", 3: "n2"])
+        rename(&mesh, [2: "shed", 3: hostname])
         #expect(
             mesh.run(for: .seconds(600)) { $0.view(3).role == .agent }, "\(mesh.stateDescription)")
         let admissions = mesh.history.compactMap { entry -> Admission? in
@@ -52,7 +56,7 @@ struct RenameTests {
             return admission
         }
         let admission = try #require(admissions.last)
-        #expect(admission.joiner.name.hasPrefix("n2-"))
+        #expect(admission.joiner.name.hasPrefix("\(hostname)-"))
 
         let members = mesh.store.members
         let off = try #require(members.first { $0.name == mesh.name(2) })
@@ -69,9 +73,9 @@ struct RenameTests {
     }
 
     @Test(
-        "A new machine with a renamed server's present hostname replaces it only if it is down",
+        "A renamed server's next installation replaces it only if it is down",
         arguments: [false, true])
-    func presentHostnameIsReused(isDown: Bool) throws {
+    func renamedServerIsReinstalled(isDown: Bool) throws {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .auto])
         mesh.crash(3)
         mesh.foundByNode0()
@@ -79,6 +83,7 @@ struct RenameTests {
         let members = mesh.store.members
         let renamed = try #require(members.first { $0.name == mesh.name(2) })
         if isDown { mesh.crash(2, withProcess: true) }
+        mesh.predecessors[3] = 2
         mesh.restart(3)
         rename(&mesh, [2: "shed", 3: "shed"])
         mesh.wait(20)
@@ -90,6 +95,23 @@ struct RenameTests {
         let step = EtcdPlan.admissionStep(
             admission, members: members, silence: [renamed.id: .seconds(3_600)])
         #expect(step == (isDown ? .remove(renamed.id) : .postpone(.anotherJoining)))
+    }
+
+    @Test("A removed server's slot goes promptly to the agent with its hostname", arguments: 3...4)
+    func slotGoesToNamesake(namesake: Int) {
+        var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .auto, .auto])
+        for index in 3...4 { mesh.crash(index) }
+        mesh.hostnames[namesake] = "n2"
+        mesh.foundByNode0()
+        #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
+        mesh.crash(2, withProcess: true)
+        for index in 3...4 { mesh.restart(index) }
+        mesh.wait(120)
+        #expect(mesh.view(namesake).role == .agent)
+        #expect(LeavingTests().remove(&mesh, mesh.name(2), at: 1) == nil)
+        #expect(
+            mesh.run(for: .seconds(60)) { $0.view(namesake).role == .server },
+            "\(mesh.stateDescription)")
     }
 
     @Test(

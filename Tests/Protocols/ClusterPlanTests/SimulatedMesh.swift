@@ -65,6 +65,8 @@ struct SimulatedMesh {
     var serverLimit: Int
     /// Hostnames other than the default, `n` and the index.
     var hostnames: [Int: String] = [:]
+    /// The machine that each machine replaces.
+    var predecessors: [Int: Int] = [:]
     /// Whether a restarted node learns a peer's state only from that peer, as in the real mesh.
     var forgetsStates = false
     /// Members that probes list until they are removed, as an old K3s lists Nodes after a restore.
@@ -286,13 +288,16 @@ struct SimulatedMesh {
     }
 
     mutating func reportMembership(_ index: Int) {
-        let peers = nodes.indices.filter { $0 == index || !nonMembers.contains($0) }.map { other in
+        let peers = nodes.indices.filter { $0 == index || !nonMembers.contains($0) }.map {
+            other -> ClusterPeer in
             let isUnheard = nodes[index].unheard.contains(other)
-            return ClusterPeer(
+            var peer = ClusterPeer(
                 id: node(other), staticKey: key(other), ipv4: address(other),
                 ipv6: .v6(0xFD00 << 48, UInt64(other)), hostname: hostnames[other] ?? "n\(other)",
                 isAlive: nodes[other].isUp || isUnheard, isObserved: !isUnheard,
                 routesPods: !withoutPodRoutes.contains(other))
+            if let former = predecessors[other] { peer.predecessors = [node(former)] }
+            return peer
         }
         apply(index) { [maliciousPeers] in
             $0.membershipChanged(peers + maliciousPeers, at: $1, random: &$2, into: &$3)

@@ -148,10 +148,9 @@ struct PublishedNamesTests {
         let published = PublishedZone(
             zone: zone, machines: [alpha, beta],
             publications: publications.map { Publication(author: $0.0, content: $0.1) })
-        let alive = [alpha, beta].filter(\.isAlive)
         let table = NameTable(
             zone: zone, nameServer: "alpha", serial: 1, prefixes: [],
-            hosts: alive.map { HostEntry(name: $0.name, addresses: $0.addresses) },
+            hosts: [alpha, beta].map { HostEntry(name: $0.name, addresses: $0.addresses) },
             records: published.records, patterns: published.patterns)
         return try #require(table.answer(DNSQuestion(try name(question), type)))
     }
@@ -192,7 +191,7 @@ struct PublishedNamesTests {
             try answers("db", .cname, alias).answers.map(\.data) == [.cname(try name("beta"))])
     }
 
-    @Test("Records that point to a dead machine are not served")
+    @Test("A record that points to a dead machine is omitted only if its name has another target")
     func omitsRecordsOfDeadMachines() throws {
         let publications = [
             (0, try entry("db", "A 10.1.0.1", "A 10.1.0.2")),
@@ -208,18 +207,16 @@ struct PublishedNamesTests {
             ])
         #expect(try answers("b._dns-sd._udp", .ptr, publications).answers.count == 1)
 
-        #expect(try answers("beta", .a, beta: false, publications).code == .nameError)
         #expect(
             try answers("db", .a, beta: false, publications).answers.map(\.data) == [
                 .address(.v4(0x0A01_0001))
             ])
-        #expect(try answers("only", .txt, beta: false, publications).code == .nameError)
-        #expect(try answers("_http._tcp", .ptr, beta: false, publications).answers.isEmpty)
-        #expect(
-            try answers("shop._http._tcp", .txt, beta: false, publications).code == .nameError)
-        #expect(
-            try answers("_services._dns-sd._udp", .ptr, beta: false, publications).code
-                == .nameError)
+        let kept: [(String, RecordType)] = [
+            ("only", .a), ("only", .txt), ("_http._tcp", .ptr), ("shop._http._tcp", .srv),
+        ]
+        for (name, type) in kept {
+            #expect(try answers(name, type, beta: false, publications).answers.count == 1)
+        }
     }
 
     @Test("A name is limited to 1,024 records")

@@ -82,8 +82,11 @@ struct RemedyTests {
             seed: 1, token: .kairos, machines: [Machine(0), Machine(1), Machine(2, [.otherPolicy])]),
         "set --exit-node": Deployment(
             seed: 1, token: .meshOnly,
-            machines: [Machine(0, [.usesExit]), Machine(1, [.exitNode])],
-            events: [.init(.reinstall, 1)]),
+            machines: [Machine(0, [.usesExit]), Machine(1, [.exitNode]), Machine(2, [.exitNode])],
+            events: [.init(.destroy, 1)]),
+        "--replaced-by": site(
+            three + [.auto], .counted,
+            [.init(.copyHostname, 3, overlaps: true), .init(.destroy, 0)]),
         "access apply": Deployment(
             seed: 1, token: .meshOnly, machines: [Machine(0), Machine(1)],
             access: AccessMatrix(bits: 511), events: [.init(.reinstall, 1)]),

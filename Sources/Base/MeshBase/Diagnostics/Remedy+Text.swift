@@ -108,7 +108,8 @@ extension Remedy.Command {
         case .set(.notMetered): "set --no-metered"
         case .set(let option): "set --\(option.setting.key) \(option.setting.value.shellWord)"
         case .admit(let node): "admit \(node)"
-        case .forget(let machine): "forget \(machine.name.shellWord)"
+        case .forget(let machine, let replacement):
+            "forget \(machine.name.shellWord)" + (replacement.map { " --replaced-by \($0)" } ?? "")
         case .clusterInit: "cluster init"
         case .clusterTakeover: "cluster takeover"
         case .clusterRejoin: "cluster rejoin"

@@ -29,7 +29,7 @@ package struct Remedy: Codable, Hashable, Sendable {
         case doctor, reload
         case set(Option)
         case admit(NodeID)
-        case forget(Machine)
+        case forget(Machine, replacement: NodeID? = nil)
         case clusterInit, clusterTakeover, clusterRejoin, clusterAppoint
         /// The value is the file's path, if this machine has one.
         case clusterRestoreSnapshot(String?)

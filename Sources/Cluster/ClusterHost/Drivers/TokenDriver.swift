@@ -20,8 +20,6 @@ protocol TokenDriver: DatastoreDriver {
     /// Configures this machine to join `record.endpoints` with the secret from
     /// ``grant(_:to:role:)``.
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure)
-    /// Whether the node accepts connections, regardless of its status in the datastore.
-    func acceptsConnections(_ node: DatastoreNode) -> Bool
     /// Whether the node's kubelet has stopped, although Kubernetes still reports it as ready.
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool
     /// Removes a server or an agent. Succeeds if it is already gone.
@@ -30,7 +28,6 @@ protocol TokenDriver: DatastoreDriver {
 
 extension TokenDriver {
     func prepareRequest() throws(HostFailure) {}
-    func acceptsConnections(_ node: DatastoreNode) -> Bool { true }
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool { false }
 
     func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8] {
@@ -44,7 +41,7 @@ extension TokenDriver {
         -> AdmissionAction
     {
         var nodes = nodes
-        let admission = checkPredecessor(of: admission, in: &nodes)
+        checkPredecessor(of: admission, in: &nodes)
         let staying = nodes.filter { !$0.isLeaving }
         let reservation = try joinLock.holder(staying)
         switch MembershipPlan.admissionStep(admission, nodes: nodes, reservation: reservation) {
@@ -64,20 +61,12 @@ extension TokenDriver {
     }
 
     /// Adds what this server can observe of the Node that the joiner may replace.
-    private func checkPredecessor(of admission: Admission, in nodes: inout [DatastoreNode])
-        -> Admission
-    {
-        var admission = admission
+    private func checkPredecessor(of admission: Admission, in nodes: inout [DatastoreNode]) {
         let name = admission.predecessor(among: nodes.filter { !$0.isLeaving }.map(\.name))
-        guard let index = nodes.firstIndex(where: { $0.name == name }) else { return admission }
-        let node = nodes[index]
-        if admission.liveSameHostnameMembers.contains(node.name) {
-            admission.isHostnameShared = node.isServer && acceptsConnections(node)
+        guard let index = nodes.firstIndex(where: { $0.name == name }), nodes[index].isReady else {
+            return
         }
-        if node.isReady, !admission.isHostnameShared {
-            nodes[index].isReady = !isSilent(node, at: SystemClock.boot())
-        }
-        return admission
+        nodes[index].isReady = !isSilent(nodes[index], at: SystemClock.boot())
     }
 
     func makeGrant(

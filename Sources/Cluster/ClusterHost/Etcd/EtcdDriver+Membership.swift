@@ -64,7 +64,7 @@ extension EtcdDriver {
         }
     }
 
-    /// Returns how long this server has seen members with the joiner's hostname be unreachable.
+    /// Returns how long this server has seen the joiner's predecessor be unreachable.
     private func measureSilence(of members: [DatastoreMember], _ admission: Admission)
         -> [UInt64: Duration]
     {

@@ -421,10 +421,6 @@ final class K3sDriver: TokenDriver {
         try control(.server).removeK3sNode(node)
     }
 
-    func acceptsConnections(_ node: DatastoreNode) -> Bool {
-        node.ipv4.map { answers($0, port: K3sPlan.apiPort) } ?? true
-    }
-
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool {
         heartbeats.isSilent(
             node.name, renewal: control(.server).leaseRenewal(of: node.objectName), at: now)

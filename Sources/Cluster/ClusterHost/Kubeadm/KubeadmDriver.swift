@@ -228,10 +228,6 @@ final class KubeadmDriver: TokenDriver {
         try api(.server).delete(.nodes, node.name)
     }
 
-    func acceptsConnections(_ node: DatastoreNode) -> Bool {
-        node.ipv4.map { answers($0, port: K3sPlan.apiPort) } ?? true
-    }
-
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool {
         heartbeats.isSilent(
             node.name, renewal: api(.server).leaseRenewal(of: node.name), at: now)

@@ -19,8 +19,7 @@ package struct ListNames: NodeOperation {
         let own = NameModel(
             status.hostname, [status.ipv4, withoutIPv6.contains(status.id) ? nil : status.ipv6],
             id: "\(status.id)", in: node.zone)
-        let there = status.peers.filter { $0.state != .dead && $0.state != .left }
-        let others = there.compactMap { peer in
+        let others = status.peers.compactMap { peer in
             peer.hostname.map {
                 NameModel(
                     $0, [peer.ipv4, withoutIPv6.contains(peer.id) ? nil : peer.ipv6],

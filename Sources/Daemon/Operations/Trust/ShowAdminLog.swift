@@ -50,7 +50,7 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
     /// From the signer's clock. It decides nothing.
     package var dateUnixSeconds: Int64
     /// `appoint`, `dismiss`, `transfer`, `invite`, `admit`, `revoke`, `rotate`, `policy`, `join`,
-    /// `forget`, `expose`, `acknowledge`, `assign`, `names`, `grant`, `checkpoint`, `scale` or `unknown`.
+    /// `forget`, `expose`, `acknowledge`, `assign`, `names`, `grant`, `checkpoint`, `scale`, `replace` or `unknown`.
     package var kind: String
     /// The nodes, keys or invitation that the entry applies to.
     package var subjects: [String]
@@ -136,6 +136,9 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
         case .checkpoint:
             (kind, ids) = ("checkpoint", [])
             text = "discard replaced policies, ended invitations and the joins of past machines"
+        case .replace(let node, let successor):
+            (kind, ids) = ("replace", [node, successor])
+            text = "replace \(list([node])) with \(list([successor]))"
         case .scale(let servers):
             (kind, ids, text) = (
                 "scale", [], "scale the cluster to \(counted(servers.count, "server"))"

@@ -48,7 +48,9 @@ extension MachineDirectory {
     /// All machines, with the cluster roles that they may have.
     func clusterPeers(_ records: Records) -> [ClusterPeer] {
         var peers = records.clusterPeers(among: members, own: rules.own)
+        let succession = Succession(self)
         for (index, peer) in peers.enumerated() {
+            peers[index].predecessors = succession.predecessors(of: peer.id)
             if peer.id == appointedFounder { peers[index].mayServe = true }
             var denied: Set<DatastoreRole> = []
             if !isListed(peer.id, in: \.servers) { denied.insert(.server) }

@@ -110,7 +110,7 @@ package struct Calls: Sendable {
     )
         throws(CallFailure) -> UInt64
     {
-        guard let member, member.isInZone else { throw .offline }
+        guard let member, member.mayBePresent else { throw .offline }
         // Facts follow the record, so without a record the release is still unknown.
         guard member.facts.release >= .servesCalls else {
             throw member.record == nil ? .offline : .tooOld

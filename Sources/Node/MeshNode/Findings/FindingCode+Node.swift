@@ -40,7 +40,7 @@ extension FindingCode {
     package static let addressIgnored = Self("address-ignored", .node, .problem)
     /// Another member claims this machine's address.
     package static let duplicateAddress = Self("duplicate-address", .node, .problem)
-    /// Several nodes use one hostname. The first holder keeps it; rename the others.
+    /// Several nodes use one hostname. The first holder keeps it, also while it is offline.
     package static let duplicateHostname = Self(
         "duplicate-hostname", .node, .problem, .starting, .note)
     /// Some DNS records are not served, because the zone is full.

@@ -15,6 +15,7 @@ package struct MachineDirectory: Sendable {
     let ipv4: IPAddress?
     let ipv6: IPAddress
     let ownFacts: MachineFacts
+    let ownHardware: HardwareProof?
     let members: [NodeID: Member]
     let ipv4Range: IPPrefix
     let meshID: [UInt8]
@@ -30,7 +31,8 @@ package struct MachineDirectory: Sendable {
 
     var hostnames: [NodeID: String] {
         Records.hostnames(
-            among: members, and: id, named: settings.hostname, claim: ownFacts.hostnameClaim)
+            among: members, and: id, named: settings.hostname, claim: ownFacts.hostnameClaim,
+            HostnameRanking(rules.state))
     }
 
     /// The IPv4 addresses of the machines and of the Kubernetes API.

@@ -14,6 +14,7 @@ package struct Member: Sendable {
     // From the member's ledger entries
     package var record: MachineRecord?
     package var facts = MachineFacts()
+    var hardware: HardwareProof?
     var address: AssignedAddress?
 
     // From the member's signed introduction
@@ -92,6 +93,9 @@ package struct Member: Sendable {
 
     /// Whether the member is alive or suspect.
     var isPresent: Bool { state == .alive || state == .suspect }
+
+    /// Whether the member is present, or has not been seen since this node started.
+    var mayBePresent: Bool { isPresent || state == .unknown }
 
     /// The member's mesh IPv4 address after conflict resolution.
     package var ipv4: IPAddress? { address?.ipv4 }

@@ -19,6 +19,8 @@ extension Members {
             recordChanged(
                 of: member, entry.isTombstone ? nil : try? MachineRecord(decoding: entry.value),
                 &context)
+        } else if entry.key == HardwareProof.key {
+            known[member]?.hardware = HardwareProof(decoding: entry.value, of: member)
         } else if entry.key == MachineFacts.key {
             let facts = MachineFacts(decoding: entry.value)
             known[member]?.facts = facts

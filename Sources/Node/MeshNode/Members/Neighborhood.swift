@@ -98,7 +98,7 @@ package struct Neighborhood: Sendable {
     mutating func updateLeadingCandidates(in known: MemberTable, _ founding: Founding) {
         leadingCandidates = []
         guard election.isCandidate else { return }
-        let candidates = known.all.filter { $1.facts.isVoterCandidate && $1.isInZone }
+        let candidates = known.all.filter { $1.facts.isVoterCandidate && $1.mayBePresent }
         leadingCandidates = founding.leading(among: Array(candidates.keys))
     }
 

@@ -77,6 +77,9 @@ extension StaleState {
         if old.record != new.record || old.supportsPodRoutes != new.supportsPodRoutes {
             insert(.memberScan)
         }
+        if old.hardware != new.hardware || old.record?.hostname != new.record?.hostname {
+            insert(.memberScan, .routes)
+        }
         if old.ipv4 != new.ipv4 { insert(.forwarding) }
         if !old.hasTunnel(like: new) { insertTunnel(of: change.id) }
     }

@@ -38,6 +38,7 @@ extension Node {
     private mutating func memberChanged(_ change: MemberChange) {
         let (id, wasConnected) = (change.id, change.before?.isConnected == true)
         stale.invalidate(after: change, isFullMesh: membership.isFullMesh, guests: guests.book)
+        records.reconsiderClaim(after: change, at: context.now.boot)
         if wasConnected, change.after?.isConnected != true {
             trust.disconnect(id, &context)
             records.ledger.peerDisconnected(id)
@@ -108,7 +109,6 @@ extension Node {
                 membership.known[member]?.address = address
             }
             guests.updateAddresses(machines)
-            if !membership.isLeaving { records.defendHostname(among: members, &context) }
         case .services:
             if context.revisions.services > 0 {
                 services.read(records.ledger, servers: cluster.servers)

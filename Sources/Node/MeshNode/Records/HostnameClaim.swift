@@ -1,23 +1,41 @@
-import Ledger
+import AdminLog
 import MeshBase
 
-/// A machine's claim on its hostname, published as a machine fact. The lower claim wins.
+/// A machine's claim on its hostname, published as a machine fact.
 ///
 ///     size  field
 ///     1     flags: 1 if the claim is established; other bits are skipped
 ///     4     when the machine took the hostname, in seconds since 1970 by its own clock
+///     2     how often the claim was inherited
+///     8     the version in the `forget` entry that it follows
+///     2     a checksum of the hostname
 ///
-/// The times usually decide. The flag protects a running machine from a newcomer whose clock is
-/// behind, or whose release publishes no claim.
-struct HostnameClaim: Hashable, Comparable, Sendable {
-    /// Whether the machine held the hostname when another machine began to claim it.
+/// Earlier releases publish only the first two fields.
+struct HostnameClaim: Hashable, Sendable {
+    /// Whether the machine has held the hostname among peers. This protects it, also while it is
+    /// offline, from a newcomer whose clock is behind.
     var isEstablished: Bool = false
     /// 0 for a hostname that an earlier release took.
     var since: UInt32 = 0
+    /// Lets a reinstalled machine win over its previous installations.
+    var inheritances: UInt16 = 0
+    /// The ledger version in the machine's last `forget` entry, when it made this claim.
+    var forgottenThrough: UInt64 = 0
+    /// A renamed machine's record can arrive before its new claim. `nil` fits any hostname.
+    var checksum: UInt16?
 
-    static func < (first: HostnameClaim, second: HostnameClaim) -> Bool {
-        first.isEstablished == second.isEstablished
-            ? first.since < second.since : first.isEstablished
+    static func checksum(of hostname: String) -> UInt16 {
+        hostname.lowercased().utf8.reduce(0) { $0 &* 31 &+ UInt16($1) }
+    }
+}
+
+extension Member {
+    /// The claim on the hostname in the member's record.
+    var hostnameClaim: HostnameClaim {
+        let claim = facts.hostnameClaim
+        guard let checksum = claim.checksum, let record else { return claim }
+        return checksum == HostnameClaim.checksum(of: record.hostname)
+            ? claim : HostnameClaim(since: .max)
     }
 }
 
@@ -29,59 +47,67 @@ extension MachineFacts {
             guard let flags = try? reader.readByte(), let since = try? reader.readUInt32() else {
                 return HostnameClaim(since: self[.release] == nil ? .max : 0)
             }
-            return HostnameClaim(isEstablished: flags & 1 != 0, since: since)
+            return HostnameClaim(
+                isEstablished: flags & 1 != 0, since: since,
+                inheritances: (try? reader.readUInt16()) ?? 0,
+                forgottenThrough: (try? reader.readUInt64()) ?? 0,
+                checksum: try? reader.readUInt16())
         }
         set {
-            var writer = ByteWriter(capacity: 5)
+            var writer = ByteWriter(capacity: 17)
             writer.write(UInt8(newValue.isEstablished ? 1 : 0))
             writer.write(newValue.since)
+            writer.write(newValue.inheritances)
+            writer.write(newValue.forgottenThrough)
+            if let checksum = newValue.checksum { writer.write(checksum) }
             self[.hostnameClaim] = writer.bytes
         }
     }
+
+    package var hasEstablishedHostname: Bool { hostnameClaim.isEstablished }
 }
 
-/// Maintains this machine's claim. An uncontested hostname costs no ledger write of its own.
-extension Records {
-    /// After this long among peers, a machine has learned the hostnames that were claimed before.
-    private static let hostnameProbation: Duration = .seconds(15)
+/// Orders the claims on a hostname. The order depends only on replicated state, and not on which
+/// machines are online, so it is the same on every node and after every restart.
+struct HostnameRanking: Sendable {
+    /// The lowest rank wins.
+    struct Rank: Comparable {
+        fileprivate enum Standing: Comparable { case established, successor, requested, forgotten }
 
-    /// Keeps the claim of the previous run. Call it before this run publishes its record.
-    mutating func restoreHostnameClaim(at now: WallTime) {
-        let stored = ledger.entry(bucket: MachineFacts.bucket, key: MachineFacts.key, owner: node)
-        facts.hostnameClaim =
-            if let stored, storedRecord?.hostname.lowercased() == hostname.lowercased() {
-                MachineFacts(decoding: stored.value).hostnameClaim
-            } else {
-                HostnameClaim(since: UInt32(clamping: now.seconds))
-            }
-    }
+        fileprivate let standing: Standing
+        fileprivate let claim: HostnameClaim
+        let node: NodeID
 
-    /// Replaces the claim before a new hostname is published, which must not inherit its rank.
-    mutating func renewHostnameClaim(_ context: inout StepContext) {
-        var renewed = facts
-        renewed.hostnameClaim = HostnameClaim(since: UInt32(clamping: context.now.wall.seconds))
-        hostnameRivals = nil
-        publish(renewed, &context)
-    }
-
-    /// Establishes the claim if another machine has begun to claim a hostname that this one holds.
-    ///
-    /// A rival that was known before does not count, so that no machine gains by waiting for the
-    /// holder to restart.
-    mutating func defendHostname(among members: [NodeID: Member], _ context: inout StepContext) {
-        let (wanted, claim) = (hostname.lowercased(), facts.hostnameClaim)
-        let rivals = members.filter { $1.record?.hostname.lowercased() == wanted }
-        defer { hostnameRivals = Set(rivals.keys) }
-        guard let known = hostnameRivals, rivals.keys.contains(where: { !known.contains($0) }),
-            let provenAt = address.provenAt,
-            provenAt - context.now.boot <= Self.addressProbation - Self.hostnameProbation
-        else { return }
-        let isOutranked = rivals.contains { id, rival in
-            known.contains(id) && rival.isInZone && (rival.facts.hostnameClaim, id) < (claim, node)
+        static func < (first: Rank, second: Rank) -> Bool {
+            (first.standing, first.claim.since, second.claim.inheritances, first.node)
+                < (second.standing, second.claim.since, first.claim.inheritances, second.node)
         }
-        guard !isOutranked else { return }
-        var established = facts
-        established.hostnameClaim.isEstablished = true
-        publish(established, &context)
+    }
+
+    private let forgotten: [NodeID: UInt64]
+    private let predecessors: [NodeID: Set<NodeID>]
+
+    init(_ log: AdminState) {
+        forgotten = log.forgotten
+        predecessors = log.predecessors
+    }
+
+    func forgottenThrough(_ node: NodeID) -> UInt64 { forgotten[node] ?? 0 }
+
+    /// A forgotten machine that returns has lost its claim, even before it learns of that.
+    func isVoid(_ claim: HostnameClaim, of node: NodeID) -> Bool {
+        claim.forgottenThrough < forgottenThrough(node)
+    }
+
+    func rank(_ claim: HostnameClaim, of node: NodeID) -> Rank {
+        let standing: Rank.Standing =
+            if isVoid(claim, of: node) {
+                .forgotten
+            } else if claim.isEstablished {
+                .established
+            } else {
+                predecessors[node] == nil ? .requested : .successor
+            }
+        return Rank(standing: standing, claim: claim, node: node)
     }
 }

@@ -1,30 +1,28 @@
 import Cryptography
-import Membership
 import MeshBase
 
 /// Assigns unique hostnames in the zone.
 extension Records {
     func hostnames(among members: [NodeID: Member]) -> [NodeID: String] {
-        Self.hostnames(among: members, and: node, named: hostname, claim: facts.hostnameClaim)
+        Self.hostnames(
+            among: members, and: node, named: hostname, claim: facts.hostnameClaim, ranking)
     }
 
-    /// Resolves duplicate hostnames. A present machine wins over one not yet seen, which wins over
-    /// an absent one. Then the ``HostnameClaim`` decides, and then the smaller ID. The losers get a
-    /// prefix of their ID appended. Every node applies the same rule.
+    /// Resolves duplicate hostnames. The losers get a prefix of their ID appended.
     static func hostnames(
         among members: [NodeID: Member], and node: NodeID, named hostname: String,
-        claim: HostnameClaim
+        claim: HostnameClaim, _ ranking: HostnameRanking
     ) -> [NodeID: String] {
-        var all = [(absence: 0, claim: claim, node: node, name: hostname)]
+        var all = [(rank: ranking.rank(claim, of: node), name: hostname)]
         for (id, member) in members {
             guard let record = member.record else { continue }
-            all.append((member.absence, member.facts.hostnameClaim, id, record.hostname))
+            all.append((ranking.rank(member.hostnameClaim, of: id), record.hostname))
         }
-        all.sort { ($0.absence, $0.claim, $0.node) < ($1.absence, $1.claim, $1.node) }
+        all.sort { $0.rank < $1.rank }
         var taken: Set<String> = [Cluster.controlPlaneName]
         var result: [NodeID: String] = [:]
-        for (_, _, node, name) in all {
-            result[node] = Records.distinctName(name, of: node, besides: &taken)
+        for (rank, name) in all {
+            result[rank.node] = Records.distinctName(name, of: rank.node, besides: &taken)
         }
         return result
     }
@@ -63,18 +61,4 @@ extension Records {
         guard digits <= 60 else { return "\(node.description.prefix(50))-\(attempt)" }
         return "\(hostname.prefix(max(1, 62 - digits)))-\(node.description.prefix(digits))"
     }
-}
-
-extension Member {
-    /// 0 for a present member, 1 for one not yet seen, 2 for one that is dead or has left.
-    var absence: Int {
-        switch state {
-        case .alive, .suspect: 0
-        case .unknown: 1
-        case .dead, .left: 2
-        }
-    }
-
-    /// Whether the member's DNS names resolve.
-    var isInZone: Bool { absence < 2 }
 }

@@ -34,7 +34,8 @@ package struct AssignedAddress: Hashable, Sendable {
 private struct ClaimRank: Comparable {
     /// The datastore lists the claimant as a member at this address, which cannot change there.
     var isListed = false
-    /// The claimant is present. This lets a reinstalled machine reclaim its previous address.
+    /// The claimant is present. A new machine yields an offline one's address by itself, so this
+    /// decides only for an address that an operator has configured.
     var isPresent = false
     /// The claimant had the address before the others claimed it.
     var isProven = false
@@ -134,7 +135,7 @@ extension Records {
     private func isWrongGuess(_ mesh: RecordInputs, at now: BootInstant) -> Bool {
         guard now < address.guessedUntil, let ipv4 = address.ipv4 else { return false }
         return mesh.members.contains { id, member in
-            guard member.isPresent, let record = member.record, record.ipv4 == ipv4,
+            guard let record = member.record, record.ipv4 == ipv4,
                 !address.checkedMembers.contains(id)
             else { return false }
             return address.priority == .requested || address.priority < record.priority
@@ -278,9 +279,13 @@ extension Records {
         guard !address.isSettled, let provenAt = address.provenAt, provenAt <= context.now.boot
         else { return }
         address.isSettled = true
-        guard conflictingClaimant(in: mesh.members) != nil, let ipv4 = address.ipv4,
-            !mesh.cluster.coordinator.lists(node, at: ipv4)
-        else { return }
+        guard let ipv4 = address.ipv4, !mesh.cluster.coordinator.lists(node, at: ipv4) else {
+            return
+        }
+        let isClaimed = mesh.members.values.contains {
+            $0.record?.ipv4 == ipv4 && ($0.isPresent || address.priority == .requested)
+        }
+        guard isClaimed else { return }
         yieldAddress(mesh, &context)
     }
 

@@ -43,6 +43,7 @@ extension Records {
     /// Applies the record and facts of a hidden machine that was admitted again.
     mutating func reveal(_ machine: NodeID, _ context: inout StepContext) {
         guard hidden.removeValue(forKey: machine) != nil else { return }
+        reread(MachineRecord.bucket, HardwareProof.key, of: machine, &context)
         reread(MachineRecord.bucket, MachineRecord.key, of: machine, &context)
         reread(MachineFacts.bucket, MachineFacts.key, of: machine, &context)
     }

@@ -152,6 +152,7 @@ extension Records {
 
     /// Adopts new rules, and removes the entries of all nodes that are no longer members.
     mutating func applyRules(_ rules: MembershipRules, _ context: inout StepContext) {
+        ranking = HostnameRanking(rules.state)
         var results: [LedgerAction] = []
         ledger.keepPolicies(keptPolicies(rules), into: &results)
         let removals = GuestTable.removals(in: ledger.entries(bucket: GuestEntry.bucket))

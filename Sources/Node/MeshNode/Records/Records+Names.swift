@@ -101,7 +101,7 @@ extension Records {
                 id,
                 PublishedMachine(
                     name: name, addresses: addresses.compactMap { $0 },
-                    isAlive: id == node || member?.isInZone == true)
+                    isAlive: id == node || member?.mayBePresent == true)
             )
         }
         zoneContent.published.allocateBudget(from: ledger, zone: names.zone) { [node] in
@@ -119,7 +119,7 @@ extension Records {
         let taken = Set(
             zoneContent.servers.compactMap { hostnames[$0]?.lowercased() }
                 + [Cluster.controlPlaneName])
-        let reserved = reservedNames(mesh.services, besides: taken, machines: all)
+        let reserved = reservedNames(mesh.services, besides: taken)
         var publications: [Publication] = []
         for (author, (id, _)) in machines.enumerated() {
             publications += zoneContent.published[id].sorted { $0.key < $1.key }
@@ -136,7 +136,7 @@ extension Records {
                 reserved.owner(ofPublished: $0.content.owner) == nil
             })
         var hosts = all.filter {
-            $0.isAlive && DNSName($0.name)?.appending(zone).flatMap(reserved.owner(of:)) == nil
+            DNSName($0.name)?.appending(zone).flatMap(reserved.owner(of:)) == nil
         }.map { HostEntry(name: $0.name, addresses: $0.addresses) }
         if !zoneContent.controlPlane.isEmpty {
             hosts.append(
@@ -171,20 +171,18 @@ extension Records {
         }
     }
 
-    /// Returns the sorted addresses of the ready servers, or of all present servers if none is
-    /// ready.
+    /// Returns the sorted addresses of the ready servers, or else of the present ones, or else of all.
     private func controlPlane(_ mesh: RecordInputs) -> [IPAddress] {
         let coordinator = mesh.cluster.coordinator
         let ready = coordinator.readyServers.compactMap { server in
             server == node ? address.ipv4 : mesh.members[server]?.address?.ipv4
         }
         if !ready.isEmpty { return ready.sorted() }
-        return coordinator.view.members.compactMap { member in
-            guard member.isStarted, let id = member.node,
-                id == node || mesh.members[id]?.isInZone == true
-            else { return nil }
-            return member.ipv4
-        }.sorted()
+        let servers = coordinator.view.members.filter { $0.isStarted && $0.node != nil }
+        let present = servers.filter { server in
+            server.node == node || server.node.flatMap { mesh.members[$0] }?.mayBePresent == true
+        }
+        return (present.isEmpty ? servers : present).compactMap(\.ipv4).sorted()
     }
 
     /// Returns all machines, including this one, for the datastore coordinator.
@@ -197,7 +195,7 @@ extension Records {
                 ClusterPeer(
                     id: id, staticKey: member.certificate.staticKey, ipv4: member.address?.ipv4,
                     ipv6: member.certificate.ipv6, hostname: member.record?.hostname ?? id.short,
-                    dnsLabel: names[id], isAlive: member.isInZone,
+                    dnsLabel: names[id], isAlive: member.mayBePresent,
                     isObserved: member.state != .unknown, mayServe: mayServe(member.certificate),
                     routesPods: member.supportsPodRoutes)
             }

@@ -50,7 +50,7 @@ extension Records {
     mutating func setHostname(_ name: String, _ context: inout StepContext) {
         guard name != hostname else { return }
         context.log(.notice, "changed the hostname from \(hostname) to \(name)")
-        if name.lowercased() != hostname.lowercased() { renewHostnameClaim(&context) }
+        if name.lowercased() != hostname.lowercased() { renewHostnameClaim(for: name, &context) }
         hostname = name
         publishRecord(&context)
     }

@@ -8,19 +8,13 @@ extension Records {
         mesh.services.published.isEmpty ? [] : mesh.cluster.servers
     }
 
-    func reservedNames(
-        _ services: Services, besides taken: Set<String>, machines: [PublishedMachine]
-    ) -> ReservedNames {
+    func reservedNames(_ services: Services, besides taken: Set<String>) -> ReservedNames {
         let zone = names.zone
         var reserved = services.reservedNames(in: zone, besides: taken)
         if !services.published.isEmpty || !zoneContent.controlPlane.isEmpty,
             let api = DNSName(Cluster.controlPlaneName)?.appending(zone)
         {
             reserved.reserve(api, in: zone, for: "the control plane")
-        }
-        if services.published.contains(where: { $0.aliases.contains(MeshService.wildcard) }) {
-            reserved.absentHosts = Set(
-                machines.filter { !$0.isAlive }.compactMap { DNSName($0.name)?.appending(zone) })
         }
         return reserved
     }
@@ -50,7 +44,7 @@ extension Node {
                     remedy: isLost ? other.or(rename) : other))
         }
         for (machine, name) in hostnames.sorted(by: { $0.key < $1.key })
-        where machine == id || members[machine]?.isInZone == true {
+        where machine == id || members[machine]?.mayBePresent == true {
             report(
                 name, of: machine == id ? "this machine" : "machine \(machine.short)",
                 isOwn: machine == id,

@@ -43,34 +43,6 @@ extension Records {
             remedy: Remedy(set(ipv4)).or(change))
     }
 
-    /// All but one machine with the same hostname get a generated name. That is a problem only on
-    /// those machines, unless their release resolves the hostname by another rule.
-    func duplicateHostnameProblem(_ mesh: RecordInputs, mayBeGone: (NodeID) -> Bool) -> Diagnostic?
-    {
-        let (members, wanted) = (mesh.members, hostname.lowercased())
-        let others = members.filter {
-            $0.value.isPresent && $0.value.record?.hostname.lowercased() == wanted
-        }.keys.sorted()
-        guard !others.isEmpty else { return nil }
-        let names = hostnames(among: members)
-        let renamed = ([node] + others).map { Remedy.Machine($0, name: names[$0] ?? $0.short) }
-            .filter { $0.name.lowercased() != wanted }
-        guard let first = renamed.first else { return nil }
-        // A reinstalled machine must not be advised to give up its predecessor's name.
-        if first.id == node, others.allSatisfy(mayBeGone) {
-            return Diagnostic(
-                .duplicateHostname, .starting,
-                "checking whether the other machine with the hostname \(hostname) is still running")
-        }
-        let reportsItself = first.id.flatMap { members[$0]?.facts[.hostnameClaim] } != nil
-        return Diagnostic(
-            .duplicateHostname, reportsItself ? .note : .problem,
-            "\(others.count + 1) nodes use the hostname \(hostname), so the mesh assigned "
-                + renamed.names(joinedBy: "and")
-                + (first.id == node ? "" : ", and this machine keeps its name"),
-            remedy: Remedy(rename(first, to: first.name, mesh.cluster)))
-    }
-
     func rename(_ machine: Remedy.Machine, to name: String, _ cluster: Cluster) -> Remedy.Action {
         let target: Remedy.Target = machine.id == node ? .thisMachine : .machine(machine)
         // A node that runs a datastore reads its hostname only when it starts.

@@ -16,7 +16,7 @@ import NetAddress
 ///     certificates, machines, revocations -> other components     Records+Entries
 ///          |  address claims, facts, DNS records
 ///     IPv4 addresses and the address range       Records+AddressClaims, Records+AddressPlan
-///     hostnames and the DNS zone                 HostnameClaim, Hostnames, Records+Names
+///     hostnames and the DNS zone                 ClaimReview, Hostnames, Records+Names
 ///          |
 ///     this machine's own record                  Records+OwnRecord
 package struct Records: Sendable {
@@ -24,8 +24,10 @@ package struct Records: Sendable {
     let token: NetworkToken
     /// The hostname in this machine's record.
     var hostname: String
-    /// The other machines that claimed it at the last scan; `nil` before the first.
-    var hostnameRivals: Set<NodeID>?
+    var ranking: HostnameRanking
+    var claimReview = ClaimReview()
+    /// `nil` if this machine has no secret hardware identifier.
+    var hardware: HardwareProof?
     let staticKey: StaticPublicKey
     private let listenPort: UInt16
     /// The static IPv4 address, if one is configured.
@@ -70,6 +72,7 @@ package struct Records: Sendable {
         node = configuration.identity.node
         token = configuration.token
         hostname = configuration.hostname
+        ranking = HostnameRanking(rules.state)
         staticKey = configuration.identity.staticKey.publicKey
         listenPort = configuration.listenPort
         fixedIPv4 = configuration.fixedIPv4
@@ -95,7 +98,9 @@ package struct Records: Sendable {
     }
 
     var deadline: BootInstant? {
-        earlier(ledger.deadline, earlier(zoneContent.scanDue, zoneContent.tableDue))
+        earlier(
+            earlier(ledger.deadline, claimReview.deadline),
+            earlier(zoneContent.scanDue, zoneContent.tableDue))
     }
 
     /// The live entries of one bucket or of all, sorted. Omits those of forgotten machines.

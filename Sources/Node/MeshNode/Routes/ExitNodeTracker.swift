@@ -65,8 +65,6 @@ package enum ExitState: Hashable, Sendable {
 /// Tracks the exit node, which carries all traffic that no more specific route covers.
 struct ExitNodeTracker: Sendable {
     private(set) var machine: NodeID?
-    /// Set while nothing is known about the liveness of ``machine``, as after a start.
-    private var provisionalUntil: BootInstant?
     private(set) var state = ExitState.unknown
     /// When the current state began; `nil` before the first check.
     private var since: BootInstant?
@@ -86,19 +84,18 @@ struct ExitNodeTracker: Sendable {
         deadline = settings.exitNode == nil ? nil : .zero
     }
 
-    /// Resolves the configured name. The result stays for as long as that machine is a member, so a
-    /// machine that takes the name while its owner is offline gets no traffic until the owner is
-    /// forgotten or revoked.
-    mutating func select(_ name: String, _ machines: MachineDirectory, at now: BootInstant) {
+    /// Resolves the configured name. The result stays for as long as that machine is a member, unless
+    /// another one replaces it, or its claim on the name was never established.
+    mutating func select(_ name: String, _ machines: MachineDirectory) {
+        let holder = machines.member(named: name)
         if let machine, machine == machines.id || machines.members[machine] != nil {
-            guard let provisionalUntil else { return }
-            // A newcomer with the same hostname may respond first.
-            if machines.members[machine]?.state == .unknown, now < provisionalUntil { return }
+            guard let holder, holder != machine else { return }
+            // On a new node, the entries of a namesake can arrive before those of the holder.
+            let isProvisional = !machines.facts(of: machine).hasEstablishedHostname
+            guard isProvisional || Succession(machines).predecessors(of: holder).contains(machine)
+            else { return }
         }
-        let selected = machines.member(named: name)
-        let isUnseen = selected.flatMap { machines.members[$0]?.state } == .unknown
-        let end = selected == machine ? provisionalUntil : now + MemberSearchSchedule.interval
-        (machine, provisionalUntil) = (selected, isUnseen ? end : nil)
+        machine = holder
     }
 
     /// Schedules an immediate check.

@@ -16,7 +16,7 @@ extension Routes {
     /// Rechecks the configured exit node.
     mutating func updateExit(_ machines: MachineDirectory, _ context: inout StepContext) {
         guard let name = machines.settings.exitNode else { return }
-        exit.select(name, machines, at: context.now.boot)
+        exit.select(name, machines)
         exit.update(
             exitState(of: exit.machine, machines), label: exit.machine.map(machines.label) ?? name,
             fallback: machines.settings.exitFallback, &context)
@@ -66,8 +66,6 @@ extension Routes {
         }
     }
 
-    /// A reinstalled exit node is selected only once its predecessor is forgotten, because any member
-    /// can take the name.
     private func exitRemedy(_ machines: MachineDirectory) -> Remedy {
         let names = machines.hostnames
         var remedy = Remedy()
@@ -85,10 +83,13 @@ extension Routes {
                 "if you trust the exit node \(name)")
         }
         if let id = exit.machine, exit.state == .unreached, let name = machines.settings.exitNode,
-            let successor = machines.member(named: name), successor != id
+            let successor = machines.presentMembers.first(where: {
+                machines.members[$0]?.record?.hostname == name
+            })
         {
+            let former = Remedy.Machine(id, name: "\(id)")
             remedy = remedy.or(
-                .run(.forget(Remedy.Machine(id, name: "\(id)")), on: .admin),
+                .run(.forget(former, replacement: successor), on: .admin),
                 "if you have reinstalled \(name), and all its clients should follow")
         }
         return remedy.or(.run(.set(.exitNode("off")), on: .thisMachine), "if you need no exit node")

@@ -21,7 +21,9 @@ extension Node {
             identityCheck.problem(reachability.paths),
             records.addressProblem(mesh),
             records.addressChangeProblem(mesh, at: context.now.boot),
-            records.duplicateHostnameProblem(mesh, mayBeGone: mayBeGone),
+            HostnameConflicts(machines).ownFinding(mayBeGone: mayBeGone) {
+                records.rename($0, to: $0.name, cluster)
+            },
             unmanagedDatastoreProblem,
             records.zoneProblem(among: members),
             isAlone ? reachability.differentMeshProblem(settings.hostname, node: id) : nil,
@@ -83,7 +85,7 @@ extension Node {
         var all = status.problems + status.contact.findings + evidence(in: status, health)
         all += pendingFindings + sponsorFindings + historyFindings + capacityFindings
         all += accessProblems(hasTraffic: hasTraffic) + relayLimitFindings + trustAlarms
-        all += rivalFindings
+        all += rivalFindings + HostnameConflicts(machines).newcomerFindings
         status.diagnostics = all.reported(status.discardGuard).map { finding in
             var named = finding
             named.remedy = withUniqueNames(finding.remedy).replacingActions { action in
@@ -208,16 +210,28 @@ extension Node {
             + policy.networks.values.map(\.via)
         var result: [Diagnostic] = []
         let isListed = lists.contains(where: endpoint.matches)
+        // A policy lists machines by their keys, and a reinstalled machine has new keys.
+        let previous = members.filter { !$1.isPresent && $1.record?.hostname == settings.hostname }
+            .keys.sorted()
+        func replacing(_ former: NodeID?) -> Remedy {
+            former.map { Remedy(replacing: $0, with: id, "this machine") } ?? Remedy()
+        }
         if !isListed, hasTraffic {
+            let former = previous.first { lists.contains(where: machines.endpoint(of: $0).matches) }
             result.append(
                 Diagnostic(
-                    .policyIsolates, remedy: Remedy(.addToAccessPolicy(own, list: "a group"))))
-        } else if isListed, let group = groupOfPreviousInstallation(in: policy) {
+                    .policyIsolates,
+                    remedy: replacing(former).or(.addToAccessPolicy(own, list: "a group"))))
+        } else if isListed, !policy.groups.values.contains(where: { $0.contains(id) }),
+            let group = policy.groups.filter({ !$1.isDisjoint(with: previous) }).min(by: {
+                $0.key < $1.key
+            })
+        {
             result.append(
                 Diagnostic(
                     .policyOutdated,
-                    remedy: Remedy(
-                        .addToAccessPolicy(own, list: "the group \(group)"),
+                    remedy: replacing(previous.first(where: group.value.contains)).or(
+                        .addToAccessPolicy(own, list: "the group \(group.key)"),
                         "if this machine was reinstalled")))
         }
         if settings.offersExit, !machines.mayBeExit(id) {
@@ -226,14 +240,6 @@ extension Node {
                     .policyDeniesExit, remedy: Remedy(.addToAccessPolicy(own, list: "exits"))))
         }
         return result
-    }
-
-    /// A policy lists machines by their keys, and a reinstalled machine has new keys.
-    private func groupOfPreviousInstallation(in policy: ResolvedPolicy) -> String? {
-        guard !policy.groups.values.contains(where: { $0.contains(id) }) else { return nil }
-        let previous = members.filter { !$1.isPresent && $1.record?.hostname == settings.hostname }
-            .keys
-        return policy.groups.filter { !$1.isDisjoint(with: previous) }.keys.min()
     }
 }
 

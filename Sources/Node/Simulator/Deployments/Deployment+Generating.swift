@@ -48,6 +48,17 @@ extension Deployment {
         }
         if random.oneIn(5) { addScaling(&random) }
         if random.oneIn(3) { addQuorum(&random) }
+        switchOffHostnameHolder()
+    }
+
+    /// Cuts the power of a hostname's holder before the operator has renamed its namesake.
+    private mutating func switchOffHostnameHolder() {
+        guard let position = events.lastIndex(where: { $0.kind == .copyHostname }) else { return }
+        let outage = DeploymentEvent(.powerCut, firstMachine, seconds: 40)
+        propose {
+            $0.events[position].overlaps = true
+            $0.events.insert(outage, at: position + 1)
+        }
     }
 
     /// Adds enough machines for another bootstrap to the running cluster, usually at a new site.

@@ -168,7 +168,7 @@ extension DeploymentRun {
         exclude(index)
     }
 
-    func forget(_ node: NodeID) throws(DeploymentFailure) {
+    func forget(_ node: NodeID, replacement: NodeID? = nil) throws(DeploymentFailure) {
         let version = simulation.node(of: adminMachine)?.records.ledger.version(of: node) ?? 0
         try handOverVote(of: node, on: adminMachine)
         let successor = id(of: adminMachine)
@@ -179,6 +179,8 @@ extension DeploymentRun {
             return AdminCommand(
                 entries: try $0.forget(node, through: version).entries + handover.entries)
         }
+        guard let replacement else { return }
+        try administer { try $0.replace(node, credential: nil, with: replacement) }
     }
 
     func leaveCluster(_ index: Int) throws(DeploymentFailure) {

@@ -47,7 +47,7 @@ extension DeploymentRun {
         let steps = diagnostics(on: adminMachine).filter { $0.has(.sponsorsOffline) }.flatMap {
             editRemedy($0.remedy).steps
         }
-        for case .run(.forget(let machine), _) in steps.map(\.action)
+        for case .run(.forget(let machine, _), _) in steps.map(\.action)
         where index(of: machine.id) == nil { return machine }
         return nil
     }

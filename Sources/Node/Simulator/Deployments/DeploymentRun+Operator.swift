@@ -132,7 +132,10 @@ extension DeploymentRun {
             case .useToken(.newInvitation, _) where !model.isConnected,
                 .run(.admit, _) where !model.isConnected:
                 continue
-            case .run(.forget(let retired), _) where index(of: retired.id) != nil: continue
+            // This operator has the policy file, and prefers to apply it again.
+            case .run(.forget(_, _?), _) where remedy.steps.contains(where: \.action.editsPolicy):
+                continue
+            case .run(.forget(let retired, _), _) where index(of: retired.id) != nil: continue
             // A machine that members turn away must be admitted before it learns of any change.
             case .run(.forget, _) where isTurnedAway(id(of: reporter)): continue
             // This command derives the key of an edgevpn token.
@@ -203,6 +206,10 @@ extension DeploymentRun {
         }
         return DeploymentFailure(.remedy, "\(cause): \(problem.text)")
     }
+}
+
+extension Remedy.Action {
+    fileprivate var editsPolicy: Bool { if case .addToAccessPolicy = self { true } else { false } }
 }
 
 /// A step of a remedy, with the machine on which the operator takes it.

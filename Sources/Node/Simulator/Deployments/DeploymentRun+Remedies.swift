@@ -65,7 +65,8 @@ extension DeploymentRun {
             }
             set(option, on: index)
         case .admit(let node): try administer { try $0.admit([node]) }
-        case .forget(let machine): try forget(try member(named: machine.name, on: index))
+        case .forget(let machine, let replacement):
+            try forget(try member(named: machine.name, on: index), replacement: replacement)
         case .clusterInit: try order(.found)
         case .clusterTakeover: try order(.takeOver)
         case .clusterAppoint: try perform(.appoint, on: index)

@@ -67,6 +67,7 @@ package final class DeploymentRun {
     /// The operator's newest backup.
     var backup: RecoveryBackup?
     var guestAddress: IPAddress?
+    private var hostnameHolders = HostnameHolders()
     private var ticks = 0
 
     static let tick = Duration.milliseconds(500)
@@ -195,6 +196,7 @@ package final class DeploymentRun {
             if ticks.isMultiple(of: 2) { try checkLogs() }
             noteBreakages()
             try judgeDoubtedVerdicts()
+            if ticks.isMultiple(of: 10) { try hostnameHolders.check(simulation) }
             if ticks.isMultiple(of: 10) { try checkVerdicts() }
         }
     }

@@ -372,10 +372,12 @@ package struct ClusterCoordinator: Sendable {
     private mutating func promoteIfDue(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
+        let isCandidate = isPromotionCandidate(at: now.boot)
+        let isSuccessor = isCandidate && members.slotSuccessors.contains(configuration.node)
         guard
             promotion.update(
-                isCandidate: isPromotionCandidate(at: now.boot), isIdle: lifecycle.pending == nil,
-                at: now.boot)
+                isCandidate: isCandidate, isIdle: lifecycle.pending == nil,
+                isSuccessor: isSuccessor, at: now.boot)
         else { return }
         beginPromotion(at: now, random: &random, into: &actions)
     }

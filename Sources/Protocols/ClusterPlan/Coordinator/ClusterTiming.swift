@@ -42,6 +42,8 @@ enum ClusterTiming {
     static let slowMemberLimit = Duration.seconds(60)
     /// Lets a reinstalled or replaced server reclaim its slot before an agent is promoted.
     static let promotionDelay = Duration.seconds(120)
+    /// For the machine that a slot was freed for. The other agents learn of it in this time.
+    static let successionDelay: Duration = .seconds(10)
     static let restartRange = Duration.seconds(1)...Duration.seconds(5)
     /// The fourth consecutive failure backs off for longer than an unstarted member may hold the
     /// join slot, so other joiners get a turn.

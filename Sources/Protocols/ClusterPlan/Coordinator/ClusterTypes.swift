@@ -68,6 +68,8 @@ package struct ClusterPeer: Hashable, Sendable {
     package var deniedRoles: Set<DatastoreRole> = []
     /// Whether its release accepts unencapsulated pod traffic.
     package var routesPods: Bool
+    /// The nodes that it replaces, because it runs on their hardware or an admin has decided so.
+    package var predecessors: Set<NodeID> = []
 
     package init(
         id: NodeID, staticKey: StaticPublicKey, ipv4: IPAddress?, ipv6: IPAddress,

@@ -9,9 +9,13 @@ struct PromotionTimer: Sendable {
     private(set) var isBeingPromoted = false
 
     /// Returns whether the promotion is due, because this agent has been the candidate for long enough.
-    mutating func update(isCandidate: Bool, isIdle: Bool, at now: BootInstant) -> Bool {
+    mutating func update(
+        isCandidate: Bool, isIdle: Bool, isSuccessor: Bool, at now: BootInstant
+    ) -> Bool {
         candidateSince = isCandidate ? candidateSince ?? now : nil
-        return isIdle && candidateSince.map { now - $0 >= ClusterTiming.promotionDelay } == true
+        guard isIdle, let candidateSince else { return false }
+        let delay = isSuccessor ? ClusterTiming.successionDelay : ClusterTiming.promotionDelay
+        return now - candidateSince >= delay
     }
 
     mutating func begin() {

@@ -216,7 +216,7 @@ extension EtcdPlan {
     /// unstarted member at the joiner's address is left over from an earlier attempt and is
     /// removed.
     ///
-    /// - Parameter silence: how long members with the joiner's hostname have been unreachable. The
+    /// - Parameter silence: how long the joiner's predecessors have been unreachable. The
     ///   joiner replaces its predecessor after ``silenceLimit``, unless that node is alive in the
     ///   mesh.
     package static func admissionStep(
@@ -232,7 +232,7 @@ extension EtcdPlan {
             let duration = silence[former.id]
         {
             let isGone =
-                duration >= silenceLimit && !admission.liveSameHostnameMembers.contains(former.name)
+                duration >= silenceLimit && !admission.livePredecessors.contains(former.name)
             return isGone ? .remove(former.id) : .postpone(.anotherJoining)
         }
         if let sameAddress = members.first(where: { $0.ipv4 == joiner.ipv4 }) {

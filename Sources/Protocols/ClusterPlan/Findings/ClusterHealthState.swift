@@ -32,6 +32,8 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var mayBeBooting: Bool
         /// Whether it was declared dead so recently that other machines may yet follow.
         var hasJustFailed: Bool = false
+        /// See ``MemberView/slotSuccessors``.
+        package var succeedsServer: Bool = false
         /// See ``Observation/rejectsServerToken``.
         package var rejectsServerToken: Bool = false
         /// Whether it has asked to be removed, which the member list shows later. It votes until then.
@@ -268,8 +270,10 @@ extension ClusterHealthState {
         guard isMemberListReliable, serversRejectingToken.isEmpty, serversIgnoringTarget.isEmpty,
             members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
         else { return .postponed }
+        let candidates = promotableAgents.filter(followsTarget)
+        let successors = candidates.filter { machines[$0]?.succeedsServer == true }
         if let best = nextServer(
-            among: promotableAgents.filter(followsTarget), joining: serverNodes)
+            among: successors.isEmpty ? candidates : successors, joining: serverNodes)
         {
             return .promotionCandidate(best)
         }

@@ -115,7 +115,7 @@ package enum MembershipPlan {
         let nodes = listed.filter { !$0.isLeaving }
         let predecessor = admission.predecessor(among: nodes.map(\.name))
         if let former = nodes.first(where: { $0.name == predecessor }) {
-            let isAlive = admission.liveSameHostnameMembers.contains(former.name)
+            let isAlive = admission.livePredecessors.contains(former.name)
             if !isAlive, !former.isReady { return .remove(former.name) }
             // The mesh and Kubernetes need a while to see that a machine is gone.
             let mayFreeSlot = admission.preference != .agent && (former.isServer || !isAlive)

@@ -41,12 +41,10 @@ package struct Admission: Codable, Hashable, Sendable {
     /// The member that the joiner declares lost; 0 when it declares none.
     package var replaces: UInt64
     package var cluster: ClusterIdentity
-    /// The datastore names of live machines with the joiner's hostname.
-    package var liveSameHostnameMembers: Set<String> = []
-    /// See ``MemberView/renamedMachines``.
-    package var renamedMachines: [String: String] = [:]
-    /// Whether another machine is known to use the joiner's hostname at the same time.
-    package var isHostnameShared = false
+    /// The datastore names of the joiner's ``ClusterPeer/predecessors``.
+    package var predecessors: Set<String> = []
+    /// Those whose node may still be alive in the mesh.
+    package var livePredecessors: Set<String> = []
 
     package init(
         nonce: [UInt8], joiner: HostIdentity, joinerKey: StaticPublicKey, request: [UInt8],

@@ -12,7 +12,10 @@ extension AdminSession {
     /// Hides a machine that is gone from lists and DNS until it returns, and hands over its
     /// invitations. The cluster's servers then remove the machine from the datastore. With a closed
     /// token, the machine then becomes pending.
-    package func forget(_ machine: String) async throws -> AdminOutcome {
+    ///
+    /// - Parameter replacement: the machine that gets its hostname, its server slot and its rights.
+    package func forget(_ machine: String, replacement: String? = nil) async throws -> AdminOutcome
+    {
         // After a rebuild, only the admin log knows the sponsors that were lost.
         let isSponsor = trust.invitations.contains { $0.sponsors.contains(machine.lowercased()) }
         let member = try trust.members([machine], "forget", orStrangers: isSponsor)[0]
@@ -23,9 +26,19 @@ extension AdminSession {
         let staying = trust.members.filter { $0.id != member.id }
         let handover = try invitationHandover(among: staying)
         command.entries += handover.entries
-        var request = AdminRequest("forgot \(list([member]))", command)
+        var summary = "forgot \(list([member]))"
+        var replacementRisks: [AdminRisk] = []
+        if let replacement {
+            let successor = try trust.members([replacement], "--replaced-by", orStrangers: true)[0]
+            let succession = try succession(of: member, by: successor)
+            command.entries += succession.entries
+            replacementRisks = succession.risks
+            summary += " and replaced it with \(list([successor]))"
+        }
+        var request = AdminRequest(summary, command)
         request.forgotten = [member.id]
-        request.otherRisks = handover.risks + Self.routeRisks(of: member, staying)
+        request.otherRisks =
+            handover.risks + replacementRisks + Self.routeRisks(of: member, staying)
         let excludes = try exclusion(of: member) != nil
         request.otherRisks.append(Self.returnRisk(of: member, isExcluded: excludes))
         // After a restore, K3s lists lost servers that no longer count toward the quorum.

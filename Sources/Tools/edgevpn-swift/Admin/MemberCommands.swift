@@ -40,10 +40,16 @@ struct ForgetCommand: AsyncParsableCommand {
 
               edgevpn-swift forget gamma --dry-run
               edgevpn-swift forget gamma
+              edgevpn-swift forget 1a67c0de --replaced-by 9f3b27aa
             """)
 
     @Argument(help: "The machine's hostname, DNS name, address or node ID.")
     var machine: String
+    @Option(
+        help: ArgumentHelp(
+            "Give this machine the forgotten one's hostname, server slot, groups and grants, and "
+                + "admit it if it is pending.", valueName: "machine"))
+    var replacedBy: String?
 
     @OptionGroup var options: RecoveryOptions
     @OptionGroup var meshes: MeshOptions
@@ -53,7 +59,7 @@ struct ForgetCommand: AsyncParsableCommand {
         let session = try await AdminSession.open(
             options.node.client(), keyFile: options.key.key.adminKey,
             orDerivedFrom: options.key.keys, prompt: options.consent.prompt)
-        let outcome = try await session.forget(machine)
+        let outcome = try await session.forget(machine, replacement: replacedBy)
         try options.output.show(outcome, isProse: true) { outcome.text }
     }
 }

@@ -133,9 +133,11 @@ struct ServiceAccessTests {
         for name in ["example.com", "a.b.c", "x.printer", "wpad", "localhost", "_ldap"] {
             #expect(try resolve(name) == [], "\(name)")
         }
+        let addresses = try resolve("n\(agent)")
         world.shutDown(agent)
         world.run(until: world.now + .seconds(30))
-        #expect(try resolve("n\(agent)") == [], "an offline machine")
+        #expect(addresses != web.addresses && !addresses.isEmpty)
+        #expect(try resolve("n\(agent)") == addresses, "an offline machine")
     }
 
     @Test("DNS reveals nothing about a Service that the policy hides, even at a shared address")

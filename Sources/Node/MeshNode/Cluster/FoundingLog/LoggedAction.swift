@@ -57,7 +57,7 @@ extension HostCommand {
         case .admit(let admission):
             "admit \(admission.joiner.logText) \(word(admission.nonce)) "
                 + "\(admission.preference.rawValue) \(admission.serverLimit) \(admission.replaces) "
-                + words(admission.liveSameHostnameMembers.sorted()) { quoted($0) }
+                + words(admission.livePredecessors.sorted()) { quoted($0) }
         case .startJoined(let grant): "start-joined \(grant.logText)"
         case .startAgent(let grant): "start-agent \(grant.logText)"
         case .restartExisting(let servers): "restart \(words(servers) { "\($0)" })"

@@ -214,6 +214,7 @@ extension ClusterPeer {
         "\(id) \(word(staticKey.bytes)) \(word(ipv4)) \(ipv6) \(quoted(hostname)) "
             + "\(quoted(dnsLabel)) \(isObserved ? word(isAlive) : "-") \(word(mayServe))"
             + deniedRoles.map { "/\($0.rawValue)" }.sorted().joined()
+            + predecessors.sorted().map { "/\($0)" }.joined()
     }
 
     fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
@@ -226,6 +227,12 @@ extension ClusterPeer {
         let fields = try words.word().split(separator: "/" as Character)
         var roles = LogFieldReader(fields.joined(separator: " "))
         (isAlive, isObserved, mayServe) = (state ?? true, state != nil, try roles.flag())
-        for _ in fields.dropFirst() { deniedRoles.insert(try roles.code(DatastoreRole.self)) }
+        for field in fields.dropFirst() {
+            if field.count == 1 {
+                deniedRoles.insert(try roles.code(DatastoreRole.self))
+            } else {
+                predecessors.insert(try roles.node())
+            }
+        }
     }
 }

@@ -1,19 +1,11 @@
+import MeshBase
 import NetAddress
 
 /// Which listed member a joiner replaces. The rules are the same for every datastore.
 extension Admission {
-    /// Returns the name of the member that may be the joiner's machine before it was wiped.
-    ///
-    /// A hostname identifies a machine only while no other machine uses it, so the result is `nil`
-    /// if several members have the joiner's hostname or if ``isHostnameShared`` is set.
+    /// Returns the name of the member that the joiner replaces once that member is down.
     package func predecessor(among names: [String]) -> String? {
-        guard let hostname = MemberName(joiner.name)?.hostname else { return nil }
-        let sameHostnameMachines = names.filter {
-            $0 != joiner.name && renamedMachines[$0] != joiner.name
-                && MemberName(renamedMachines[$0] ?? $0)?.hostname == hostname
-        }
-        return sameHostnameMachines.count == 1 && !isHostnameShared
-            ? sameHostnameMachines.first : nil
+        names.first(where: predecessors.contains)
     }
 
     /// Explains, for the log, why admitting the joiner removes this member.
@@ -23,7 +15,37 @@ extension Admission {
         }
         return predecessor(among: [name]) == nil
             ? "it never became a voting member, and \(joiner.name) is joining from its address"
-            : "it is down in the mesh and in the datastore, and \(joiner.name) replaces it under "
-                + "the same hostname"
+            : "it is down in the mesh and in the datastore, and \(joiner.name) replaces it"
+    }
+}
+
+extension MemberView {
+    /// The datastore names of a machine, which keeps the name under which it joined.
+    func datastoreNames(of node: NodeID) -> [String] {
+        let owned = mesh.owners.filter { $1 == node }.keys
+        guard let current = mesh.peers[node].map(mesh.datastoreName),
+            mesh.owners[current, default: node] == node
+        else { return Array(owned) }
+        return [current] + Array(owned) + Array(renamedMachines.filter { $1 == current }.keys)
+    }
+
+    /// The machines for which an operator has freed a server's slot: the successor of a forgotten
+    /// server, or the machine with a removed server's hostname.
+    var slotSuccessors: Set<NodeID> {
+        let listed = Set(knownMembers.map(\.name))
+        let removed = mesh.roleFacts.filter { node, fact in
+            fact.role == .server && !listed.contains(fact.name)
+                && mesh.peers[node]?.isPresent != true
+        }
+        guard !removed.isEmpty else { return [] }
+        let successors = mesh.peers.values.filter { peer in
+            let hostname = MemberName(mesh.datastoreName(of: peer))?.hostname
+            return removed.contains { node, fact in
+                // A reinstalled server has had its slot back, without a command.
+                peer.predecessors.contains(node)
+                    ? mesh.forgotten.contains(node) : MemberName(fact.name)?.hostname == hostname
+            }
+        }
+        return Set(successors.map(\.id))
     }
 }

@@ -131,20 +131,15 @@ extension AdmissionQueue {
             preference: preference,
             serverLimit: members.mesh.wantedServers, replaces: request.replaces,
             cluster: cluster)
-        let sameHostnameMachines = members.mesh.peers.values.filter {
-            $0.id != peer.id && $0.hostname == peer.hostname
-                && members.mesh.owners[members.mesh.datastoreName(of: $0), default: $0.id] == $0.id
-        }
-        let liveNames = Set(
-            sameHostnameMachines.filter {
-                members.mesh.mayBeAlive($0, gracePeriod: ClusterTiming.detectionLimit, at: now.boot)
+        for predecessor in peer.predecessors {
+            let names = members.datastoreNames(of: predecessor)
+            admission.predecessors.formUnion(names)
+            if let former = members.mesh.peers[predecessor],
+                members.mesh.mayBeAlive(
+                    former, gracePeriod: ClusterTiming.detectionLimit, at: now.boot)
+            {
+                admission.livePredecessors.formUnion(names)
             }
-            .map { members.mesh.datastoreName(of: $0) })
-        admission.renamedMachines = members.renamedMachines
-        admission.liveSameHostnameMembers = liveNames.union(
-            admission.renamedMachines.filter { liveNames.contains($1) }.keys)
-        admission.isHostnameShared = sameHostnameMachines.contains {
-            members.mesh.ranTogether($0.id, peer.id, at: now.boot)
         }
         if let index = queue.firstIndex(where: { $0.joiner.node == peer.id }) {
             queue[index] = admission

@@ -110,6 +110,9 @@ struct HealthMonitor: Sendable {
                 id == mesh.configuration.node
                 ? lifecycle.stage.isLeavingPermanently : fact?.isLeaving == true
         }
+        if view.knownMembers.count < mesh.wantedServers {
+            for id in view.slotSuccessors { machines[id]?.succeedsServer = true }
+        }
         let unrecorded = lifecycle.membershipWithoutRecord(mesh)
         let condition = unrecorded == nil ? condition(lifecycle, view, at: now) : .failing
         if mesh.isParticipating {

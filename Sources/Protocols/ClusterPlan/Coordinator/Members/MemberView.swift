@@ -71,9 +71,6 @@ struct MemberView {
 
     /// Maps the listed name of each member or agent whose hostname has changed to the name that it
     /// would get now.
-    ///
-    /// A machine keeps the name under which it joined the datastore. Another machine may since have
-    /// taken its previous hostname, and must not be mistaken for its replacement.
     var renamedMachines: [String: String] {
         guard let last = observed.last else { return [:] }
         let byAddress = mesh.nodesByAddress

@@ -31,13 +31,4 @@ extension MeshView {
     func hasJustFailed(_ id: NodeID, at now: BootInstant) -> Bool {
         livenessPeriods[id]?.until.map { now < $0 + ClusterTiming.detectionSpread } ?? false
     }
-
-    /// Whether two nodes were alive together for so long that they must be on different machines.
-    func ranTogether(_ first: NodeID, _ second: NodeID, at now: BootInstant) -> Bool {
-        guard let one = livenessPeriods[first], let other = livenessPeriods[second] else {
-            return false
-        }
-        let end = min(one.until ?? now, other.until ?? now)
-        return end >= max(one.since, other.since) + ClusterTiming.detectionLimit
-    }
 }
