@@ -15,6 +15,8 @@ package enum HardwareSecret {
     ]
     /// Parts of the values that vendors leave in their firmware.
     private static let placeholders: [String] = ["serial", "1234567", "000700080009"]
+    /// Any member can test guesses against the public key. Zeros are padding, and do not count.
+    private static let minimumLength: Int = 12
 
     /// Reads the identifiers, which takes root.
     ///
@@ -36,10 +38,11 @@ package enum HardwareSecret {
         var known = macAddresses.map { String(normalized($0).suffix(6)) }
         if isUUIDPublic, let uuid { known.append(String(normalized(uuid).suffix(16))) }
         known.removeAll { $0.allSatisfy { $0 == "0" } }
-        let hasSecret = identifiers.contains { identifier in
+        let secrets = Set(identifiers).filter { identifier in
             !known.contains { identifier.hasSuffix($0) }
         }
-        return hasSecret ? sha256(Array(identifiers.joined(separator: "\n").utf8)) : nil
+        guard secrets.joined().count(where: { $0 != "0" }) >= minimumLength else { return nil }
+        return sha256(Array(identifiers.joined(separator: "\n").utf8))
     }
 
     /// All containers of a host see its identifiers, unless their runtime mounts others over them.

@@ -18,7 +18,7 @@ struct HardwareSecretTests {
     @Test("Each identifier changes the secret")
     func distinctSecrets() {
         let secrets = [
-            secret(uuid: uuid), secret(serial: "10000000a7d2e965\0"),
+            secret(uuid: uuid), secret(serial: "6b1f3c84a7d2e965\0"),
             secret(uuid: uuid, serial: "PF2X9K4M"), secret(uuid: uuid, serial: "PF2X9K5M"),
         ]
         #expect(Set(secrets.compactMap(\.self)).count == 4)
@@ -36,11 +36,19 @@ struct HardwareSecretTests {
         #expect(secret(uuid: identifier, serial: identifier) == nil)
     }
 
+    @Test(
+        "A serial number that a member could guess is no evidence",
+        arguments: ["10000000a7d2e965", "PF2X9K4M"])
+    func guessable(serial: String) {
+        #expect(secret(serial: serial) == nil)
+        #expect(secret(uuid: uuid, serial: serial, isUUIDPublic: true) == nil)
+    }
+
     @Test("A UUID that Kubernetes publishes is evidence only with an independent serial number")
     func publishedUUID() {
         let repeated = "VMware-1f 8a 4d 56 c2 93 b0 47-a6 e5 1d 7f 20 c9 4b 38"
         #expect(secret(uuid: uuid, isUUIDPublic: true) == nil)
         #expect(secret(uuid: uuid, serial: repeated, isUUIDPublic: true) == nil)
-        #expect(secret(uuid: uuid, serial: "PF2X9K4M", isUUIDPublic: true) != nil)
+        #expect(secret(uuid: uuid, serial: "L1HF2X9K4M7QZ", isUUIDPublic: true) != nil)
     }
 }
