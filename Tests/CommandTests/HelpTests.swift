@@ -151,7 +151,7 @@ struct HelpTests {
         "--version prints the version and the protocol release",
         arguments: ["--version", "version"])
     func version(_ word: String) throws {
-        #expect(try Program.run([word]).output == "0.6.0 (protocol release 10)\n")
+        #expect(try Program.run([word]).output == "0.7.0 (protocol release 10)\n")
     }
 
     @Test(
@@ -162,7 +162,7 @@ struct HelpTests {
             try #require(installed.code == 0, "\(installed.errors)")
             let page = try String(
                 contentsOfFile: "\(root)/usr/share/man/man1/edgevpn-swift.1", encoding: .utf8)
-            #expect(page.hasPrefix(#".TH EDGEVPN-SWIFT 1 "" "edgevpn-swift 0.6.0""#))
+            #expect(page.hasPrefix(#".TH EDGEVPN-SWIFT 1 "" "edgevpn-swift 0.7.0""#))
             let commands = try CommandHelp.root().paths.map {
                 "EDGEVPN-SWIFT " + $0.joined(separator: " ").uppercased()
             }

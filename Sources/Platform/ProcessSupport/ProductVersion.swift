@@ -1,2 +1,2 @@
 /// The bare number, as JSON, metrics and package names use it.
-package let productVersion: String = "0.6.0"
+package let productVersion: String = "0.7.0"
