@@ -77,6 +77,7 @@ extension HostIntent {
         forwarding.subnets = options.settings.offeredNetworks.map {
             PrefixMapping(lan: options.settings.mappedNetworks[$0] ?? $0, advertised: $0)
         }
+        forwarding.memberAddresses = node.memberAddresses(in: forwarding.subnets.map(\.lan))
         forwarding.masquerades = options.settings.masqueradesRoutes
         forwarding.offersExit = options.settings.offersExit
         forwarding.servesDNS = options.dns == .overlay

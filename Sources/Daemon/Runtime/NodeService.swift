@@ -307,7 +307,7 @@ package final class NodeService: Service {
         socketBridge.stop()
         plane.stop()
         proxy?.stop()
-        // Only a stop that the operator asked for lifts the kill switch and the ingress rules.
+        // Only a stop that the operator asked for lifts what no lasting setting requires.
         let isRestart = failure != nil || runtime.concession.hasHappened
         host?.stop(
             isRestart: device != nil && (isRestart || runtime.privileges.isServiceRestarting))

@@ -178,6 +178,7 @@ final class SimulatedMachine {
             restored: disk.restored(configuration.adminLogConfiguration), seed: seed,
             at: clock.now(now),
             into: &actions)
+        node?.subnetClaims = disk.subnetClaims
         if settings.clusterKind != .none {
             node?.cluster.enableMaintenance(restores: true, upgrades: true)
         }

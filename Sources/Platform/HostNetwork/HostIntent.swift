@@ -110,6 +110,9 @@ package struct OutsideServer: Codable, Hashable, Sendable {
 /// What a node forwards between the mesh and other networks.
 package struct ForwardingIntent: Codable, Hashable, Sendable {
     package var subnets: [PrefixMapping] = []
+    /// The members in ``subnets``. A standby often knows no other host than the active router, whose
+    /// failure must not count as the standby's own.
+    package var memberAddresses: [IPAddress] = []
     package var masquerades: Bool = true
     package var offersExit: Bool = false
     /// Whether peers can query this node's DNS server, as the users of an exit node do.

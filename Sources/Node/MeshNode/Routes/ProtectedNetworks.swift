@@ -86,6 +86,13 @@ extension Node {
         return result
     }
 
+    /// The underlay addresses of members that lie in these networks, sorted.
+    package func memberAddresses(in networks: [IPPrefix]) -> [IPAddress] {
+        guard !networks.isEmpty else { return [] }
+        let addresses = members.values.flatMap { $0.candidates.map(\.ip) }
+        return Set(addresses.filter { networks.cover(IPPrefix(host: $0)) }).sorted()
+    }
+
     /// Records the advertised subnets to which this machine's host does not forward.
     package mutating func setFailingSubnets(_ networks: Set<IPPrefix>) {
         guard networks != routes.failing else { return }

@@ -9,7 +9,7 @@ import RecoveryPlanning
 package struct DeploymentFailure: Error, Hashable, Sendable {
     package enum Invariant: String, Sendable {
         case safety, mesh, cluster, doctor, reachability, dns, outage, stability, command, leases,
-            remedy, connections, uplink
+            remedy, connections, uplink, leak
     }
 
     package let invariant: Invariant
@@ -58,6 +58,7 @@ package final class DeploymentRun {
     var model: DeploymentModel
     var flows: [MonitoredFlow] = []
     var connections: [OpenConnection] = []
+    var leaks: LeakChecker = LeakChecker()
     var nextFlow: UInt32 = 0
     var nextPing: UInt32 = 1
     let token: NetworkToken
@@ -191,6 +192,7 @@ package final class DeploymentRun {
             if let violation = simulation.violations.first {
                 throw DeploymentFailure(.safety, violation)
             }
+            try leaks.check(simulation, model)
             try checkOutages()
             try checkConnections()
             if ticks.isMultiple(of: 2) { try checkLogs() }

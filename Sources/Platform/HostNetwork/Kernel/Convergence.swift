@@ -42,7 +42,9 @@ struct Convergence {
         nextSubnetCheck = now + .milliseconds(900)
         let former = subnetWatch.unresponsive
         let replies = Set(echoProbes.filter { $0.hasReply() }.map(\.host))
-        let probes = subnetWatch.observe(neighbors, replies: replies, in: watchedSubnets, at: now)
+        let members = Set(desired?.intent.forwarding?.memberAddresses ?? [])
+        let hosts = neighbors.filter { !members.contains($0.key.address) }
+        let probes = subnetWatch.observe(hosts, replies: replies, in: watchedSubnets, at: now)
         for neighbor in probes { Netlink.probe(neighbor) }
         echoProbes = subnetWatch.pings.compactMap { EchoProbe($0) }
         return subnetWatch.unresponsive != former
