@@ -59,6 +59,7 @@ extension Remedy {
         case admit(String, groups: [String])
         case revoke(NodeID)
         case rotate, closeToken, checkpoint, newOwner, addAdmin, showPolicy, applyPolicy
+        case proveOwnerKey
         case closeInvitation(String)
         case dismiss(NodeID)
         case moveOwner(keepsSome: Bool)
@@ -76,6 +77,7 @@ extension Remedy {
             case .closeToken: "token close"
             case .checkpoint: "admin checkpoint"
             case .newOwner: "admin new"
+            case .proveOwnerKey: "admin prove --admin-key FILE"
             case .addAdmin: "admin add FILE"
             case .showPolicy: "access show > policy.yaml"
             case .applyPolicy: "access apply policy.yaml"

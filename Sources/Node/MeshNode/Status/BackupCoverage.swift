@@ -77,10 +77,9 @@ package struct BackupCoverage: Sendable {
     private var keyFindings: [Diagnostic] {
         guard !keepers.isEmpty, !isOwnerKeySafe else { return [] }
         let remedy = Remedy(
-            .manual(
-                "run `edgevpn-swift admin prove --admin-key FILE` with a copy on removable storage, or on a member that is not a server"
-            )
-        ).or(.run(.admin(.newOwner), on: .thisMachine), "if the key is lost")
+            .run(.admin(.proveOwnerKey), on: .thisMachine), "if a copy is on removable storage"
+        ).or(.run(.admin(.proveOwnerKey), on: .described("a member that is not a server")))
+            .or(.run(.admin(.newOwner), on: .thisMachine), "if the key is lost")
         let text =
             "no copy of the owner key is known apart from the servers, so the backups may be unreadable"
         return [Diagnostic(.backupKeyUnproven, text, remedy: remedy)]
