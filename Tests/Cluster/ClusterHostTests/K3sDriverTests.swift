@@ -70,18 +70,19 @@ import Testing
             return box.next()
         }
 
-        func admitAgent(to cluster: ClusterIdentity, knowsRoutes: Bool = true) -> HostReport? {
+        func admitAgent(
+            to cluster: ClusterIdentity, knowsRoutes: Bool = true, replacing: Set<String> = []
+        ) -> HostReport? {
             var joiner = HostIdentity(
                 name: "n2-222222", node: testNode(2), ipv4: testAddress(2),
                 ipv6: .v6(0xFD00 << 48, 2), dnsName: "n2.mesh.internal")
             joiner.routesPods = knowsRoutes
-            return ask(
-                .admit(
-                    Admission(
-                        nonce: Array(1...16), joiner: joiner, joinerKey: testKey(2).publicKey,
-                        request: Array("k3s/1".utf8), preference: .agent, serverLimit: 3,
-                        replaces: 0,
-                        cluster: cluster)))
+            var admission = Admission(
+                nonce: Array(1...16), joiner: joiner, joinerKey: testKey(2).publicKey,
+                request: Array("k3s/1".utf8), preference: .agent, serverLimit: 3, replaces: 0,
+                cluster: cluster)
+            admission.predecessors = replacing
+            return ask(.admit(admission))
         }
 
         /// Writes a file under the scratch directory, creating its parent directories.
@@ -392,6 +393,9 @@ import Testing
                 + "n2-333333 6d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.9 true True Unknown <none> <none>\n"
         )
         _ = machine.admitAgent(to: cluster)
+        #expect(
+            run(["/bin/cat", list]).output.contains("n2-333333"), "a namesake replaces no Node")
+        _ = machine.admitAgent(to: cluster, replacing: ["n2-333333"])
         #expect(run(["/bin/cat", list]).output == own)
         #expect(machine.text("requests").contains(#"{"finalizers": ["example.com/other"]}"#))
     }

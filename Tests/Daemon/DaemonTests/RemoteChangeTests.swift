@@ -50,7 +50,7 @@ struct RemoteChangeTests {
         let machine = try Machine()
         try machine.write("node.d/a.yaml", "peer: hub:1")
         var node = try await machine.start(trialTime: isRevertedFirst ? .zero : .seconds(3_600))
-        try machine.write("node.d/a.yaml", "peer: typo:1\nexit-node: gone")
+        try machine.write("node.d/a.yaml", "peer: typo:1\ndns-upstream: 192.0.2.9")
         _ = try await node.change(nil, by: .laptop)
         while isRevertedFirst, await node.values("peer") != ["hub:1"] {
             try await Task.sleep(for: .milliseconds(10))
@@ -58,14 +58,14 @@ struct RemoteChangeTests {
         for _ in 0..<2 {
             node = try await machine.start()
             #expect(await node.values("peer") == ["hub:1"])
-            #expect(await node.values("exit-node") == [])
+            #expect(await node.values("dns-upstream") == [])
             #expect(await node.findings.map(\.code) == ["option-fallback"])
         }
 
-        try machine.write("node.d/a.yaml", "peer: hub:2\nexit-node: gone")
+        try machine.write("node.d/a.yaml", "peer: hub:2\ndns-upstream: 192.0.2.9")
         node = try await machine.start()
         #expect(await node.values("peer") == ["hub:2"])
-        #expect(await node.values("exit-node") == [])
+        #expect(await node.values("dns-upstream") == [])
 
         if isRevertedFirst {
             _ = try await node.change(nil, by: nil)
@@ -73,7 +73,7 @@ struct RemoteChangeTests {
             try await node.changeRemotely(nil)
         }
         #expect(await node.findings == [])
-        #expect(try await machine.start().values("exit-node") == ["gone"])
+        #expect(try await machine.start().values("dns-upstream") == ["192.0.2.9"])
     }
 
     @Test("A revert that fails is tried again", .timeLimit(.minutes(30)))

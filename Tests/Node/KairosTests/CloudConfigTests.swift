@@ -447,7 +447,10 @@ struct CloudConfigTests {
 
     @Test(
         "An unknown key that may shape the cluster stops its bootstrap, but not the mesh or a running cluster",
-        arguments: ["auto: {ha: {replicas: 3}}", "auto: {enabld: false}", "ha: {}", "rol: worker"])
+        arguments: [
+            "auto: {ha: {replicas: 3}}", "auto: {enabld: false}", "ha: {master_nodes: 2}",
+            "rol: worker",
+        ])
     func unknownClusterKey(line: String) throws {
         let text = "k3s: {enabled: true}\np2p:\n  network_token: \(networkToken)\n  \(line)"
         let new = try settings(text)

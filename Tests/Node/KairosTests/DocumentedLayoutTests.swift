@@ -38,10 +38,6 @@ struct DocumentedLayoutTests {
         Layout(
             p2p: "\(ha), \(noVPN)", otherSections: kubeVIP, servers: 3,
             warnings: ["vpn.create", "kubevip.eip"]),
-        // Kairos' own provider also ignores `ha` outside `auto`.
-        Layout(
-            p2p: "ha: {master_nodes: 2}, \(noVPN)", otherSections: kubeVIP,
-            warnings: ["p2p.ha", "vpn.create", "kubevip.eip"]),
         Layout(
             p2p:
                 "dns: true, vpn: {env: {DNSFORWARD: 'false', DNSCACHESIZE: '200', DNSFORWARDSERVER: '192.0.2.1:53'}}",
