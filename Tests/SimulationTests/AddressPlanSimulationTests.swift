@@ -37,6 +37,24 @@ struct AddressPlanSimulationTests {
         #expect(world.safetyViolations == [], sourceLocation: sourceLocation)
     }
 
+    @Test("A new machine does not keep the address of a member that is offline")
+    func offlineMemberKeepsAddress() throws {
+        var options = SimulationOptions(seed: 4, machines: 3)
+        let preview = Simulation(options: options)
+        preview.run(until: preview.now + .seconds(10))
+        let guess = try #require(preview.node(of: 2)?.ipv4)
+
+        options.fixedAddresses[1] = guess
+        options.startDelays[2] = .seconds(120)
+        let world = Simulation(options: options)
+        world.run(until: world.now + .seconds(60))
+        world.shutDown(1)
+        world.run(until: world.now + .seconds(90))
+        let chosen = try #require(world.node(of: 2)?.ipv4)
+        #expect(chosen != guess)
+        #expect(world.node(of: 0)?.members[try world.id(of: 2)]?.ipv4 == chosen)
+    }
+
     @Test(
         "The cluster bootstraps in another range if one machine has a conflict",
         arguments: 0..<3, UInt64(1)...4)

@@ -269,8 +269,6 @@ struct FalseClaimTests {
     @Test("A node warns when the range is full and gets an address once one is free")
     func fullRangeWarnsAndRecovers() throws {
         let (world, token) = try connectedPair(seed: 15, planLength: 28)
-        // A new machine yields its address to any other claim for two minutes.
-        world.run(until: world.now + .seconds(130))
         var claimants: [IPAddress: NodeID] = [:]
         for host: UInt32 in 1...13 {
             var liar = try Liar(UInt64(host), token: token)

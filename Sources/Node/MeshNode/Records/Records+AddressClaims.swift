@@ -20,6 +20,15 @@ struct OwnAddress: Sendable {
     var guessedUntil: BootInstant = .zero
     /// The members whose records were known when the address was last replaced.
     var checkedMembers: Set<NodeID> = []
+    /// The machines in the ledger when it first matched a peer's; `nil` until then.
+    var earlierMachines: Set<NodeID>?
+
+    /// Whether a guess yields to this member. A claim that appears later, from a node that is never
+    /// online, is false.
+    func respects(_ member: Member) -> Bool {
+        let isEarlier = earlierMachines?.contains(member.certificate.nodeID) ?? true
+        return member.isPresent || isEarlier && member.facts.hasEstablishedHostname
+    }
 }
 
 /// The IPv4 address of a member, after all claims on it are resolved.
@@ -135,7 +144,7 @@ extension Records {
     private func isWrongGuess(_ mesh: RecordInputs, at now: BootInstant) -> Bool {
         guard now < address.guessedUntil, let ipv4 = address.ipv4 else { return false }
         return mesh.members.contains { id, member in
-            guard let record = member.record, record.ipv4 == ipv4,
+            guard let record = member.record, record.ipv4 == ipv4, address.respects(member),
                 !address.checkedMembers.contains(id)
             else { return false }
             return address.priority == .requested || address.priority < record.priority
@@ -283,7 +292,8 @@ extension Records {
             return
         }
         let isClaimed = mesh.members.values.contains {
-            $0.record?.ipv4 == ipv4 && ($0.isPresent || address.priority == .requested)
+            $0.record?.ipv4 == ipv4 && address.respects($0)
+                && ($0.isPresent || address.priority == .requested)
         }
         guard isClaimed else { return }
         yieldAddress(mesh, &context)

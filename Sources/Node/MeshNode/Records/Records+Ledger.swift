@@ -47,6 +47,9 @@ extension Records {
         var results: [LedgerAction] = []
         ledger.receive(
             message, from: peer, at: context.now.boot, random: &context.random, into: &results)
+        if !address.isSettled, address.earlierMachines == nil, ledger.hasCaughtUp(with: peer) {
+            address.earlierMachines = Set(ledger.entries(bucket: MachineRecord.bucket).map(\.owner))
+        }
         apply(results, &context)
     }
 
