@@ -57,6 +57,32 @@ struct HostnameConflicts {
 
     /// The members that request an offline machine's hostname. The admin key is rarely on those.
     var newcomerFindings: [Diagnostic] {
+        newcomers.map { node, holder in
+            Diagnostic(
+                .duplicateHostname, .note,
+                "\(named(node).name) requests the hostname \(named(holder).name), which belongs to "
+                    + "the offline machine \(holder.short)",
+                remedy: Remedy(replacing: holder, with: node, named(node).name))
+        }
+    }
+
+    /// Puts the hand-over to a newcomer before a plain `forget`, after which its groups would be lost.
+    func offeringReplacement(in remedy: Remedy) -> Remedy {
+        let isOffered = remedy.steps.contains {
+            if case .run(.forget(_, _?), _) = $0.action { true } else { false }
+        }
+        guard !isOffered else { return remedy }
+        var result = remedy
+        result.steps = remedy.steps.flatMap { step -> [Remedy.Step] in
+            guard case .run(.forget(let former, nil), _) = step.action else { return [step] }
+            return newcomers.filter { $0.holder == former.id }.flatMap { node, holder in
+                Remedy(replacing: holder, with: node, named(node).name).steps
+            } + [step]
+        }
+        return result
+    }
+
+    private var newcomers: [(node: NodeID, holder: NodeID)] {
         let renamed = machines.members.filter {
             $1.isPresent && $1.record?.hostname != names[$0]
         }.keys.sorted()
@@ -67,11 +93,7 @@ struct HostnameConflicts {
                 let holder = holder(of: hostname), machines.members[holder]?.isPresent == false,
                 !succession.predecessors(of: node).contains(holder)
             else { return nil }
-            return Diagnostic(
-                .duplicateHostname, .note,
-                "\(named(node).name) requests the hostname \(hostname), which belongs to the "
-                    + "offline machine \(holder.short)",
-                remedy: Remedy(replacing: holder, with: node, named(node).name))
+            return (node, holder)
         }
     }
 

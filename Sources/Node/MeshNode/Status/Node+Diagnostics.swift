@@ -58,9 +58,10 @@ extension Node {
     package func addFindings(to status: inout NodeStatus, hasTraffic: Bool = true) {
         let health = clusterHealth(at: status.takenAt)
         status.discardGuard = health.discardGuard
+        let conflicts = HostnameConflicts(machines)
         status.cluster.findings = health.findings.map { finding in
             var named = finding
-            named.remedy = withUniqueNames(finding.remedy)
+            named.remedy = withUniqueNames(conflicts.offeringReplacement(in: finding.remedy))
             return named
         }
         status.placement = health.placement
@@ -85,10 +86,11 @@ extension Node {
         var all = status.problems + status.contact.findings + evidence(in: status, health)
         all += pendingFindings + sponsorFindings + historyFindings + capacityFindings
         all += accessProblems(hasTraffic: hasTraffic) + relayLimitFindings + trustAlarms
-        all += rivalFindings + HostnameConflicts(machines).newcomerFindings
+        all += rivalFindings + conflicts.newcomerFindings
         status.diagnostics = all.reported(status.discardGuard).map { finding in
             var named = finding
-            named.remedy = withUniqueNames(finding.remedy).replacingActions { action in
+            let remedy = conflicts.offeringReplacement(in: finding.remedy)
+            named.remedy = withUniqueNames(remedy).replacingActions { action in
                 [action.retargeted { machines(for: $0, status) }]
             }
             return named
