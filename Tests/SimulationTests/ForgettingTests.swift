@@ -120,7 +120,7 @@ struct ForgettingTests {
         world.crash(1, downTime: .zero)
         world.run(until: world.now + .seconds(1))
         #expect(!isShown(job, on: [0, 1], world))
-        #expect(storedEntries(0, world) == 6 && storedEntries(1, world) == 6)
+        #expect(storedEntries(0, world) == 8 && storedEntries(1, world) == 8)
         #expect(world.node(of: 0)?.adminLog.state.entries.isEmpty == true)
     }
 
@@ -182,12 +182,14 @@ struct ForgettingTests {
     func earlierRelease() throws {
         let world = try mesh(3, ephemeral: [2])
         let job = try world.id(of: 2)
+        // Each node publishes its own facts once more, when its hostname is established.
+        world.run(until: world.now + .seconds(25))
         try world.reportRelease(.confinesGuests, on: 1)
         world.shutDown(2)
         try world.require("it is hidden", within: 15) { !isShown(job, on: [0], $0) }
         world.run(until: world.now + .seconds(15))
-        #expect(storedEntries(0, world) == 9)
+        #expect(storedEntries(0, world) == 11)
         try world.reportRelease(.current, on: 1)
-        try world.require("it is erased", within: 25) { storedEntries(0, $0) == 6 }
+        try world.require("it is erased", within: 25) { storedEntries(0, $0) == 8 }
     }
 }

@@ -136,7 +136,7 @@ struct QuietSiteTests {
         #expect(state(of: laptop, on: servers[0], in: world) == .dead)
         world.rejoin()
         world.run(until: world.now + .seconds(30))
-        #expect(state(of: laptop, on: servers[0], in: world) == .alive)
+        #expect(state(of: laptop, on: servers[0], in: world) == .alive, "\(world.traceTail(40))")
         #expect(try reaches(laptop, from: servers[0], in: world))
     }
 }

@@ -115,7 +115,9 @@ extension Node {
         reconcile(.guests)
         reconcile(.guestRemovals)
         records.publish(configuration.certificate, &context)
-        records.publishHardware(secret: configuration.hardwareSecret, &context)
+        // An ephemeral node has nothing to hand over, and may share its host with a member.
+        let hardwareSecret = settings.isEphemeral ? nil : configuration.hardwareSecret
+        records.publishHardware(secret: hardwareSecret, &context)
         records.restoreHostnameClaim(at: context.now.wall)
         records.restoreAddressRange(mesh)
         records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)

@@ -131,6 +131,7 @@ extension MeshTests {
                 for machine in machines { processes.append(try await machine.up()) }
                 let carl = machines[2]
                 for machine in machines.dropLast() { try await machine.waitForPeer(carl, "alive") }
+                let address = try #require(try await carl.status().node.ipv4)
                 processes[2].send(SIGTERM)
                 #expect(try await processes[2].end(within: waitLimit) == 0)
                 for machine in machines.dropLast() {
@@ -139,7 +140,7 @@ extension MeshTests {
                     try await machine.waitForPeer(carl, "left")
                     let server = try #require(try await machine.status().node.ipv4)
                     let answer = try await machine.resolve("carl.lab.internal", "A", at: server)
-                    #expect(answer.code == "NXDOMAIN")
+                    #expect(answer.data == [address], "the name stays with its machine")
                     let other = try await machine.resolve("anna.lab.internal", "A", at: server)
                     #expect(other.code == "NOERROR")
                 }

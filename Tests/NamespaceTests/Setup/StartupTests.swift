@@ -164,7 +164,8 @@ extension MeshTests {
                     files.keys.sorted() == [
                         "contacts", "defaults", "defaults.copy", "founding", "hardware", "identity",
                         "identity.copy", "leases",
-                        "ledger", "membership", "membership.copy", "peers", "port", "timestamp",
+                        "ledger", "membership", "membership.copy", "peers", "port", "protection",
+                        "timestamp",
                         "trap",
                     ])
                 for (name, file) in files.sorted(by: { $0.key < $1.key }) {
