@@ -131,8 +131,15 @@ struct QuietSiteTests {
         "A site finds a member within 30 s of the end of a long outage", arguments: [true, false])
     func memberReturns(isMetered: Bool) throws {
         let world = try deploy(isMetered: isMetered)
+        let hubID = try world.id(of: hub)
+        let hubAddress = try #require(world.node(of: laptop)?.members[hubID]?.endpoint)
         world.split([laptop])
-        world.run(until: world.now + .seconds(1_500))
+        // The daemon looks up its configured peers at this interval.
+        for _ in 0..<25 {
+            world.run(until: world.now + PeerLookupTiming.interval)
+            world.inject(.candidates([hubAddress]), into: laptop)
+        }
+        world.run(until: world.now + .seconds(15))
         #expect(state(of: laptop, on: servers[0], in: world) == .dead)
         world.rejoin()
         world.run(until: world.now + .seconds(30))
