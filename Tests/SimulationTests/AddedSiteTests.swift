@@ -100,6 +100,18 @@ struct AddedSiteTests {
         #expect(actions.contains(.run(.clusterRebuild(backup: nil), on: .thisMachine)))
     }
 
+    @Test("They wait for a cluster that is offline if another new machine has a member's token")
+    func memberToken() throws {
+        var options = SimulationOptions(seed: 3, machines: 6, policy: GenesisPolicy(voterLimit: 3))
+        for index in 0..<2 { options.startDelays[index] = .seconds(10_000_000) }
+        options.startDelays[2] = .zero
+        let world = Simulation(options: options)
+        world.installMemberToken(on: 2)
+        world.run(until: world.now + .seconds(120))
+        expectNoVoters(in: world)
+        #expect(try finding(on: 3, in: world).message.contains("copied from a member"))
+    }
+
     @Test(
         "The search delays a first bootstrap by seconds",
         arguments: [(Layout.oneLAN, 10), (.twoHomes, 30)])

@@ -124,6 +124,7 @@ extension Node {
         records.facts.isVoterCandidate = cluster.founding.isEligible
         records.declareEphemeral(settings.isEphemeral, &context)
         reconcile(.ownFacts)
+        publishTokenEvidence()
         context.act(.addressesChanged(ipv4: ipv4, ipv6: ipv6))
         if configuration.certificate.roles.contains(.voter) {
             cluster.stepFounding(.voterSeen(id), &context)

@@ -103,6 +103,11 @@ extension Simulation {
         tell("\(machine.name) loses its disk")
     }
 
+    /// Gives a machine the token that members store after the bootstrap, from its next start.
+    package func installMemberToken(on index: Int) {
+        machines[index].token = machines[index].token.afterBootstrap ?? machines[index].token
+    }
+
     /// Changes the hardware that a machine has from its next start.
     package func setSerialNumber(_ number: Int?, of index: Int) {
         machines[index].serialNumber = number

@@ -24,7 +24,7 @@ package enum ClusterEvidence: UInt8, Hashable, Sendable {
         switch self {
         case .beacon: "a member has announced it in the DHT"
         case .rejection: "a member has reported it, and has rejected this token"
-        case .token: "this token was copied from one of its machines"
+        case .token: "the token of a new machine was copied from a member"
         }
     }
 }

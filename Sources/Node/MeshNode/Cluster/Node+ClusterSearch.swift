@@ -47,6 +47,15 @@ extension Node {
         context.emit(.clusterFact(key: ClusterEvidence.key, value: [evidence.rawValue]))
     }
 
+    /// Stops the candidates that have the original token, and meet this machine first.
+    mutating func publishTokenEvidence() {
+        guard configuration.token.isFromCluster, cluster.founding.dependsOnPriorCluster,
+            !hasPublishedEvidence
+        else { return }
+        context.emit(
+            .clusterFact(key: ClusterEvidence.key, value: [ClusterEvidence.token.rawValue]))
+    }
+
     /// Reads the evidence of another candidate, or of this node's previous run.
     mutating func readEvidence(_ entry: LedgerEntry) {
         guard let evidence = ClusterEvidence(entry) else { return }
