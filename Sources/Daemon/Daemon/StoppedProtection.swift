@@ -1,5 +1,4 @@
 import Configuration
-import Glibc
 import HostNetwork
 import Membership
 import MeshBase
@@ -59,7 +58,8 @@ package enum StoppedProtection {
     ) -> [String] {
         let record = ProtectionRecord.load(inDirectory: stateDirectory)
         guard let options = loader.lastingOptions(sources, policy: record?.policy ?? [:]),
-            let interface = record?.interface ?? (loader.isInstalled ? options.interfaceName : nil)
+            let interface = record?.interface
+                ?? (sources.areInstalled ? options.interfaceName : nil)
         else { return [] }
         let changed = Set(change.options)
         let settings = LastingSettings(options.settings, isInstalled: true)
@@ -85,9 +85,12 @@ package enum StoppedProtection {
     }
 }
 
-extension SettingsLoader {
-    var isInstalled: Bool { usesInstalledFiles && access(InstalledService.configFile, F_OK) == 0 }
+extension ConfigSources {
+    /// Uses the files that were read, because the sandbox hides them from a running node.
+    fileprivate var areInstalled: Bool { files.first?.path == InstalledService.configFile }
+}
 
+extension SettingsLoader {
     /// Resolves the options without the sources that belong to one run. Returns `nil` if they are
     /// invalid.
     package func lastingOptions(_ sources: ConfigSources, policy: [String: [String]])
@@ -120,7 +123,8 @@ struct LastingSettingsService: Service {
         // Stored values that are valid only together with a flag must hold too.
         let options =
             current.loader.lastingOptions(current.inputs.sources, policy: policy) ?? current.config
-        let lasting = LastingSettings(options.settings, isInstalled: current.loader.isInstalled)
+        let lasting = LastingSettings(
+            options.settings, isInstalled: current.inputs.sources.areInstalled)
         runtime.host?.update { $0.lasting = lasting }
     }
 }
