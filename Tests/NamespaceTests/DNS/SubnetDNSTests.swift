@@ -24,7 +24,7 @@ extension MeshTests {
                     "--address=/#/192.168.7.9",
                     "--ptr-record=9.7.168.192.in-addr.arpa,printer.home.lan",
                 ])
-                _ = try await rita.up([
+                let router = try await rita.up([
                     "--route", "192.168.7.0/24", "--route-dns", "home.lan=192.168.7.9",
                     "--route-dns", "corp.example=192.168.7.9", "--route-dns",
                     "lab.internal=192.168.7.9",
@@ -62,6 +62,22 @@ extension MeshTests {
                 }
                 let stray = try await rita.ask(["dns", "add", "stray", "192.168.99.9"])
                 #expect(stray.status == 0 && stray.output.contains("no node advertises a subnet"))
+
+                // anna's own upstream would resolve the name to another address.
+                _ = try anna.host.start([
+                    "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file",
+                    "--no-resolv", "--no-hosts", "--port=5300", "--address=/#/192.0.2.66",
+                ])
+                let upstream = "127.0.0.1:5300"
+                #expect(try await anna.ask(["set", "--dns-upstream", upstream]).status == 0)
+                try await eventually("anna uses the upstream") {
+                    try await anna.resolve("www.test", "A", at: address).data == ["192.0.2.66"]
+                }
+                router.send(SIGTERM)
+                try await anna.waitForPeer(rita, "left")
+                try await Task.sleep(for: .seconds(3))
+                #expect(
+                    try await anna.resolve("nas.home.lan", "A", at: address, tries: 1).data == [])
             }
         }
     }

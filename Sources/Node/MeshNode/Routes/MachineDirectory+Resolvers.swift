@@ -9,10 +9,10 @@ extension MachineDirectory {
 
     /// The DNS servers for the subnets that this machine reaches through members: for the suffixes
     /// that their routers advertise, and for each subnet's reverse zones. If two subnets have the
-    /// same suffix, the first one wins.
+    /// same suffix, the first one wins. A suffix stays with its subnet while the routers are offline.
     func resolverRoutes(for subnets: [IPPrefix], outside names: NameTable) -> [ResolverRoute] {
-        let routers = members.filter { $1.isPresent && $1.facts[.networkResolvers] != nil }
-            .sorted { $0.key < $1.key }
+        let routers = members.filter { $1.facts[.networkResolvers] != nil }
+            .sorted { ($0.value.isPresent ? 0 : 1, $0.key) < ($1.value.isPresent ? 0 : 1, $1.key) }
             .map { node, member in SubnetResolvers(member.facts) { mayAdvertise($0, node) } }
         guard !routers.isEmpty else { return [] }
         var found: [DNSName: ResolverRoute] = [:]
@@ -65,7 +65,7 @@ package struct SubnetResolvers: Sendable {
     package init(_ facts: MachineFacts, isAllowed: (IPPrefix) -> Bool = { _ in true }) {
         let mappings = facts.prefixMappings
         self.mappings = mappings
-        networks = facts.offeredNetworks.filter(isAllowed)
+        networks = (facts.offeredNetworks + facts.failingNetworks).filter(isAllowed)
         resolvers = facts.networkResolvers.map { resolver in
             guard let ip = mappings.compactMap({ $0.map(resolver.server.ip) }).first else {
                 return resolver

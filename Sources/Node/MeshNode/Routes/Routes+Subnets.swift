@@ -60,9 +60,13 @@ extension Routes {
                 to: $0.key, through: $0.value, replaced: failedOver[$0.key] ?? [], machines,
                 at: now)
         }
+        // Without their DNS servers, the names of unreachable subnets would go to the LAN's.
+        let routed = routedSubnets
+        let held = heldSubnets(among: claims.clusterNetworks.union(claims.routers.keys), machines)
+        let subnets = routed + held.filter { nextHops[$0] == nil }
         updateResolvers(
-            services.clusterResolver(routedSubnets: routedSubnets, machines)
-                + machines.resolverRoutes(for: routedSubnets, outside: names), &context)
+            services.clusterResolver(routedSubnets: subnets, machines)
+                + machines.resolverRoutes(for: subnets, outside: names), &context)
     }
 
     /// Returns `nil` if the subnet's flows need not be pinned.
