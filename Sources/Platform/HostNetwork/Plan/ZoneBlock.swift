@@ -16,7 +16,10 @@ enum ZoneBlock {
 
     static func table(for zone: String, interface: String, _ family: IPFamily) -> NFTable {
         let labels = zone.split(separator: ".").map { Array($0.utf8) }
-        let name: [UInt8] = labels.flatMap { [UInt8(clamping: $0.count)] + $0 } + [0]
+        // A resolver that gets no response appends its search domains. Outside `internal`, such a name
+        // may be a public one.
+        let end: [UInt8] = zone.hasSuffix(".internal") || zone.hasSuffix(".internal.") ? [] : [0]
+        let name: [UInt8] = labels.flatMap { [UInt8(clamping: $0.count)] + $0 } + end
         var rules: Rules = [
             [.notUDP, .accept], [.otherUDPPort(than: 53), .accept],
             [.to(["lo", interface]), .accept],
