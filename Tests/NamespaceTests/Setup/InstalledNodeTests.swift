@@ -1,0 +1,52 @@
+import Foundation
+import Testing
+
+extension MeshTests {
+    @Suite("A node with the installed files")
+    struct InstalledNodeTests {
+        @Test(
+            "Its token loses the right to vote, and the mesh stays unreachable after a clean stop")
+        func outlastsTheNode() async throws {
+            try await withMesh(policy: ["--nodes", "1", "--genesis", "single"]) { mesh in
+                let anna = try await mesh.lan(["anna", "bert"])[0]
+                try await anna.host.ip("route add default via 192.168.60.2")
+                let layers = "\(anna.directory)/etc"
+                let script = """
+                    set -e
+                    mkdir -p "$0/edgevpn" "$0/work"
+                    chmod 700 "$0/edgevpn"
+                    install -m 600 "$1" "$0/edgevpn/token"
+                    echo 'cluster: etcd' >"$0/edgevpn/config.yaml"
+                    mount -t tmpfs tmpfs "$0/work"
+                    mkdir "$0/work/upper" "$0/work/work"
+                    mount -t overlay overlay /etc -o "lowerdir=/etc,upperdir=$0/work/upper,workdir=$0/work/work"
+                    mkdir -p /etc/edgevpn
+                    mount --bind "$0/edgevpn" /etc/edgevpn
+                    shift
+                    exec "$@"
+                    """
+                let node = try anna.host.start(
+                    ["sh", "-c", script, layers, anna.tokenPath, try Lab.binary(), "up"]
+                        + ["--config", "/etc/edgevpn/config.yaml", "--state-dir", anna.state]
+                        + ["--api", anna.api, "--hostname", "anna", "--dns-integration", "off"])
+                try await anna.answers(node)
+                #expect(try await anna.ask(["cluster", "init"]).status == 0)
+                let show = [try Lab.binary(), "token", "show", "--json", "--token-file"]
+                func mayVote(_ path: String) async throws -> Bool {
+                    let (status, output) = try await anna.host.attempt(show + [path])
+                    try #require(status == 0, "\(output)")
+                    return output.contains("\"voter\"")
+                }
+                #expect(try await mayVote(anna.tokenPath))
+                try await eventually("the installed token cannot vote") {
+                    try await !mayVote("\(layers)/edgevpn/token")
+                }
+
+                node.send(SIGTERM)
+                #expect(try await node.end(within: waitLimit) == 0)
+                let route = try await anna.host.attempt(["ip", "route", "get", "10.1.2.3"])
+                #expect(route.output.contains("No route to host"), "\(route.output)")
+            }
+        }
+    }
+}
