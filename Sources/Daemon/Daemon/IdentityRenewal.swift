@@ -30,8 +30,8 @@ package enum IdentityRenewal {
 
     /// Moves datastore and identity aside if the state directory is marked as a copy.
     ///
-    /// - Returns: the hostname to use. A copy must not use the original's, because a server that
-    ///   joins under the hostname of an unresponsive one replaces it.
+    /// - Returns: the hostname to use. A copy must not use the original's, because it may also have
+    ///   the original's hardware identifiers, and would then replace it.
     static func complete(
         stateDirectory: String?, hostname: String, _ launch: DatastoreLaunch,
         _ sandbox: (any NodeSandbox)?, logger: Logger
