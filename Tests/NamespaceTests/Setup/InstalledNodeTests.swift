@@ -13,13 +13,13 @@ extension MeshTests {
                 let layers = "\(anna.directory)/etc"
                 let script = """
                     set -e
-                    mkdir -p "$0/edgevpn" "$0/work"
+                    mkdir -p "$0/edgevpn" "$0/layers"
                     chmod 700 "$0/edgevpn"
                     install -m 600 "$1" "$0/edgevpn/token"
                     echo 'cluster: etcd' >"$0/edgevpn/config.yaml"
-                    mount -t tmpfs tmpfs "$0/work"
-                    mkdir "$0/work/upper" "$0/work/work"
-                    mount -t overlay overlay /etc -o "lowerdir=/etc,upperdir=$0/work/upper,workdir=$0/work/work"
+                    mount -t tmpfs tmpfs "$0/layers"
+                    mkdir "$0/layers/upper" "$0/layers/scratch"
+                    mount -t overlay overlay /etc -o "lowerdir=/etc,upperdir=$0/layers/upper,workdir=$0/layers/scratch"
                     mkdir -p /etc/edgevpn
                     mount --bind "$0/edgevpn" /etc/edgevpn
                     shift
