@@ -1,5 +1,6 @@
 import Configuration
 import HostNetwork
+import LinuxIO
 import Membership
 import MeshBase
 import MeshNode
@@ -48,7 +49,22 @@ package enum StoppedProtection {
         let failures = HostCleanup.protectAtBoot(
             HostIntent(stopped: interface, protection, settings, isBoot: true))
         for failure in failures { printError("error: \(failure.message)") }
+        do {
+            try keepRoutesFromNetworkd()
+        } catch {
+            printError("error: \(error)")
+            return 1
+        }
         return failures.isEmpty ? 0 : 1
+    }
+
+    /// By default, systemd-networkd deletes other programs' routes when it configures a link.
+    private static func keepRoutesFromNetworkd() throws(SystemCallError) {
+        guard SystemFile.realPath("/run/systemd") != nil else { return }
+        let directory = "/run/systemd/networkd.conf.d"
+        try SystemFile.makeDirectory(directory)
+        try SystemFile.write(
+            "[Network]\nManageForeignRoutes=no\n", to: "\(directory)/10-edgevpn-swift.conf")
     }
 
     /// Removes what a change of a stopped node's options has ended. Returns what failed.

@@ -48,5 +48,26 @@ extension MeshTests {
                 #expect(route.output.contains("No route to host"), "\(route.output)")
             }
         }
+
+        @Test("The boot guard stops systemd-networkd from deleting its routes")
+        func configuresNetworkd() async throws {
+            try await withMesh { mesh in
+                let anna = try await mesh.lan(["anna"])[0]
+                let script = """
+                    set -e
+                    for directory in /etc /run /var/lib; do mount -t tmpfs tmpfs $directory; done
+                    mkdir /etc/edgevpn /run/systemd
+                    install -m 600 "$1" /etc/edgevpn/token
+                    touch /etc/edgevpn/config.yaml
+                    "$0" internal-boot-guard
+                    cat /run/systemd/networkd.conf.d/*.conf
+                    """
+                let (status, output) = try await anna.host.attempt([
+                    "unshare", "--mount", "sh", "-c", script, try Lab.binary(), anna.tokenPath,
+                ])
+                #expect(status == 0, "\(output)")
+                #expect(output.split(separator: "\n") == ["[Network]", "ManageForeignRoutes=no"])
+            }
+        }
     }
 }
