@@ -24,7 +24,7 @@ struct IdentityCommand: AsyncParsableCommand {
     }
 
     private func findID() async throws -> String {
-        // --state-dir overrides EDGEVPN_API, and stands in for a node that is stopped.
+        // --state-dir overrides EDGEVPN_API, and is also used if the node is stopped.
         if stateDir == nil ? node.isExplicit : node.api != nil {
             do {
                 return try await node.ask(ShowStatus()).node.id
