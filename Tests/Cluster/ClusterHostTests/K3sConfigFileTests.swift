@@ -86,6 +86,8 @@ struct K3sConfigFileTests {
         #expect(
             K3sPlan.serverOnlyKeys(in: k3sConfig(files))
                 == ["disable", "etcd-s3", "tls-san", "write-kubeconfig-mode"])
+        let recent = ["node-registration-restrictions", "servicelb-blocked-ports"]
+        #expect(K3sPlan.serverOnlyKeys(in: k3sConfig(recent.map { "\($0): a\n" })) == recent)
     }
 
     @Test("A cluster configuration round-trips through its file")

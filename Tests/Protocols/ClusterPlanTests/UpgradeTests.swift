@@ -149,6 +149,18 @@ import Testing
         #expect(found?.cause.contains(cause ?? "") == cause.map { _ in true })
     }
 
+    @Test(
+        "A removed flag of the controller manager blocks an upgrade to v1.37",
+        arguments: ["kube-controller-manager-arg", "kube-controller-arg"])
+    func removedControllerFlag(option: String) throws {
+        let host = K3sHost(
+            configuration: K3sConfig(key: option, items: ["concurrent-service-syncs=2"]))
+        let (running, next) = (K3sVersion("v1.36.5+k3s1"), K3sVersion("v1.37.4+k3s1"))
+        #expect(K3sPrecondition.obstacle(to: try #require(running), after: nil, on: host) == nil)
+        let obstacle = K3sPrecondition.obstacle(to: try #require(next), after: running, on: host)
+        #expect(obstacle?.fix.contains(option) == true)
+    }
+
     @Test("A read-only K3s binary is published, and changes the advice about versions")
     func readOnlyBinary() throws {
         var report = MaintenanceReport()

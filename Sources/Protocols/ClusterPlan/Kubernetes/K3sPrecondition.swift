@@ -51,6 +51,13 @@ package struct K3sPrecondition: Sendable {
             }),
         K3sPrecondition(
             appliesTo: { $0.minor >= 37 }, need: .noFlags(option: "kubelet-arg", cAdvisorFlags)),
+        // Kubernetes pull request 138002. K3s has two names for this option.
+        K3sPrecondition(
+            appliesTo: { $0.minor >= 37 },
+            need: .noFlags(option: "kube-controller-manager-arg", ["concurrent-service-syncs"])),
+        K3sPrecondition(
+            appliesTo: { $0.minor >= 37 },
+            need: .noFlags(option: "kube-controller-arg", ["concurrent-service-syncs"])),
     ]
 
     /// Kubernetes pull request 139870.
