@@ -7,6 +7,8 @@ package struct EdgeVPNArguments: Hashable, Sendable {
         case newNetwork(isToken: Bool, interval: Int)
         /// The translated arguments.
         case run([String])
+        /// A command without an equivalent, and what to do instead.
+        case unsupported(command: String, fix: String)
     }
 
     package private(set) var request: Request
@@ -17,19 +19,26 @@ package struct EdgeVPNArguments: Hashable, Sendable {
     package init?(_ arguments: [String], environment: [String: String]) {
         let given = ["EDGEVPNTOKEN", "EDGEVPNCONFIG"].contains { environment[$0]?.isEmpty == false }
         var words = arguments[...]
-        var command: [String]
+        let command: [String]
         switch arguments.first {
         // edgevpn's services pass no arguments and configure everything through the environment.
         case nil where given: command = ["up"]
         case "start", "api": command = ["up", "--interface", "none"]
         case "up": command = ["up"]
+        // `dns` is also a command of ours, which has no such flag.
+        case "dns" where arguments.contains { Self.isFlag($0) && Self.name(of: $0) == "listen" }:
+            command = ["up", "--interface", "none"]
         case let first? where Self.isFlag(first) && !Self.others.contains(Self.name(of: first)):
             command = ["up"]
             words = [""] + words
-        default: return nil
+        default:
+            guard let first = arguments.first, let fix = Self.replacement(of: first) else {
+                return nil
+            }
+            request = .unsupported(command: first, fix: fix)
+            return
         }
-        let isAPI = words.popFirst() == "api"
-        var reader = Reader(words: words, isAPI: isAPI)
+        var reader = Reader(words: words.dropFirst(), command: words.first ?? "")
         reader.readAll()
         if reader.isGenerating {
             request = .newNetwork(isToken: reader.isToken, interval: reader.interval)
@@ -38,6 +47,23 @@ package struct EdgeVPNArguments: Hashable, Sendable {
         request = .run(command + reader.result)
         idle = reader.idle
         if case .run(arguments) = request, idle.isEmpty { return nil }
+    }
+
+    private static func replacement(of command: String) -> String? {
+        switch command {
+        case "service-add", "sa":
+            "members reach this machine's ports directly; for a port on 127.0.0.1, run "
+                + "`edgevpn-swift expose PORT`"
+        case "service-connect", "sc":
+            "connect to the machine's name in the mesh; without root, pass --forward to "
+                + "`edgevpn-swift up`"
+        case "file-send", "fs", "file-receive", "fr": "use scp or rsync over the mesh"
+        case "proxy":
+            "run `edgevpn-swift up --exit-node NAME` to reach the Internet through a member"
+        case "peergater":
+            "run `edgevpn-swift invite` to admit a machine, and `revoke` to remove one"
+        default: nil
+        }
     }
 
     /// Flags of the root command itself, which do not imply `up`.
@@ -71,7 +97,8 @@ private enum EdgeVPNFlags {
     static let ignoredSwitches: Set = [
         "debug", "transient-conn", "egress", "autorelay-static-only", "nat-ratelimit",
         "relay-service-network-only", "limit-enable", "peerguard", "peergate",
-        "peergate-autoclean", "peergate-relaxed",
+        "peergate-autoclean", "peergate-relaxed", "discovery-pause-when-connected",
+        "disable-stale-conns-watcher",
     ]
     /// edgevpn's flags that take a value and have no equivalent.
     static let ignoredValueFlags: Set = [
@@ -89,14 +116,14 @@ private enum EdgeVPNFlags {
         "limit-config-streams", "limit-config-streams-inbound", "limit-config-streams-outbound",
         "limit-config-conn", "limit-config-conn-inbound", "limit-config-conn-outbound",
         "limit-config-fd", "ownership", "ownership-ttl", "privkey-cache-dir", "static-peertable",
-        "whitelist", "peergate-auth", "peergate-interval",
+        "whitelist", "peergate-auth", "peergate-interval", "dht-refresh-interval",
     ]
 }
 
 private struct Reader {
     var words: ArraySlice<String>
-    /// Whether this is edgevpn's `api` command, where `--listen` sets the API address.
-    let isAPI: Bool
+    /// The meaning of `--listen` depends on it.
+    let command: String
     var result: [String] = []
     var idle: [String] = []
     var isGenerating = false
@@ -124,11 +151,13 @@ private struct Reader {
             case "api" where value.flatMap(parseBoolean) != nil || value == nil && !hasValue:
                 if value.flatMap(parseBoolean) ?? true { address = address ?? "127.0.0.1:8080" }
             case "api-listen": address = value ?? words.popFirst()
-            case "listen" where isAPI: address = value ?? words.popFirst()
+            case "listen" where command == "api": address = value ?? words.popFirst()
+            case "listen" where command == "dns":
+                result += ["--dns", value ?? words.popFirst() ?? ""]
             default: read(word, name, value)
             }
         }
-        if isAPI { address = address ?? "127.0.0.1:8080" }
+        if command == "api" { address = address ?? "127.0.0.1:8080" }
         if let address { result += ["--api", address] }
     }
 

@@ -5,6 +5,7 @@ import Daemon
 import Glibc
 import Kairos
 import LinuxIO
+import MeshBase
 import MeshNode
 import ProcessSupport
 
@@ -25,13 +26,36 @@ package enum KairosProvider {
         program.split(separator: "/").last?.hasPrefix(prefix) ?? false
     }
 
+    /// Handles an event of the agent or a command of `kairos provider`, and exits.
+    ///
+    /// - Returns: the arguments of edgevpn-swift, if one of its own commands does the work.
+    package static func dispatch(_ arguments: [String]) throws(CommandFailure) -> [String] {
+        if arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) {
+            exitProgram(respond(to: name))
+        }
+        let command: ProviderCommand
+        do throws(ConfigError) { command = try ProviderCommand(arguments) } catch {
+            throw .invalid([error])
+        }
+        switch command {
+        case .run(let translated): return translated
+        case .help: print(ProviderCommand.usage)
+        case .newToken(let isInConfig):
+            let prefix = isInConfig ? "#cloud-config\n\np2p:\n  network_token: " : ""
+            try EdgeVPNCompatibility.printNewNetwork(
+                prefix + EdgeVPNCompatibility.newToken() + "\n")
+        case .validate(let file):
+            let input = try CloudConfigInput(
+                Setting(option: .cloudConfig, values: [file], path: "validate"))
+            for warning in input.settings.warnings { ProcessLog.log(.warning, "\(warning)") }
+            guard input.optionProblems.isEmpty else { throw .invalid(input.optionProblems) }
+        }
+        exitProgram(.done)
+    }
+
     /// Responds to one event on standard output. Errors go into the response; a nonzero exit status
     /// means that the event was invalid.
-    package static func run(_ arguments: [String]) -> CommandExit {
-        guard arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) else {
-            ProcessLog.log(.error, "expected one argument, the name of a Kairos agent event")
-            return .invalidUsage
-        }
+    private static func respond(to name: ProviderEventName) -> CommandExit {
         // Enough for the config and its tokens; the agent accepts no larger files.
         guard let input = try? readFile("/dev/stdin", limit: 1 << 22),
             var event = ProviderEvent(json: input)

@@ -96,9 +96,7 @@ enum Program {
         if CommandLine.arguments.dropFirst().first == StoppedProtection.bootArgument {
             exit(StoppedProtection.applyAtBoot())
         }
-        if KairosProvider.isCalled(CommandLine.arguments.first ?? "") {
-            exitProgram(KairosProvider.run(Array(CommandLine.arguments.dropFirst())))
-        }
+        let providerArguments = runAsKairosProvider()
         HostResolver.prepareProcess()
         if CommandLine.arguments.dropFirst().first == RootHelper.argument { RootHelper.run() }
         let input = ProcessInput.current
@@ -109,7 +107,8 @@ enum Program {
         }
 
         do {
-            let arguments = protectingDashedValues(try EdgeVPNCompatibility.arguments(input))
+            let arguments = protectingDashedValues(
+                try providerArguments ?? EdgeVPNCompatibility.arguments(input))
             var command = try parse(arguments)
             if (command as? any SecretCommand)?.printsSecret == true { try makeOutputPrivate() }
             if let dispatch = MeshDispatch(command, arguments: arguments) {
@@ -121,6 +120,16 @@ enum Program {
             try command.run()
         } catch {
             finish(with: error)
+        }
+    }
+
+    /// Returns the command that remains to be run, or `nil` if the binary has its usual name.
+    private static func runAsKairosProvider() -> [String]? {
+        guard KairosProvider.isCalled(CommandLine.arguments.first ?? "") else { return nil }
+        do throws(CommandFailure) {
+            return try KairosProvider.dispatch(Array(CommandLine.arguments.dropFirst()))
+        } catch {
+            exitProgram(error)
         }
     }
 

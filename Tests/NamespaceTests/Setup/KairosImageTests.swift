@@ -41,16 +41,13 @@ struct KairosImageTests {
                 mkdir -p root/system/providers
                 mkdir -p root/etc/rancher/k3s
                 touch root/system/providers/agent-provider-kairos root/etc/rancher/k3s/k3s.env
-                ln -s /system/providers/agent-provider-kairos root/usr/bin/kairos
+                touch root/usr/bin/kairos
                 \(copies.joined(separator: "\n"))
                 cp '\(build)' root/build
                 chroot root sh -e /build
                 ls root/etc/rancher/k3s
                 readlink root/system/providers/*
                 ls root/usr/lib/systemd/system/edgevpn-swift*
-                [ ! -L root/usr/bin/kairos ]
-                # A newer kairos-init installs Kairos' own binary there.
-                touch root/usr/bin/kairos
                 chroot root sh -e /build
                 ls root/usr/bin/kairos
                 mkdir -p root/run/cos

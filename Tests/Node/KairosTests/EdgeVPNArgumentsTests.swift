@@ -9,6 +9,7 @@ struct EdgeVPNArgumentsTests {
         let idle = arguments.idle.isEmpty ? "" : " | " + arguments.idle.joined(separator: " ")
         switch arguments.request {
         case .run(let words): return words.joined(separator: " ") + idle
+        case .unsupported(let command, _): return "no \(command)"
         case .newNetwork(let isToken, let interval): return "new \(isToken) \(interval)"
         }
     }
@@ -32,6 +33,12 @@ struct EdgeVPNArgumentsTests {
             ("up --api-listen unix:///x", "up --api unix:///x"),
             ("-g", "new false 360"), ("-b -g", "new true 360"),
             ("-g -b --key-otp-interval 9000", "new true 9000"),
+            (
+                "--discovery-pause-when-connected --dht-refresh-interval 60 --disable-stale-conns-watcher",
+                "up | --discovery-pause-when-connected --dht-refresh-interval --disable-stale-conns-watcher"
+            ),
+            ("dns --listen :53 --token x", "up --interface none --dns :53 --token x"),
+            ("service-add web 127.0.0.1:80", "no service-add"), ("fs --name a", "no fs"),
             ("-g=false --token x", "up --token x"),
         ])
     func translation(_ line: String, _ expected: String) {

@@ -63,6 +63,22 @@ struct EdgevpnTokenTests {
         #expect(try EdgevpnToken.token(from: longer)?.meshID != mesh)
     }
 
+    @Test("A file whose otp block is removed or commented out yields a mesh of its own")
+    func fileWithoutKeys() throws {
+        let lines = yaml.split(separator: "\n").map(String.init)
+        let names = Array(lines[9...])
+        func mesh(_ lines: [String]) throws -> [UInt8]? {
+            try EdgevpnToken.token(from: Array(lines.joined(separator: "\n").utf8).base64)?.meshID
+        }
+        let own = try #require(try mesh(names))
+        #expect(try own != mesh(lines))
+        #expect(try mesh(lines[..<9].map { "# " + $0 } + names) == own)
+        #expect(try mesh(["otp:"] + lines[1..<9].map { "# " + $0 } + names) == own)
+        #expect(try mesh(["room: lab"] + names.dropFirst()) == nil)
+        // This style is converted before it is hashed.
+        #expect(try mesh(["otp: {dht: {key: a}}"] + names) == nil)
+    }
+
     @Test("The request changes the derived token's policy but not its mesh")
     func requestChangesOnlyPolicy() throws {
         var request = TokenRequest()

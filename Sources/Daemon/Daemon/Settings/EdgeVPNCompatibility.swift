@@ -15,16 +15,23 @@ package enum EdgeVPNCompatibility {
         warn(aboutIgnored: translated.idle)
         switch translated.request {
         case .run(let arguments): return arguments
+        case .unsupported(let command, let fix):
+            throw .usageError(command, "this command of edgevpn has no equivalent", fix: fix)
         case .newNetwork(let isToken, let interval):
-            try makeOutputPrivate()
             var random = SystemRandomNumberGenerator()
             let file = EdgevpnToken.newFile(interval: interval, random: &random)
-            print(isToken ? Array(file.utf8).base64 : file, terminator: isToken ? "\n" : "")
-            printError(
-                "note: anyone who has this token has full control of the mesh; `edgevpn-swift "
-                    + "token new` keeps the admin key separate")
+            try printNewNetwork(isToken ? Array(file.utf8).base64 + "\n" : file)
             exitProgram(.done)
         }
+    }
+
+    /// Prints a text that contains the secrets of a new network.
+    package static func printNewNetwork(_ text: String) throws(CommandFailure) {
+        try makeOutputPrivate()
+        print(text, terminator: "")
+        printError(
+            "note: anyone who has this token has full control of the mesh; `edgevpn-swift "
+                + "token new` keeps the admin key separate")
     }
 
     /// Prints one warning for all edgevpn settings that have no effect.
@@ -47,7 +54,9 @@ package enum EdgeVPNCompatibility {
     {
         // A truncated file may not be valid YAML.
         let entries = try? readYAMLEntries(text, file: path)
-        let isNetwork = entries?.contains { $0.key == "otp" } ?? ("\n" + text).contains("\notp:")
+        let isNetwork = ["otp", "rendezvous"].contains { key in
+            entries?.contains { $0.key == key } ?? ("\n" + text).contains("\n\(key):")
+        }
         guard isNetwork else { return nil }
         let token = Array(text.utf8).base64
         guard (try? EdgevpnToken.token(inAnyStyle: token)) != nil else {

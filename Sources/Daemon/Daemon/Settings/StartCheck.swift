@@ -44,9 +44,12 @@ struct StartCheck {
         if range.contains(address), options.addressLength ?? range.length >= range.length {
             return nil
         }
+        let wanted = IPPrefix(address, length: options.addressLength ?? 24).map { "\($0)" }
         return problem(
             .address, "the address is outside the mesh's address range \(range)",
-            fix: "choose an address in that range, or remove --address")
+            fix: "choose an address in that range, or remove --address; to keep it, create the "
+                + "mesh with `edgevpn-swift token new --cidr \(wanted ?? "PREFIX")`, and add "
+                + "--edgevpn-token FILE if you have an edgevpn token")
     }
 
     /// Tries to open the ports and the TCP/IP stack that the next start needs.

@@ -3,7 +3,8 @@ import MeshBase
 
 /// Derives a mesh from an edgevpn or Kairos token.
 ///
-/// Such a token is a base64-encoded YAML file with two one-time-password keys and three names.
+/// Such a token is a base64-encoded YAML file with three random names and, unless the operator has
+/// removed them, two one-time-password keys.
 /// Every machine derives the same keys from it, including the admin key. No admin key file exists,
 /// but any token holder could compute it. The edgevpn wire protocol is not supported.
 package enum EdgevpnToken {
@@ -61,7 +62,7 @@ package enum EdgevpnToken {
         return String(validating: normalizedText(bytes), as: UTF8.self)
     }
 
-    /// Returns the hash of the YAML file, or `nil` unless it is valid and has both keys.
+    /// Returns the hash of the YAML file, or `nil` unless it is valid and has its secrets.
     private static func seed(of text: String) -> [UInt8]? {
         guard let yaml = file(in: text) else { return nil }
         let lines = yaml.split(separator: "\n").map { line in
@@ -72,10 +73,17 @@ package enum EdgevpnToken {
         let keys = lines.filter {
             $0.count == 2 && $0[0] == "key" && $0[1].utf8.count >= keyLength
         }
-        guard lines.contains(["otp", ""]) || lines.contains(["otp"]), keys.count == 2 else {
-            return nil
-        }
+        let hasKeys = (lines.contains(["otp", ""]) || lines.contains(["otp"])) && keys.count == 2
+        guard hasKeys || isStatic(yaml) else { return nil }
         return sha256(Array(canonical(yaml).utf8)).bytes
+    }
+
+    /// Whether the file has no `otp` block, so that its names are the only secrets.
+    private static func isStatic(_ yaml: String) -> Bool {
+        guard let values = values(of: yaml), values["otp", default: ""].isEmpty,
+            values.keys.allSatisfy({ layout.contains($0) && !$0.hasPrefix("otp.") })
+        else { return false }
+        return ["room", "rendezvous"].allSatisfy { values[$0, default: ""].utf8.count >= keyLength }
     }
 
     /// The keys of edgevpn's file, in its order.
@@ -91,6 +99,7 @@ package enum EdgevpnToken {
         var rest = yaml[...]
         while rest.last == "\n" { rest.removeLast() }
         guard var values = values(of: yaml) else { return rest + "\n" }
+        if isStatic(yaml) { values["otp"] = nil }
         var result = ""
         for path in layout {
             let names = path.split(separator: ".")
