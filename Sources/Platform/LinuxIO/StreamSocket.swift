@@ -140,6 +140,12 @@ extension StreamSocket {
         setOption(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, milliseconds)
     }
 
+    /// Accepts no more data while the kernel has `bytes` that it has not sent (TCP_NOTSENT_LOWAT).
+    /// Data in flight does not count, so this does not limit the throughput.
+    package func setUnsentLimit(_ bytes: Int32) {
+        setOption(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, bytes)
+    }
+
     /// Reads and clears the socket's error (SO_ERROR). 0 if there is none.
     package var pendingError: Int32 {
         var code: Int32 = 0

@@ -22,15 +22,15 @@ final class BridgedStream {
     private let openedAt: BootInstant
     private var hasReceived: Bool = false
     private var lastUse: BootInstant
+    private var queueLimit: SendQueueLimit = SendQueueLimit()
 
-    /// The send queue limit. Further datagrams are dropped, as a router would.
-    private static let outputLimit = 256 << 10
     private static let chunk = 65_536
 
     init(
         _ socket: StreamSocket, loopback: LoopbackSocket, remote: SocketAddress,
         outboundKind: StreamKind?, tls: TLSSession?, at now: BootInstant
     ) {
+        socket.setUnsentLimit(SendQueueLimit.kernelBytes)
         connection = BufferedStream(socket, tls: tls, isConnecting: outboundKind != nil)
         self.loopback = loopback
         self.remote = remote
@@ -112,15 +112,19 @@ final class BridgedStream {
                 isProven = true
                 framing.limit = StreamFraming.memberLimit
             }
-            guard connection.unsentCount < Self.outputLimit else { return }
-            run.forEachDatagram(connection.enqueue(withLength:))
+            run.forEachDatagram { datagram in
+                guard queueLimit.admits(datagram.count, after: connection.unsentCount, at: now)
+                else { return }
+                connection.enqueue(withLength: datagram)
+            }
         }
     }
 
     /// Writes as much as the kernel accepts, and updates what the socket is polled for.
-    func flush(with poller: borrowing ReadinessPoller) {
+    func flush(with poller: borrowing ReadinessPoller, at now: BootInstant) {
         guard isConnected || proxy?.unsent.isEmpty == true else { return }
         if isConnected { connection.flush() }
+        queueLimit.noteWrite(leaving: connection.unsentCount, at: now)
         connection.watch(.input, with: poller)
     }
 }

@@ -212,7 +212,7 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
     }
 
     private func flushOrClose(_ stream: BridgedStream, at now: BootInstant) {
-        stream.flush(with: loop.poller)
+        stream.flush(with: loop.poller, at: now)
         if stream.isOver(at: now) { close(stream) }
     }
 
