@@ -1,3 +1,4 @@
+import Configuration
 import HTTPAPI
 import MeshBase
 import MeshNode
@@ -7,6 +8,11 @@ import Runtime
 extension RunningNode {
     /// Lets a change take effect on the network before it is confirmed.
     private static let settlingTime: Duration = .seconds(1)
+    /// A change of only these options cannot affect the path to the machine, so it needs no time.
+    private static let offPathOptions: [NodeOption] = [
+        .dns, .dnsUpstream, .dnsRoute, .dnsClient, .dnsQueryLog, .dnsIntegration, .routeDNS,
+        .hostname, .site, .keepBackups, .loadBalancer, .clusterPorts, .logLevel,
+    ]
     private static let confirmationAttempts: Int = 4
 
     @Sendable func forward(to name: String, _ request: APIRequest) async -> APIResponse {
@@ -54,8 +60,10 @@ extension RunningNode {
         let confirmation = APIRequest(
             method: "POST", target: ConfirmConfig.path,
             body: change.matches(ChangeConfig.route) ? change.body : [])
+        let options = try? decodeJSON(OptionChange.self, from: confirmation.body)
+        let isOffPath = options?.affects(only: Self.offPathOptions) ?? false
         for attempt in 1...Self.confirmationAttempts {
-            try? await Task.sleep(for: Self.settlingTime)
+            if !isOffPath { try? await Task.sleep(for: Self.settlingTime) }
             do throws(RemoteFailure) {
                 _ = try await exchange(with: machine, confirmation)
                 return
@@ -101,6 +109,13 @@ extension RunningNode {
                 fix: "upgrade it")
         case .operation(let error): return error
         }
+    }
+}
+
+extension OptionChange {
+    /// A later release may have options that this one does not know.
+    fileprivate func affects(only options: [NodeOption]) -> Bool {
+        unsetAll != true && names.allSatisfy(options.flatMap(\.names).contains)
     }
 }
 
