@@ -85,6 +85,17 @@ extension NodeRuntime {
         return try result.get()
     }
 
+    /// Waits up to `timeout` for a session to get its lease, and returns whether it has. Returns
+    /// `false` immediately if there are too many waiters.
+    package func waitForLease(_ name: String, session: UInt64, timeout: Duration) async -> Bool {
+        guard isRunning, leaseWatches.hasRoom else { return false }
+        return await withCheckedContinuation { continuation in
+            leaseWatches.add(name, session: session, until: SystemClock.boot() + timeout) {
+                continuation.resume(returning: $0)
+            }
+        }
+    }
+
     // MARK: - The ledger and the disk
 
     package func ledgerEntries(bucket: String?) -> [LedgerEntry] {

@@ -48,6 +48,7 @@ package actor NodeRuntime {
     var replies: PendingReplies = PendingReplies()
     var ledgerWatches: LedgerWatches = LedgerWatches(
         revision: UInt64(SystemRandom.bytes32().prefix64 >> 16))
+    var leaseWatches: LeaseWatches = LeaseWatches()
     nonisolated let concession: Concession = Concession()
     private let progress: ProgressLog
     private var foundingLog: FoundingLogFile
@@ -184,6 +185,9 @@ package actor NodeRuntime {
         step(.timeout)
         replies.expire(at: SystemClock.boot())
         ledgerWatches.endDue(at: SystemClock.boot())
+        leaseWatches.endDue(at: SystemClock.boot()) { name, session in
+            node.peek { $0.isLeaseGranted(name, session: session) }
+        }
         publish()
         noteConcession()
         // A change of options needs this thread to finish.
@@ -191,12 +195,14 @@ package actor NodeRuntime {
         if mayStop, hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
             state.finish(ledgerSnapshot)
             ledgerWatches.endAll()
+            leaseWatches.endAll()
             replies.failAll()
             return nil
         }
         var deadline = node.peek { $0.deadline }
         deadline = earlier(deadline, replies.deadline)
         deadline = earlier(deadline, ledgerWatches.deadline)
+        deadline = earlier(deadline, leaseWatches.deadline)
         deadline = earlier(
             deadline, progress.reportStartup { $0 ? statusWithFindings() : status() })
         deadline = earlier(deadline, followUp.deadline)

@@ -6,6 +6,11 @@ import MeshBase
 
 /// The requests that need several components. Call them inside ``perform(at:into:_:)``.
 extension Node {
+    /// Whether a request for the lease would now find the session holding it.
+    package func isLeaseGranted(_ name: String, session: UInt64) -> Bool {
+        cluster.leases.isGranted(name, session: session)
+    }
+
     /// Publishes a DNS record, and returns all records that this node now has under the name.
     package mutating func publish(
         name: String, type: String, data: String, ttl: UInt32?

@@ -16,6 +16,8 @@ struct Round: Sendable {
     let intent: Intent
     let ballot: Ballot
     let epoch: UInt32
+    /// Whether it replaces a round whose ballot was outdated.
+    let isRepeated: Bool
     var promises: Set<NodeID> = []
     var newest: (mark: LeaseMessage.Mark, value: LeaseMessage.Value)?
     /// The value to accept. Set once a majority has promised.
@@ -29,8 +31,8 @@ struct Round: Sendable {
 
 extension LeaseManager {
     mutating func begin(
-        _ intent: Round.Intent, on key: LeaseMessage.Key, at now: BootInstant,
-        into actions: inout [LeaseAction]
+        _ intent: Round.Intent, on key: LeaseMessage.Key, isRepeated: Bool = false,
+        at now: BootInstant, into actions: inout [LeaseAction]
     ) {
         guard rounds[key] == nil, rounds.count < Self.sessionLimit else { return }
         let known: Ballot? =
@@ -43,11 +45,12 @@ extension LeaseManager {
         highestRound = round + 1
         let ballot = Ballot(round: highestRound, node: node)
         rounds[key] = Round(
-            key: key, intent: intent, ballot: ballot, epoch: epoch,
+            key: key, intent: intent, ballot: ballot, epoch: epoch, isRepeated: isRepeated,
             resendAt: now + timing.resend, endsAt: now + timing.attempt)
         sendVoters(.prepare(key, ballot), into: &actions)
         guard isVoter else { return }
-        if case .promise(_, _, let accepted, let value) = promise(key, ballot, into: &actions) {
+        let response = promise(key, ballot, at: now, into: &actions)
+        if case .promise(_, _, let accepted, let value) = response {
             promised(key, by: node, accepted, value, at: now, into: &actions)
         }
     }
@@ -94,7 +97,7 @@ extension LeaseManager {
             accepted(key, by: peer, vote, at: now, into: &actions)
         case .refusal(let key, let ballot, let refusal):
             guard rounds[key]?.ballot == ballot else { return }
-            refused(key, refusal, by: peer, at: now, random: &random)
+            refused(key, refusal, by: peer, at: now, random: &random, into: &actions)
         case .holdGrant(let name, let nonce):
             granted(name, nonce: nonce, by: peer, at: now)
         case .holdRefusal(let name, let nonce):
@@ -105,10 +108,16 @@ extension LeaseManager {
 
     private mutating func refused(
         _ key: LeaseMessage.Key, _ refusal: LeaseMessage.Refusal, by voter: NodeID,
-        at now: BootInstant, random: inout SeededGenerator
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
     ) {
         switch refusal {
-        case .promisedHigher(let higher): highestRound = max(highestRound, higher.round)
+        case .promisedHigher(let higher):
+            highestRound = max(highestRound, higher.round)
+            // Only voters see the ballots of earlier holders, so this is no sign of a competitor.
+            guard !isVoter, let round = rounds[key], round.value == nil, !round.isRepeated
+            else { break }
+            rounds[key] = nil
+            return begin(round.intent, on: key, isRepeated: true, at: now, into: &actions)
         case .held:
             // The hold has already begun and lasts 2L.
             guard case .lease(let name) = key else { break }
@@ -177,8 +186,8 @@ extension LeaseManager {
                 state = LeaseState(number: state.number + 1, holder: holder)
             }
         case .release(let session):
-            guard state.holder == LeaseHolder(node: node, session: session) else { return nil }
-            state.holder = nil
+            // Any other value is written again, which ends the session once it is chosen.
+            if state.holder == LeaseHolder(node: node, session: session) { state.holder = nil }
         case .settle: break
         }
         return .lease(state)
@@ -200,7 +209,7 @@ extension LeaseManager {
         switch (key, value) {
         case (.lease(let name), .lease(let state)):
             sendVoters(.settled(name, round.ballot), into: &actions)
-            if isVoter { settle(name, round.ballot, into: &actions) }
+            if isVoter { settle(name, round.ballot, at: now, into: &actions) }
             unsettled.remove(name)
             chosen(name, state, by: round.intent, at: now)
         case (.voters, .voters(let members)):

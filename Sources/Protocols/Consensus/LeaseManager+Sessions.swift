@@ -33,6 +33,8 @@ struct Session: Hashable, Sendable {
     var free: Set<NodeID> = []
     var holder: NodeID?
     var nextStep: BootInstant
+    /// Whether an earlier session of this node has to end first.
+    var isQueued: Bool = false
     // The remaining fields are for status output only.
     /// The voters that responded to the current query; `nil` before the first query.
     var answers: Set<NodeID>?
@@ -103,6 +105,11 @@ extension LeaseManager {
         status.quorum = chain?.quorum ?? 0
         status.answering = sessions[name]?.first { $0.id == session }?.answering
         return status
+    }
+
+    /// Only a reason to call ``campaign(_:session:at:random:into:)``, which returns the deadline.
+    package func isGranted(_ name: String, session: UInt64) -> Bool {
+        sessions[name]?.contains { $0.id == session && $0.phase == .held } ?? false
     }
 
     /// Releases the lease, or cancels the request for it.
@@ -188,9 +195,15 @@ extension LeaseManager {
         else { return }
         for later in list.indices where later > index {
             sessions[name]?[later].nextStep = max(list[later].endsAt, now + .milliseconds(1))
+            sessions[name]?[later].isQueued = true
         }
-        guard now >= list[index].nextStep else { return }
+        guard list[index].isQueued || now >= list[index].nextStep else { return }
+        sessions[name]?[index].isQueued = false
         step(name, index, list[index], at: now, random: &random, into: &actions)
+        // A sole voter finishes a release within the step, and the next session is then due.
+        if sessions[name]?.count != list.count {
+            stepSessions(name, at: now, random: &random, into: &actions)
+        }
     }
 
     private mutating func step(
@@ -209,7 +222,8 @@ extension LeaseManager {
             sendVoters(.query(name), into: &actions)
             guard isVoter else { return }
             let state = record?.slots[name]?.accepted?.state ?? firstState
-            seen(name, state, isFree: ownIsFree(name, at: now), by: node, at: now, into: &actions)
+            let isFree = enqueue(node, for: name, at: now) && ownIsFree(name, at: now)
+            seen(name, state, isFree: isFree, by: node, at: now, into: &actions)
         case .acquiring:
             sessions[name]?[index].nextStep = now + timing.resend
             if rounds[key] == nil { sessions[name]?[index].phase = .waiting }

@@ -21,18 +21,17 @@ extension LeaseManager {
         switch body {
         case .query(let name):
             let state = record?.slots[name]?.accepted?.state
-            send(
-                .seen(name, state ?? firstState, isFree: isFree(name, state: state, at: now)),
-                to: peer, into: &actions)
+            let isFree = enqueue(peer, for: name, at: now) && isFree(name, state: state, at: now)
+            send(.seen(name, state ?? firstState, isFree: isFree), to: peer, into: &actions)
         case .prepare(_, let ballot) where ballot.node != peer,
             .accept(_, let ballot, _) where ballot.node != peer:
             actions.append(.dropped(.forbidden))
         case .prepare(let key, let ballot):
-            send(promise(key, ballot, into: &actions), to: peer, into: &actions)
+            send(promise(key, ballot, at: now, into: &actions), to: peer, into: &actions)
         case .accept(let key, let ballot, let value):
             send(accept(key, ballot, value, at: now, into: &actions), to: peer, into: &actions)
         case .settled(let name, let ballot):
-            settle(name, ballot, into: &actions)
+            settle(name, ballot, at: now, into: &actions)
         case .hold(let name, let number, let nonce, let milliseconds):
             let length = Duration.milliseconds(Int64(milliseconds))
             guard length <= Self.holdLimit else {
@@ -60,6 +59,13 @@ extension LeaseManager {
         return state?.holder == nil || !(isHeld && rules.honorsHolds)
     }
 
+    /// Records that `waiter` wants a lease, and returns whether it may try now.
+    mutating func enqueue(_ waiter: NodeID, for name: String, at now: BootInstant) -> Bool {
+        guard record?.slots[name] != nil else { return true }
+        queues.add(waiter, to: name, until: now + timing.queryInterval * 2, at: now)
+        return !queues.isReserved(name, against: waiter, at: now)
+    }
+
     func hasRoom(for name: String) -> Bool {
         record?.slots[name] != nil || record?.slots.count ?? 0 < LeaseRecord.nameLimit
     }
@@ -73,7 +79,8 @@ extension LeaseManager {
     }
 
     mutating func promise(
-        _ key: LeaseMessage.Key, _ ballot: Ballot, into actions: inout [LeaseAction]
+        _ key: LeaseMessage.Key, _ ballot: Ballot, at now: BootInstant,
+        into actions: inout [LeaseAction]
     ) -> LeaseMessage.Body {
         highestRound = max(highestRound, ballot.round)
         switch key {
@@ -85,6 +92,7 @@ extension LeaseManager {
             if slot.promised != ballot {
                 slot.promised = ballot
                 record?.slots[name] = slot
+                queues.reserve(name, for: ballot.node, until: now + timing.resend)
                 persist(into: &actions)
             }
             return .promise(
@@ -172,12 +180,26 @@ extension LeaseManager {
         isVoter && grant(name, number: number, length: timing.hold, at: now)
     }
 
-    mutating func settle(_ name: String, _ ballot: Ballot, into actions: inout [LeaseAction]) {
+    /// Handles the news that the value of `ballot` was chosen.
+    mutating func settle(
+        _ name: String, _ ballot: Ballot, at now: BootInstant, into actions: inout [LeaseAction]
+    ) {
         let present = epoch
         guard let accepted = record?.slots[name]?.accepted, accepted.ballot == ballot,
-            accepted.epoch == present, record?.slots[name]?.settledEpoch != present
+            accepted.epoch == present
         else { return }
-        record?.slots[name]?.settledEpoch = present
-        persist(into: &actions)
+        if record?.slots[name]?.settledEpoch != present {
+            record?.slots[name]?.settledEpoch = present
+            persist(into: &actions)
+        }
+        guard accepted.state.holder == nil, record?.slots[name]?.promised == ballot,
+            let next = queues.passTurn(
+                of: name, from: ballot.node, until: now + timing.resend, at: now)
+        else { return }
+        if next == node {
+            seen(name, accepted.state, isFree: true, by: node, at: now, into: &actions)
+        } else {
+            send(.seen(name, accepted.state, isFree: true), to: next, into: &actions)
+        }
     }
 }

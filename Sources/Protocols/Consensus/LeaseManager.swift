@@ -31,6 +31,7 @@ package struct LeaseManager: Sendable {
     /// When the holds that this voter granted under earlier voter sets have all expired.
     var earlierHoldsEnd: BootInstant = .zero
     var requestLimits = LeaseRequestLimits()
+    var queues: LeaseQueues = LeaseQueues()
 
     // Sessions and rounds
     /// This node's sessions by lease name, in arrival order.
@@ -119,6 +120,7 @@ package struct LeaseManager: Sendable {
             record = LeaseRecord(generation: generation)
         }
         holds = [:]
+        queues = LeaseQueues()
         rounds = [:]
         unsettled = []
         sessions = sessions.mapValues { $0.map { $0.withoutNumber(at: now) } }

@@ -30,7 +30,7 @@ package struct LeaseTiming: Hashable, Sendable {
     package var resend: Duration = .milliseconds(500)
     /// The timeout after which a round restarts.
     package var attempt: Duration = .seconds(3)
-    /// The polling interval for a lease that another session holds.
+    /// The polling interval for a lease that another session holds. Voters also report a release.
     package var queryInterval: Duration = .seconds(1)
     /// A voter that is absent for longer is replaced.
     package var absence: Duration = .seconds(300)

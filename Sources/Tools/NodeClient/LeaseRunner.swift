@@ -11,6 +11,9 @@ import ProcessSupport
 package final class LeaseRunner {
     /// A slower response is useless for determining how long the lease is valid.
     package static let requestTimeout = Duration.seconds(2)
+    /// The longest pauses between requests. A granted lease and the job's exit end them at once.
+    private static let waitIntervalMs: UInt64 = 250
+    private static let renewalInterval: Duration = .milliseconds(500)
 
     private let name: String
     private let command: [String]
@@ -52,7 +55,9 @@ package final class LeaseRunner {
         while true {
             let before = SystemClock.boot()
             do throws(APIClientError) {
-                let lease = try await client.ask(RequestLease(name, session: session))
+                let lease = try await client.ask(
+                    RequestLease(
+                        name, session: session, timeoutMs: job == nil ? Self.waitIntervalMs : nil))
                 hasResponded = true
                 accept(lease, askedAt: before)
                 reportWaitReason(lease)
@@ -61,9 +66,15 @@ package final class LeaseRunner {
                 // The node is restarting or hung; the job continues until its deadline.
                 if !hasResponded { throw error }
             }
-            if let end = try await check() { return end }
-            try await Task.sleep(for: .milliseconds(job == nil ? 250 : 500))
-            if let end = try await check() { return end }
+            if let end = await check() { return end }
+            if let job {
+                _ = job.hasEnded(within: Self.renewalInterval)
+            } else {
+                // A node that cannot delay its response must not be flooded with requests.
+                let pause = before + .milliseconds(Self.waitIntervalMs) - SystemClock.boot()
+                try await Task.sleep(for: max(pause, .zero))
+            }
+            if let end = await check() { return end }
         }
     }
 
@@ -109,14 +120,13 @@ package final class LeaseRunner {
     }
 
     /// Returns the result if the session has ended.
-    private func check() async throws -> LeasedJob.End? {
+    private func check() async -> LeasedJob.End? {
         if let signal = Interruption.signal {
             if let job {
                 job.terminate()
                 let limit = SystemClock.boot() + .seconds(10)
-                while job.hasEnded() == nil {
+                while job.hasEnded(within: Self.renewalInterval) == nil {
                     if SystemClock.boot() >= limit { job.kill() }
-                    try await Task.sleep(for: .milliseconds(20))
                 }
             }
             await releaseLease()

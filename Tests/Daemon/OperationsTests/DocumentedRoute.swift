@@ -194,7 +194,8 @@ extension DocumentedRoute {
             Self(
                 RequestLease.self, "requestLease", "Acquire, renew or release a lease",
                 "`session` is a random ID of 16 hexadecimal digits. Repeat the request within "
-                    + "seconds to keep the lease. Set `isOver` to release it.",
+                    + "seconds to keep the lease. Set `isOver` to release it. With `timeoutMs` (at "
+                    + "most 1000), the node responds as soon as the lease is granted, or after that time.",
                 request: RequestLease.Work.self),
         ]
     }

@@ -62,10 +62,12 @@ struct LeaseMesh {
 
     /// Requests a lease, and returns its status from before any response.
     @discardableResult
-    mutating func request(_ name: String, on machine: Int) -> LeaseStatus.Cause? {
+    mutating func request(_ name: String, on machine: Int, session: UInt64 = 1)
+        -> LeaseStatus.Cause?
+    {
         var cause: LeaseStatus.Cause?
         step(machine) {
-            cause = $0.campaign(name, session: 1, at: $1, random: &$2, into: &$3).cause
+            cause = $0.campaign(name, session: session, at: $1, random: &$2, into: &$3).cause
         }
         return cause
     }
@@ -77,8 +79,12 @@ struct LeaseMesh {
             cause = request(name, on: machine)
             run(seconds: 1)
         }
-        step(machine) { $0.release(name, session: 1, at: $1, random: &$2, into: &$3) }
+        release(name, on: machine)
         return cause
+    }
+
+    mutating func release(_ name: String, on machine: Int, session: UInt64 = 1) {
+        step(machine) { $0.release(name, session: session, at: $1, random: &$2, into: &$3) }
     }
 
     private mutating func step(

@@ -47,20 +47,23 @@ package final class LeasedJob {
 
     deinit { close(control) }
 
-    /// Returns the job's outcome, or `nil` while it is running.
-    package func hasEnded() -> End? {
-        if end == nil, let code = watchdog.poll(), let message = lastWatchdogMessage {
-            end = message == CPROCESS_ENDED ? .ended(code) : .lost
+    /// Blocks for up to `limit`, and returns the job's outcome, or `nil` if it is still running.
+    package func hasEnded(within limit: Duration = .zero) -> End? {
+        // The socket hangs up when both the watchdog and its guard exit, after all descendants.
+        var hangUp = pollfd(fd: control, events: 0, revents: 0)
+        if end == nil, poll(&hangUp, 1, Int32(clamping: limit.clampedNanoseconds / 1_000_000)) > 0,
+            hangUp.revents & Int16(POLLHUP) != 0
+        {
+            let code = watchdog.wait()
+            end = lastWatchdogMessage == CPROCESS_ENDED ? .ended(code) : .lost
         }
         return end
     }
 
-    /// The type of the last message from the watchdog; `nil` while it is still killing processes,
-    /// because only its guard has died.
-    private var lastWatchdogMessage: Int? {
+    /// The type of the last message from the watchdog, or 0 if it was killed.
+    private var lastWatchdogMessage: Int {
         var message = [UInt8](repeating: 0, count: 9)
         let count = cprocess_receive(control, &message, message.count, Int32(MSG_DONTWAIT))
-        if count < 0, errno == EAGAIN { return nil }
         return count > 0 ? Int(message[0]) : 0
     }
 

@@ -19,11 +19,16 @@ package struct RequestLease: NodeOperation {
         var session: String
         /// Whether the session has ended; defaults to false.
         var isOver: Bool?
+        /// How long the node may delay its response while the session waits; at most 1000.
+        var timeoutMs: UInt64?
     }
 
-    package init(_ name: String, session: String, isOver: Bool? = nil) {
+    /// Far shorter than the time after which a session expires.
+    private static let timeoutLimitMs: UInt64 = 1_000
+
+    package init(_ name: String, session: String, isOver: Bool? = nil, timeoutMs: UInt64? = nil) {
         self.name = name
-        work = Work(session: session, isOver: isOver)
+        work = Work(session: session, isOver: isOver, timeoutMs: timeoutMs)
     }
 
     package init(_ arguments: Arguments) throws(APIError) {
@@ -42,7 +47,11 @@ package struct RequestLease: NodeOperation {
                 "a lease name must be 1 to 64 bytes without spaces, and the session must "
                     + "be hexadecimal", fix: "choose another name")
         }
-        return await node.runtime.lease(name, session: session, isOver: work.isOver ?? false)
+        let lease = await node.runtime.lease(name, session: session, isOver: work.isOver ?? false)
+        guard lease.state == .waiting, let timeoutMs = work.timeoutMs else { return lease }
+        let isGranted = await node.runtime.waitForLease(
+            name, session: session, timeout: .milliseconds(min(timeoutMs, Self.timeoutLimitMs)))
+        return isGranted ? await node.runtime.lease(name, session: session, isOver: false) : lease
     }
 }
 
