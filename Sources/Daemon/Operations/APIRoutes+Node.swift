@@ -78,7 +78,8 @@ extension APIRoutes {
     /// The API of `node`: its operations and its metrics.
     package init(on node: RunningNode) {
         let operations = APIRoutes.nodeOperations + EdgevpnAPI.operations
-        self.init(operations.map { Endpoint($0, on: node) } + Endpoint.metrics(of: node))
+        let endpoints = operations.map { Endpoint($0, on: node) }
+        self.init(endpoints + Endpoint.metrics(of: node) + [ReadBackupBytes.endpoint(on: node)])
         forward = node.forward
     }
 }

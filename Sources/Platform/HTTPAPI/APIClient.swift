@@ -60,20 +60,25 @@ package struct APIClient: Sendable {
         } catch {
             throw .invalidResponse("cannot encode the request as JSON")
         }
-        let response = try await send(request)
-        do {
-            if response.status == 200 {
-                return try decodeJSON(Action.Answer.self, from: response.body)
-            }
-            let problem = try decodeJSON(ErrorModel.self, from: response.body)
-            throw APIClientError.answered(
-                APIError(problem.kind, problem.error, fix: problem.fix))
-        } catch let failure as APIClientError {
-            throw failure
-        } catch {
-            throw .invalidResponse(
-                "\(request.target) returned status \(response.status) with an unexpected body")
+        let body = try await body(of: request)
+        guard let answer = try? decodeJSON(Action.Answer.self, from: body) else {
+            throw Self.unexpectedBody(request, status: 200)
         }
+        return answer
+    }
+
+    /// Sends a request, and returns the body of a successful response.
+    package func body(of request: APIRequest) async throws(APIClientError) -> [UInt8] {
+        let response = try await send(request)
+        guard response.status != 200 else { return response.body }
+        guard let problem = try? decodeJSON(ErrorModel.self, from: response.body) else {
+            throw Self.unexpectedBody(request, status: response.status)
+        }
+        throw .answered(APIError(problem.kind, problem.error, fix: problem.fix))
+    }
+
+    private static func unexpectedBody(_ request: APIRequest, status: Int) -> APIClientError {
+        .invalidResponse("\(request.target) returned status \(status) with an unexpected body")
     }
 
     /// Sends one request over a new connection.

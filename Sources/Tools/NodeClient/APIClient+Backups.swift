@@ -22,9 +22,7 @@ extension APIClient {
     /// Copies a backup from the node into a new file, and leaves no file after an error.
     ///
     /// - Parameter id: selects a stored backup.
-    package func saveBackup(to path: String, id: String?, isRemote: Bool) async throws
-        -> BackupModel
-    {
+    package func saveBackup(to path: String, id: String?) async throws -> BackupModel {
         let descriptor = try openNewFile(path)
         defer { close(descriptor) }
         do {
@@ -35,23 +33,16 @@ extension APIClient {
                     fix: "upgrade it, or copy the file from `backups` in its state directory")
             }
             var hash = IncrementalSHA256()
-            var (offset, size) = (0, 1)
-            while offset < size {
-                let part = try await ask(ReadBackup(id: saved.id, offset: offset))
-                let bytes = part.data
-                guard !bytes.isEmpty else {
-                    throw APIClientError.invalidResponse("the backup is incomplete")
+            let download = BackupDownload(of: saved.id, isRemote: machine != nil) { request in
+                do { return try await body(of: request) } catch APIClientError.answered(let error) {
+                    throw error
                 }
-                hash.update(bytes[...])
-                (offset, size) = (offset + bytes.count, part.sizeBytes)
-                guard write(bytes: bytes, to: descriptor), offset < size || fsync(descriptor) == 0
-                else {
-                    throw CommandFailure.operating(
-                        "\(path) cannot be written: \(String(cString: strerror(errno)))",
-                        fix: "choose another disk")
-                }
-                if isRemote { try await Task.sleep(for: ReadBackup.pause) }
             }
+            try await download.run(from: 0) { bytes in
+                hash.update(bytes[...])
+                guard write(bytes: bytes, to: descriptor) else { throw Self.writeFailure(path) }
+            }
+            guard fsync(descriptor) == 0 else { throw Self.writeFailure(path) }
             guard BackupID(saved.id)?.matches(hash: hash.digest()) != false else {
                 throw CommandFailure.operating(
                     "the backup \(saved.id) is damaged",
@@ -61,7 +52,13 @@ extension APIClient {
             return saved
         } catch {
             unlink(path)
+            if let answer = error as? APIError { throw APIClientError.answered(answer) }
             throw error
         }
+    }
+
+    private static func writeFailure(_ path: String) -> CommandFailure {
+        let reason = String(cString: strerror(errno))
+        return .operating("\(path) cannot be written: \(reason)", fix: "choose another disk")
     }
 }

@@ -30,4 +30,23 @@ struct CallTests {
         #expect(call([1]) == .failure(.timedOut))
         #expect(mesh.world.violations.isEmpty)
     }
+
+    @Test("Large responses in quick succession do not fill the target's store")
+    func acknowledgedResponses() throws {
+        let mesh = try AdministeredMesh(seed: 3, machines: 2) { _ in }
+        mesh.run(seconds: 60)
+        try mesh.submit(on: 1) { try $0.grant(MachineAccess.read.rawValue, to: mesh.ids[0]) }
+        let request = [UInt8](repeating: 7, count: CallMessage.partSize)
+        let target = mesh.ids[1]
+        // Two rounds exceed the 16 MiB that a node stores.
+        for _ in 0..<3 {
+            for _ in 0..<7 {
+                _ = try mesh.world.perform(on: 0) {
+                    try $0.calls.begin(request, to: $0.members[target], &$0.context)
+                }
+            }
+            #expect(try mesh.world.call(target, from: 0, request).get().count == 1_180_000)
+        }
+        #expect(mesh.world.violations.isEmpty)
+    }
 }

@@ -162,24 +162,21 @@ package actor BackupKeeper: Service {
         -> BackupID
     {
         let (file, limit) = (store.part(id), node.backupLimit)
-        var offset = try await store.attempt { try $0.append([], to: file) }
-        while true {
-            let part = try await ask(ReadBackup(id: "\(id)", offset: offset), on: server)
-            guard offset < part.sizeBytes else { break }
-            let bytes = part.data
-            do throws(BackupFailure) {
-                guard !bytes.isEmpty, part.sizeBytes <= Self.sizeLimit else {
-                    throw Self.invalidResponse
-                }
-                offset = try await store.attempt { try $0.append(bytes, to: file) }
-            } catch {
-                // The rest of the node needs the space more.
-                store.discard(file)
-                throw error
+        let offset = try await store.attempt { try $0.append([], to: file) }
+        let download = BackupDownload(of: "\(id)", isRemote: true) { [node] request in
+            try await node.call(server, request)
+        }
+        do {
+            try await download.run(from: offset) { @Sendable bytes in
+                let size = try await store.attempt { try $0.append(bytes, to: file) }
+                guard size <= Self.sizeLimit else { throw Self.invalidResponse }
             }
-            guard (try? await Task.sleep(for: ReadBackup.pause)) != nil else {
-                throw Self.invalidResponse
-            }
+        } catch let failure as BackupFailure {
+            // The rest of the node needs the space more.
+            store.discard(file)
+            throw failure
+        } catch {
+            throw (error as? APIError).map(BackupFailure.init(ofCall:)) ?? Self.invalidResponse
         }
         let isWhole = try await store.attempt {
             guard
@@ -217,7 +214,7 @@ package actor BackupKeeper: Service {
         do throws(APIError) {
             response = try await node.call(server, request)
         } catch {
-            throw BackupFailure(state: error.kind == .refused ? .denied : .failing, error: error)
+            throw BackupFailure(ofCall: error)
         }
         guard let answer = try? JSONDecoder().decode(Action.Answer.self, from: Data(response))
         else {

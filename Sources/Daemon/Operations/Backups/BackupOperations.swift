@@ -96,9 +96,7 @@ package struct ReadBackup: NodeOperation, Codable {
     let offset: Int
 
     /// Arrives within a call's time limit at 32 kbit/s.
-    private static let partSize: Int = 128 << 10
-    /// A node keeps each response to another machine for 10 s, and only 16 MiB of them.
-    package static let pause: Duration = .milliseconds(120)
+    static let partSize: Int = 128 << 10
 
     package init(id: String, offset: Int) { (self.id, self.offset) = (id, offset) }
 
@@ -107,19 +105,10 @@ package struct ReadBackup: NodeOperation, Codable {
         package var sizeBytes: Int
         /// Up to 128 KiB from the offset, in standard base64.
         package var dataBase64: String
-
-        package var data: [UInt8] { decodeBase64(dataBase64) ?? [] }
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
-        let store = await node.runtime.backups
-        guard let backup = store.backups.first(where: { "\($0.id)" == id }), offset >= 0 else {
-            throw APIError(
-                .notFound, "this machine does not have that backup", fix: "request a new one")
-        }
-        let (bytes, size) = try await store.perform {
-            try $0.read(backup.path, at: offset, count: Self.partSize)
-        }
+        let (bytes, size) = try await node.readBackup(id, at: offset, count: Self.partSize)
         return Answer(sizeBytes: size, dataBase64: Data(bytes).base64EncodedString())
     }
 }
@@ -127,6 +116,18 @@ package struct ReadBackup: NodeOperation, Codable {
 extension RunningNode {
     /// A server keeps the previous backup too, because a machine may still be fetching it.
     var backupLimit: Int { max(2, runtime.options.keptBackups) }
+
+    /// Returns up to `count` bytes of a stored backup, and its size.
+    func readBackup(_ id: String, at offset: Int, count: Int) async throws(APIError) -> (
+        bytes: [UInt8], size: Int
+    ) {
+        let store = await runtime.backups
+        guard let backup = store.backups.first(where: { "\($0.id)" == id }), offset >= 0 else {
+            throw APIError(
+                .notFound, "this machine does not have that backup", fix: "request a new one")
+        }
+        return try await store.perform { try $0.read(backup.path, at: offset, count: count) }
+    }
 
     fileprivate func writeBackup(series: String, to store: BackupStore) async -> Result<
         BackupModel, APIError
@@ -170,6 +171,12 @@ struct BackupFailure: Error, Sendable {
     /// What a machine that keeps backups publishes about it.
     let state: BackupReport.State
     let error: APIError
+}
+
+extension BackupFailure {
+    init(ofCall error: APIError) {
+        self.init(state: error.kind == .refused ? .denied : .failing, error: error)
+    }
 }
 
 extension BackupStore {

@@ -34,6 +34,7 @@ package enum RemoteRoutes {
     /// Returns `nil` for a route that only local clients can call.
     package static func requiredAccess(for request: APIRequest) -> MachineAccess? {
         if Endpoint.metricsRoutes.contains(where: request.matches) { return .read }
+        if request.matches(ReadBackupBytes.route) { return .backup }
         return operations.first { $0.types.contains { request.matches($0.route) } }?.access
     }
 
@@ -42,7 +43,7 @@ package enum RemoteRoutes {
         requiredAccess(for: request) != .read
             && ![
                 ListBackups.route, ListLogs.route, PlanConfig.route, PlanDeparture.route,
-                ReadBackup.route,
+                ReadBackup.route, ReadBackupBytes.route,
             ].contains(
                 where: request.matches)
     }
@@ -79,7 +80,7 @@ package enum RemoteRoutes {
     /// Runs an authorized request.
     static func respond(to request: APIRequest, on node: RunningNode) async -> APIResponse {
         let types: [any NodeOperation.Type] = operations.flatMap(\.types)
-        let endpoints = types.map { Endpoint($0, on: node) }
+        let endpoints = types.map { Endpoint($0, on: node) } + [ReadBackupBytes.endpoint(on: node)]
         return await APIRoutes(endpoints + Endpoint.metrics(of: node)).respond(to: request)
     }
 }
@@ -102,6 +103,10 @@ extension APIResponse {
 
     /// Makes another machine's response to `request` safe for a terminal and a browser.
     package init(remote body: [UInt8], to request: APIRequest) {
+        guard !request.matches(ReadBackupBytes.route) else {
+            self = ReadBackupBytes.response(body)
+            return
+        }
         guard Endpoint.metricsRoutes.contains(where: request.matches) else {
             let json = escapingUnprintableCharacters(inJSON: body.filter { $0 >= 0x20 })
             self.init(status: 200, body: withPrintableStrings(inJSON: json))

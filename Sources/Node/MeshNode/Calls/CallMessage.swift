@@ -4,7 +4,8 @@ import MeshBase
 package struct CallMessage: Hashable, Sendable {
     package enum Body: Hashable, Sendable {
         case request([UInt8])
-        /// Requests the parts of the response from this index on.
+        /// Requests the parts of the response from this index on. An index after the last part
+        /// acknowledges the whole response.
         case fetch(from: UInt16)
         case part(index: UInt16, count: UInt16, [UInt8])
         /// The request has arrived, and has no response yet.

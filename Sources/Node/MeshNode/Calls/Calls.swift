@@ -26,7 +26,11 @@ package struct Calls: Sendable {
         var request: [UInt8]?
         var parts: [UInt16: [UInt8]] = [:]
         var firstMissing: UInt16 = 0
-        var windowEnd: UInt16 = Calls.window
+        /// 0 until a part has arrived.
+        var partCount: UInt16 = 0
+        /// How many parts are requested at once.
+        var window: UInt16 = Calls.batch
+        var windowEnd: UInt16 = Calls.batch
         var retryAt: BootInstant
         var heardAt: BootInstant
         let endsAt: BootInstant
@@ -42,8 +46,13 @@ package struct Calls: Sendable {
     private var outgoing: [UInt64: Outgoing] = [:]
     /// Oldest first.
     private var incoming: [Incoming] = []
+    /// The calls whose responses were acknowledged and discarded, oldest first.
+    private var acknowledged: [(caller: NodeID, id: UInt64, expiresAt: BootInstant)] = []
 
-    private static let window: UInt16 = 16
+    /// The number of parts that respond to one message.
+    private static let batch: UInt16 = 16
+    /// A quarter of the ring through which frames reach the control thread.
+    private static let windowLimit: UInt16 = 128
     private static let retryInterval = Duration.milliseconds(400)
     /// Long enough to find a relay and to open a session.
     private static let silenceLimit = Duration.seconds(8)
@@ -52,6 +61,8 @@ package struct Calls: Sendable {
     private static let responseLifetime = silenceLimit + .seconds(2)
     private static let outgoingLimit = 256
     private static let incomingLimit = 256
+    /// Further responses are stored until they expire.
+    private static let acknowledgedLimit: Int = 4_096
     /// For each caller.
     private static let runningLimit = 8
     private static let storedByteLimit = 16 << 20
@@ -68,6 +79,7 @@ package struct Calls: Sendable {
         for id in outgoing.keys.sorted() {
             guard let call = outgoing[id], call.retryAt <= now else { continue }
             if now < min(call.heardAt + Self.silenceLimit, call.endsAt) {
+                outgoing[id]?.window = Self.batch
                 advance(id, &context)
             } else {
                 finish(id, .failure(.timedOut), &context)
@@ -128,10 +140,14 @@ package struct Calls: Sendable {
     private mutating func advance(_ id: UInt64, _ context: inout StepContext) {
         guard let call = outgoing[id] else { return }
         outgoing[id]?.retryAt = context.now.boot + Self.retryInterval
-        outgoing[id]?.windowEnd = call.firstMissing + Self.window
-        send(
-            call.request.map { .request($0) } ?? .fetch(from: call.firstMissing), id,
-            to: call.target, &context)
+        outgoing[id]?.windowEnd = call.firstMissing + call.window
+        if let request = call.request {
+            return send(.request(request), id, to: call.target, &context)
+        }
+        let end = min(call.firstMissing + call.window, max(call.partCount, call.firstMissing + 1))
+        for first in stride(from: call.firstMissing, to: end, by: Int(Self.batch)) {
+            send(.fetch(from: first), id, to: call.target, &context)
+        }
     }
 
     private mutating func collect(_ message: CallMessage, _ context: inout StepContext) {
@@ -142,14 +158,23 @@ package struct Calls: Sendable {
         (call.request, call.heardAt) = (nil, context.now.boot)
         if case .part(let index, let count, let bytes) = message.body {
             call.parts[index] = bytes
+            call.partCount = count
             while call.parts[call.firstMissing] != nil { call.firstMissing += 1 }
             guard call.firstMissing < count else {
+                if count > Self.batch {
+                    send(.fetch(from: count), message.id, to: call.target, &context)
+                }
                 return finish(
                     message.id, .success((0..<count).flatMap { call.parts[$0] ?? [] }), &context)
             }
         }
+        let isWindowComplete = call.firstMissing >= call.windowEnd
+        // A window grows only if twice as much would arrive in time, which spares slow links.
+        if isWindowComplete, context.now.boot + Self.retryInterval / 2 < call.retryAt {
+            call.window = min(call.window * 2, Self.windowLimit)
+        }
         outgoing[message.id] = call
-        if call.firstMissing >= call.windowEnd { advance(message.id, &context) }
+        if isWindowComplete { advance(message.id, &context) }
     }
 
     private mutating func finish(
@@ -171,6 +196,9 @@ package struct Calls: Sendable {
         }
         guard case .request(let request) = message.body else {
             return send(.rejected(.forgotten), message.id, to: peer, &context)
+        }
+        guard !acknowledged.contains(where: { $0.id == message.id && $0.caller == peer }) else {
+            return
         }
         guard incoming.count < Self.incomingLimit,
             incoming.count(where: { $0.caller == peer && $0.response == nil }) < Self.runningLimit,
@@ -207,11 +235,20 @@ package struct Calls: Sendable {
         guard count <= CallMessage.partLimit else {
             return send(.rejected(.tooLarge), call.id, to: call.caller, &context)
         }
-        for index in (0..<count).dropFirst(first).prefix(Int(Self.window)) {
+        guard first < count else { return discardResponse(at: position, now: context.now.boot) }
+        for index in (0..<count).dropFirst(first).prefix(Int(Self.batch)) {
             let bytes = Array(response.dropFirst(index * size).prefix(size))
             send(
                 .part(index: UInt16(clamping: index), count: UInt16(clamping: count), bytes),
                 call.id, to: call.caller, &context)
         }
+    }
+
+    /// Keeps only the ID, so that a delayed copy of the request is not served.
+    private mutating func discardResponse(at position: Int, now: BootInstant) {
+        acknowledged.removeAll { $0.expiresAt <= now }
+        guard acknowledged.count < Self.acknowledgedLimit else { return }
+        let call = incoming.remove(at: position)
+        acknowledged.append((call.caller, call.id, call.expiresAt))
     }
 }

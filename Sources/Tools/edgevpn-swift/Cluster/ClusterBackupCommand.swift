@@ -120,7 +120,7 @@ extension ClusterCommand {
 extension MachineOptions {
     fileprivate func saveBackup(to file: String, id: String?) async throws -> BackupModel {
         let client = try await client(timeout: .seconds(630))
-        let saved = try await client.saveBackup(to: file, id: id, isRemote: on != nil)
+        let saved = try await client.saveBackup(to: file, id: id)
         if saved.isNewestCopy == true, let stored = try? await client.listBackups() {
             for warning in warnings(aboutCopy: saved.id, among: stored) {
                 printError("warning: \(warning)")
