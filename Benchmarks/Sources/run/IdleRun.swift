@@ -23,7 +23,7 @@ enum IdleRun {
             let lab = try Lab(processor: nil, tools: programs.tools)
             defer { lab.remove() }
             let site = try Site(lab, count: 4)
-            let nodes = try start(site, binary: binary)
+            let nodes = try site.startCluster(binary: binary, agent: agent)
             func measure(_ indices: [Int]) throws -> [Double] {
                 Thread.sleep(forTimeInterval: settlingTime)
                 let before = try indices.flatMap { try counters(site, $0, nodes[$0]) }
@@ -44,29 +44,6 @@ enum IdleRun {
         print(markdown(Array(["", "edgevpn-swift", "Baseline"].prefix(columns.count + 1)), rows))
     }
 
-    private static func start(_ site: Site, binary: String) throws -> [Int32] {
-        let (lab, token) = (site.lab, site.lab.directory + "/token")
-        let made = try execute([
-            binary, "token", "new", "--nodes", "3", "--dht", "off", "--admin-key", token + ".key",
-        ])
-        try lab.write(made.output, to: token)
-        let nodes = try (0..<site.count).map { node in
-            let words = [
-                binary, "up", "--token-file", token, "--state-dir",
-                "\(lab.directory)/state-\(node)",
-                "--hostname", "n\(node)", "--api", lab.api("n\(node)"), "--dns-integration", "off",
-                "--cluster", "etcd", "--role", node == agent ? "agent" : "server",
-            ]
-            return try lab.start(site.inside(node, words), log: "node-\(node)")
-        }
-        for node in 0..<site.count {
-            try execute([
-                binary, "wait-for", "cluster", "--timeout", "180", "--api", lab.api("n\(node)"),
-            ])
-        }
-        return nodes
-    }
-
     /// Returns totals whose growth per second is in the units of ``labels``.
     private static func counters(_ site: Site, _ node: Int, _ process: Int32) throws -> [Double] {
         let files = ["rx", "tx"].map { "/sys/class/net/eth0/statistics/\($0)_bytes" }
@@ -74,5 +51,32 @@ enum IdleRun {
             .compactMap { Double($0) }.reduce(0, +)
         let family = ProcessFamily(of: [process])
         return [family.cpuSeconds * 100, traffic * 0.0864, family.writtenBytes * 0.0864]
+    }
+}
+
+extension Site {
+    /// Starts an etcd cluster of three servers and one agent, and returns the nodes' PIDs.
+    @discardableResult
+    func startCluster(binary: String, agent: Int) throws -> [Int32] {
+        let token = lab.directory + "/token"
+        let made = try execute([
+            binary, "token", "new", "--nodes", "3", "--dht", "off", "--admin-key", token + ".key",
+        ])
+        try lab.write(made.output, to: token)
+        let nodes = try (0..<count).map { node in
+            let words = [
+                binary, "up", "--token-file", token, "--state-dir",
+                "\(lab.directory)/state-\(node)",
+                "--hostname", "n\(node)", "--api", lab.api("n\(node)"), "--dns-integration", "off",
+                "--cluster", "etcd", "--role", node == agent ? "agent" : "server",
+            ]
+            return try lab.start(inside(node, words), log: "node-\(node)")
+        }
+        for node in 0..<count {
+            try execute([
+                binary, "wait-for", "cluster", "--timeout", "180", "--api", lab.api("n\(node)"),
+            ])
+        }
+        return nodes
     }
 }

@@ -87,7 +87,7 @@ extension Lab {
     }
 
     /// Waits until the node has met the three others.
-    private func meshAddress(of name: String, binary: String) throws -> String {
+    func meshAddress(of name: String, binary: String) throws -> String {
         for _ in 0..<300 {
             if let status = try memberStatus(binary: binary, name), let address = status.node.ipv4,
                 status.peers.count(where: { $0.state == "alive" }) == 3

@@ -20,6 +20,7 @@ import Foundation
 /// ``ClusterRun`` traffic among several machines, ``ProcessRun`` the cost of one node,
 /// ``PathsRun`` that of overlays and TLS, ``IdleRun`` that of an idle cluster,
 /// ``HistoryRun`` that of an old mesh, ``ShopsRun`` that of visiting many meshes,
+/// ``CommandsRun`` the time of commands, ``FallbacksRun`` the delay over TCP and TLS,
 /// ``MeetingsRun`` how soon sites meet without a hub,
 /// ``UplinkRun`` the Internet traffic of an idle site, and ``SiteRun`` a site that starts at once.
 @main
@@ -31,6 +32,8 @@ enum Run {
             case "all": try FullRun.run(Array(arguments.dropFirst()))
             case "access": try AccessRun.run(Array(arguments.dropFirst()))
             case "paths": try PathsRun.run(Array(arguments.dropFirst()))
+            case "commands": try CommandsRun.run(Array(arguments.dropFirst()))
+            case "fallbacks": try FallbacksRun.run(Array(arguments.dropFirst()))
             case "idle": try IdleRun.run(Array(arguments.dropFirst()))
             case "history": try HistoryRun.run(Array(arguments.dropFirst()))
             case let name? where !name.hasPrefix("-"): try measure(arguments)
