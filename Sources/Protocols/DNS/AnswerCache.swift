@@ -6,6 +6,8 @@ struct QueryKey: Hashable, Sendable {
     let question: DNSQuestion
     let dnssecOK: Bool
     let checkingDisabled: Bool
+    /// The host's own DNS server may filter, so its responses are kept apart from the upstreams'.
+    var isForHostServer: Bool = false
 }
 
 /// Caches upstream replies for their TTL, plus an hour in which they can be served stale if no

@@ -14,6 +14,8 @@ struct ClientQuery {
     /// The CNAME chain in the zone that ends at ``target``, which is resolved upstream.
     var aliases: [ResourceRecord] = []
     var target: DNSName?
+    /// See ``ResolverConfiguration/hostServer``.
+    var isForHostServer: Bool = false
 
     /// The maximum size of a UDP response in bytes.
     var payloadLimit: Int {

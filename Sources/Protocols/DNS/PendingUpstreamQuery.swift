@@ -10,6 +10,8 @@ struct PendingUpstreamQuery {
     var waiting: [Waiter]
     /// Attempts in flight. All but the first are hedged requests.
     var live: [Attempt] = []
+    /// Attempts that have timed out and been repeated. A slow upstream's reply to one still counts.
+    var overdue: [Attempt] = []
     /// The number of attempts made.
     var attempts = 0
     var asked: Set<SocketAddress> = []
@@ -24,6 +26,10 @@ struct PendingUpstreamQuery {
     struct Waiter {
         let client: DNSClient
         let query: ClientQuery
+    }
+
+    func attempt(_ exchange: UInt64) -> Attempt? {
+        live.first { $0.exchange == exchange } ?? overdue.first { $0.exchange == exchange }
     }
 
     var nextEvent: BootInstant {

@@ -17,10 +17,10 @@ extension Resolver {
             return receiveProbe(bytes, probe, from: source, at: now, into: &actions)
         }
         guard let key = exchanges[exchange],
-            let attempt = pending[key]?.live.first(where: { $0.exchange == exchange })
+            let attempt = pending[key]?.attempt(exchange)
         else { return drop(.unknownExchange, into: &actions) }
         guard isCurrent(attempt, source) else { return drop(.wrongSource, into: &actions) }
-        let filter = forbidden(for: key.question.name, from: attempt.upstream)
+        let filter = forbidden(for: key, from: attempt.upstream)
         let verdict = attempt.classify(bytes, key, isForbidden: filter)
         switch verdict {
         case .drop(let reason):
@@ -37,6 +37,8 @@ extension Resolver {
         case .broken:
             withdraw(attempt, of: key, into: &actions)
             tryNextIfIdle(key, at: now, random: &random, into: &actions)
+        case .reply(let reply) where key.isForHostServer && reply.refusesRecursion:
+            bypassHostServer(key, at: now, random: &random, into: &actions)
         case .reply(let reply):
             health[attempt.upstream]?.noteReply(after: now - attempt.sentAt)
             health[attempt.upstream]?.refusals.record(reply.code, for: key.question)
@@ -50,6 +52,23 @@ extension Resolver {
         }
     }
 
+    /// Resolves a query with the upstreams, so that a server for a few zones does not leave the clients
+    /// of an exit node without DNS.
+    private mutating func bypassHostServer(
+        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [ResolverAction]
+    ) {
+        guard let question = pending.removeValue(forKey: key) else { return }
+        for attempt in question.live + question.overdue {
+            withdraw(attempt, of: key, into: &actions)
+        }
+        for waiter in question.waiting {
+            var query = waiter.query
+            query.isForHostServer = false
+            answer(query, client: waiter.client, at: now, random: &random, into: &actions)
+        }
+    }
+
     /// The socket of `exchange` failed: refused, unreachable, closed early.
     package mutating func exchangeFailed(
         _ exchange: UInt64, at now: BootInstant, random: inout SeededGenerator,
@@ -59,7 +78,7 @@ extension Resolver {
             return actions.append(.closeExchange(exchange))
         }
         guard let key = exchanges[exchange],
-            let attempt = pending[key]?.live.first(where: { $0.exchange == exchange })
+            let attempt = pending[key]?.attempt(exchange)
         else { return }
         health[attempt.upstream]?.recordFailure(at: now)
         withdraw(attempt, of: key, into: &actions)
@@ -94,13 +113,15 @@ extension Resolver {
     private func hasOtherUpstream(_ key: QueryKey) -> Bool {
         guard let question = pending[key] else { return false }
         return question.live.count > 1
-            || servers(for: key.question.name).contains { !question.asked.contains($0) }
+            || servers(for: key).contains { !question.asked.contains($0) }
     }
 
-    /// Returns the rebinding filter for `name`. Routes, local suffixes and local upstreams are exempt.
-    private func forbidden(for name: DNSName, from upstream: SocketAddress) -> (IPAddress) -> Bool {
+    /// Returns the rebinding filter for a query. Routes, local suffixes and local servers are exempt.
+    private func forbidden(for key: QueryKey, from upstream: SocketAddress) -> (IPAddress) -> Bool {
+        let name = key.question.name
         let isExempt =
             route(of: name) != nil || configuration.localSuffixes.contains { name.isWithin($0) }
+            || key.isForHostServer
             || configuration.localUpstreams.contains(upstream)
         guard !isExempt else { return { _ in false } }
         let overlay = table.prefixes
@@ -113,7 +134,7 @@ extension Resolver {
     ) {
         guard
             let position = pending[key]?.live.firstIndex(where: { $0.exchange == attempt.exchange })
-        else { return }
+        else { return withdraw(attempt, of: key, into: &actions) }
         pending[key]?.live[position].spoofedReplies += 1
         guard attempt.spoofedReplies + 1 == Resolver.spoofedReplyLimit else { return }
         resendOverTCP(attempt, key, at: now, random: &random, into: &actions)
@@ -157,6 +178,7 @@ extension Resolver {
             exchanges[attempt.exchange] = nil
             actions.append(.closeExchange(attempt.exchange))
         }
+        for attempt in question.overdue { withdraw(attempt, of: key, into: &actions) }
         if let reply, !reply.isFailure {
             cache.store(reply, for: key, at: now)
             return respond(question.waiting, reply, age: 0, stale: false, into: &actions)
@@ -182,6 +204,8 @@ extension Resolver {
             !hit.reply.isFailure
         else { return }
         pending[key]?.waiting = []
+        // Later clients must not wait for the rest of the timeout.
+        cache.noteFailure(key, at: now)
         counters.staleAnswers += UInt64(waiting.count)
         respond(waiting, hit.reply, age: hit.age, stale: true, into: &actions)
     }

@@ -5,12 +5,14 @@ import NetAddress
 // `Resolver+Replies.swift` handles the replies.
 
 extension Resolver {
-    /// Timeouts for the first, second and later attempts. The total is below a stub resolver's
-    /// five-second timeout.
+    /// The time until the first, second and later attempts are repeated.
     private static let attemptTimeouts: [Duration] = [
         .milliseconds(1000), .milliseconds(1500), .seconds(2),
     ]
-    private static let totalTimeout: Duration = .milliseconds(4500)
+    /// As long as glibc waits for one server: two attempts of five seconds.
+    private static let totalTimeout: Duration = .seconds(10)
+    /// Overdue attempts stay open only below this many exchanges, which leaves room for new queries.
+    private static let overdueLimit: Int = Resolver.maximumPending / 2
     /// The delay before a stale answer is served while resolution continues (RFC 8767 section 5).
     private static let staleAnswerDelay: Duration = .milliseconds(1800)
     private static let maximumAttempts = 4
@@ -25,6 +27,12 @@ extension Resolver {
         if let route = route(of: name) { return route.upstreams }
         return SpecialUseName(name) == nil ? configuration.upstreams : []
     }
+
+    func servers(for key: QueryKey) -> [SocketAddress] {
+        key.isForHostServer ? hostServers : servers(for: key.question.name)
+    }
+
+    var hostServers: [SocketAddress] { configuration.hostServer.map { [$0] } ?? [] }
 
     /// - Parameter isLocal: whether the client is on this machine.
     func forwards(_ name: DNSName, isLocal: Bool) -> Bool {
@@ -82,19 +90,21 @@ extension Resolver {
         }
         pending[key] = question
         tryNext(key, at: now, random: &random, into: &actions)
-        probe(servers(for: key.question.name), at: now, random: &random, into: &actions)
+        probe(servers(for: key), at: now, random: &random, into: &actions)
     }
 
-    /// Queries another upstream, or fails the query if no attempts remain.
+    /// Queries another upstream, or fails the query if no attempts remain and none is open.
     mutating func tryNext(
         _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
     ) {
         guard let question = pending[key] else { return }
-        let servers = servers(for: key.question.name)
+        let servers = servers(for: key)
         guard question.attempts < Resolver.maximumAttempts, now < question.giveUpAt,
             !servers.isEmpty
         else {
+            pending[key]?.hedgeAt = nil
+            guard question.overdue.isEmpty || question.giveUpAt <= now else { return }
             return finish(key, with: question.failure, at: now, into: &actions)
         }
         let upstream = choose(from: servers, for: question, at: now)
@@ -148,7 +158,7 @@ extension Resolver {
         question.live.append(attempt)
         question.asked.insert(upstream)
         question.attempts += 1
-        let others = servers(for: key.question.name).contains { !question.asked.contains($0) }
+        let others = servers(for: key).contains { !question.asked.contains($0) }
         let delay = health[upstream]?.hedgeDelay ?? UpstreamHealth.minimumHedgeDelay
         question.hedgeAt = others ? now + delay : nil
         pending[key] = question
@@ -230,7 +240,12 @@ extension Resolver {
         if let staleAt = question.staleAt, staleAt <= now { serveStale(key, at: now, &actions) }
         for attempt in question.live where attempt.deadline <= now {
             health[attempt.upstream]?.recordFailure(at: now)
-            withdraw(attempt, of: key, into: &actions)
+            if exchanges.count <= Resolver.overdueLimit {
+                pending[key]?.live.removeAll { $0.exchange == attempt.exchange }
+                pending[key]?.overdue.append(attempt)
+            } else {
+                withdraw(attempt, of: key, into: &actions)
+            }
         }
         guard let rest = pending[key] else { return }
         if rest.live.isEmpty {
@@ -251,6 +266,7 @@ extension Resolver {
         _ attempt: Attempt, of key: QueryKey, into actions: inout [ResolverAction]
     ) {
         pending[key]?.live.removeAll { $0.exchange == attempt.exchange }
+        pending[key]?.overdue.removeAll { $0.exchange == attempt.exchange }
         exchanges[attempt.exchange] = nil
         actions.append(.closeExchange(attempt.exchange))
     }

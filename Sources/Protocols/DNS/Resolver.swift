@@ -62,6 +62,13 @@ package struct Resolver {
         cache.removeAll()
     }
 
+    /// See ``ResolverConfiguration/hostServer``.
+    package mutating func setHostServer(_ server: SocketAddress?) {
+        guard server != configuration.hostServer else { return }
+        configuration.hostServer = server
+        adoptUpstreams()
+    }
+
     /// Adopts the access list, the filter's exemptions, the transports and the logging of `other`.
     package mutating func setPolicy(of other: ResolverConfiguration) {
         if other.localSuffixes != configuration.localSuffixes
@@ -84,7 +91,8 @@ package struct Resolver {
 
     private mutating func adoptUpstreams() {
         var adopted: [SocketAddress: UpstreamHealth] = [:]
-        for upstream in configuration.upstreams + configuration.routes.flatMap(\.upstreams) {
+        let routed = configuration.routes.flatMap(\.upstreams)
+        for upstream in configuration.upstreams + routed + hostServers {
             adopted[upstream] = health[upstream] ?? UpstreamHealth()
         }
         health = adopted
@@ -119,6 +127,7 @@ package struct Resolver {
         case .query(var query):
             let isVerified = checkCookie(of: &query, client, at: now, random: &random)
             if admit(client, isVerified: isVerified, at: now) {
+                query.isForHostServer = isForHostServer(query.question.name, from: client)
                 answer(query, client: client, at: now, random: &random, into: &actions)
             } else {
                 limit(query, client, into: &actions)
@@ -171,7 +180,14 @@ package struct Resolver {
         return isValid
     }
 
-    private mutating func answer(
+    private func isForHostServer(_ name: DNSName, from client: DNSClient) -> Bool {
+        let source = client.address.ip.unmapped
+        return configuration.hostServer != nil && route(of: name) == nil
+            && table.prefixes.contains { $0.contains(source) }
+            && !configuration.localClients.contains(source)
+    }
+
+    mutating func answer(
         _ query: ClientQuery, client: DNSClient, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
@@ -210,6 +226,7 @@ package struct Resolver {
         let source = client.address.ip.unmapped
         let remote = configuration.localClients.contains(source) ? nil : source
         if let answer = table.answer(query.question, for: remote) {
+            query.isForHostServer = false
             guard let target = answer.externalTarget, mayRecurse,
                 forwards(target, isLocal: remote == nil)
             else {
@@ -218,7 +235,7 @@ package struct Resolver {
             }
             query.aliases = answer.answers
             query.target = target
-        } else if !isTransfer, route(of: query.question.name) == nil,
+        } else if !isTransfer, !query.isForHostServer, route(of: query.question.name) == nil,
             let special = SpecialUseName(query.question.name)
         {
             counters.ownAnswers += 1
@@ -226,7 +243,8 @@ package struct Resolver {
             return .response(query.response(with: answer, limit: limit), .zone)
         }
         guard mayRecurse, !isTransfer,
-            forwards(query.target ?? query.question.name, isLocal: remote == nil)
+            query.isForHostServer
+                || forwards(query.target ?? query.question.name, isLocal: remote == nil)
         else { return .response(query.emptyResponse(.refused), .refusal) }
         guard query.question.type != .any else {
             return .response(query.response(with: .minimalAnyAnswer(query), limit: limit), .refusal)
@@ -260,7 +278,7 @@ extension ClientQuery {
         if let target { asked.name = target }
         return QueryKey(
             question: asked, dnssecOK: edns?.dnssecOK ?? false,
-            checkingDisabled: flags.contains(.checkingDisabled))
+            checkingDisabled: flags.contains(.checkingDisabled), isForHostServer: isForHostServer)
     }
 
     /// Builds the response for `answer`. If it does not fit, additional records are dropped first.

@@ -42,6 +42,8 @@ package struct ResolverConfiguration: Sendable {
     package var localSuffixes: [DNSName]
     /// The upstreams that may resolve any name to a private address.
     package var localUpstreams: Set<SocketAddress> = []
+    /// The machine's own DNS server, which other members mean when they query its mesh address.
+    package var hostServer: SocketAddress?
     /// The clients allowed in addition to overlay addresses. If empty, all clients are allowed.
     package var clients: [IPPrefix]
     /// Further allowed clients, which are exempt from rate limiting.

@@ -36,6 +36,12 @@ struct UpstreamReply {
     /// Whether the reply is an error that another upstream might not return.
     var isFailure: Bool { code != .noError && code != .nameError }
 
+    /// Whether the server resolves only its own zones, as opposed to blocking this name.
+    var refusesRecursion: Bool {
+        code == .refused
+            && !DNSFlags(rawValue: loadUInt16(bytes, at: 2)).contains(.recursionAvailable)
+    }
+
     /// Validates every record in `bytes`, a response to `question`, and throws if one is malformed.
     /// Removes records with an address that `isForbidden` matches.
     init(

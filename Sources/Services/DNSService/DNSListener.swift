@@ -67,7 +67,7 @@ final class DNSListener: Sendable {
     }
 
     /// Applies to IPv6 as well.
-    private static var firstUnprivilegedPort: Int {
+    static var firstUnprivilegedPort: Int {
         let text = SystemFile.text("/proc/sys/net/ipv4/ip_unprivileged_port_start") ?? ""
         return Int(text.prefix(while: \.isNumber)) ?? 1024
     }

@@ -49,6 +49,7 @@ package struct DNSServerConfiguration: Sendable {
         settings.secureUpstreams = Set(secureUpstreams.keys)
         // A server that the operator specified by a private address exists to resolve private names.
         settings.localUpstreams = Set(upstreams.filter { isPrivateAddress($0.ip) })
+        if !upstreams.isEmpty { settings.localUpstreams.formUnion(HostDNSServer.addresses) }
         return settings
     }
 
@@ -201,21 +202,9 @@ package final class DNSServer: Sendable {
     }
 
     private func forwarding(_ state: borrowing State) -> Forwarding {
-        let own = state.listeners.values.map(\.localAddress)
-        return Forwarding(
-            upstreams: others(state.configuration.upstreams, than: own),
-            routes: state.configuration.routes.adding(state.offeredRoutes).map {
-                ResolverRoute(
-                    suffix: $0.suffix, upstreams: others($0.upstreams, than: own),
-                    mappings: $0.mappings)
-            })
-    }
-
-    /// Excludes this server from `upstreams`, to prevent a forwarding loop.
-    private func others(
-        _ upstreams: [SocketAddress], than own: [SocketAddress]
-    ) -> [SocketAddress] {
-        upstreams.filter { !isOwn($0, own) }
+        Forwarding(
+            upstreams: state.configuration.upstreams,
+            routes: state.configuration.routes.adding(state.offeredRoutes))
     }
 
     /// The current listen addresses, with the ports that the kernel assigned.
@@ -256,8 +245,9 @@ func isOwn(_ upstream: SocketAddress, _ own: [SocketAddress]) -> Bool {
 
 /// The upstreams for names outside the mesh.
 struct Forwarding {
-    let upstreams: [SocketAddress]
-    let routes: [ResolverRoute]
+    var upstreams: [SocketAddress] = []
+    /// The configured and the advertised routes.
+    var routes: [ResolverRoute] = []
 }
 
 /// Passes updates to the server's thread. Only the latest value of each is kept.

@@ -15,8 +15,9 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     private var exit: [SocketAddress]?
     private var ownAddresses: [SocketAddress] = []
     private var localAddresses: Set<IPAddress> = []
-    /// The configured and the advertised routes.
-    private var routes: [ResolverRoute] = []
+    private var forwarding: Forwarding = Forwarding()
+    /// Looked up when a query arrives, like ``upstreamFile``.
+    private var hostServer: SocketAddress?
     /// This machine's nodes. They are read when a query arrives, like ``upstreamFile``.
     private var zones: [LocalZone] = []
     private var nextZonePoll: BootInstant = .zero
@@ -93,7 +94,12 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
             if found != zones {
                 zones = found
                 upstreamFile?.forget()
-                updateRoutes()
+                updateForwarding()
+            }
+            let server = HostDNSServer.find(besides: own)
+            if server != hostServer {
+                hostServer = server
+                updateForwarding()
             }
         }
         // Another node on this machine would forward the query back. It may be newer than `zones`.
@@ -110,9 +116,23 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
             exit ?? upstreamFile.servers, overTCP: exit == nil && upstreamFile.usesTCP)
     }
 
-    private func updateRoutes() {
+    private func updateForwarding() {
+        resolver.setHostServer(hostServer)
+        if upstreamFile == nil { resolver.setUpstreams(withoutLoops(forwarding.upstreams)) }
+        let routes = forwarding.routes.map {
+            ResolverRoute(
+                suffix: $0.suffix, upstreams: withoutLoops($0.upstreams), mappings: $0.mappings)
+        }
         let toOtherNodes = zones.routes(own: ownAddresses.map(\.ip), local: localAddresses)
         resolver.setRoutes(routes.adding(toOtherNodes))
+    }
+
+    /// Replaces this server's own addresses with the host's DNS server, or omits them.
+    private func withoutLoops(_ upstreams: [SocketAddress]) -> [SocketAddress] {
+        upstreams.compactMap { upstream in
+            guard isOwn(upstream, ownAddresses) else { return upstream }
+            return upstream.port == hostServer?.port ? hostServer : nil
+        }
     }
 
     // MARK: Commands
@@ -128,12 +148,9 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
             self.exit = exit
             useHostUpstreams()
         }
-        if let forwarding = commands.forwarding {
-            if upstreamFile == nil { resolver.setUpstreams(forwarding.upstreams) }
-            routes = forwarding.routes
-        }
+        if let forwarding = commands.forwarding { self.forwarding = forwarding }
         if let listeners = commands.listeners { replaceListeners(listeners) }
-        updateRoutes()
+        updateForwarding()
     }
 
     private func configure(_ configuration: DNSServerConfiguration) {
@@ -151,6 +168,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     private func replaceListeners(_ listeners: [DNSListener]) {
         ownAddresses = listeners.map(\.localAddress)
         upstreamFile?.forget()
+        nextZonePoll = .zero
         reloadUpstreams()
         let wanted = Set(listeners.map(ObjectIdentifier.init))
         for (identity, tokens) in listenerTokens where !wanted.contains(identity) {

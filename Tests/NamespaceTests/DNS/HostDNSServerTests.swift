@@ -44,6 +44,26 @@ extension MeshTests {
             }
         }
 
+        @Test("An upstream at a member's mesh address reaches that member's own DNS server")
+        func upstreamOnMember() async throws {
+            try await withMesh { mesh in
+                let machines = try await mesh.lan(["alpha", "beta"])
+                for machine in machines { _ = try await machine.up() }
+                try await meshResponds(machines[0])
+                _ = try machines[0].host.start([
+                    "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file",
+                    "--no-resolv", "--no-hosts", "--address=/ads.example.com/0.0.0.0",
+                ])
+                let filter = try #require(try await machines[0].status().node.ipv4)
+                try await responds(machines[1], at: [filter], "alpha.lab.internal", filter)
+                for machine in machines {
+                    #expect(try await machine.ask(["set", "--dns-upstream", filter]).status == 0)
+                    let own = try #require(try await machine.status().node.ipv6)
+                    try await responds(machine, at: [own], "ads.example.com", "0.0.0.0")
+                }
+            }
+        }
+
         @Test("dnsmasq keeps its upstream when the node overrides resolv.conf")
         func dnsmasqKeepsItsUpstream() async throws {
             try await withMesh { mesh in

@@ -54,7 +54,7 @@ struct UpstreamLossTests {
             // Let the cached records expire.
             usleep(1_500_000)
             observed.stale = try ask("n59.example", at: own, timeout: 10_000)
-            observed.unknown = try ask("never.example", at: own, timeout: 10_000)
+            observed.unknown = try ask("never.example", at: own, timeout: 15_000)
             return observed
         }
         #expect(observed.lost == 0)

@@ -193,7 +193,9 @@ struct ForwardedAnswerTests {
         let stale = try bench.takeReply()
         #expect(stale.edns?.extendedError == EDNS.staleAnswer)
         #expect(stale.answers.map(\.ttl) == [30])
-        for _ in 0..<5 { bench.pass(.seconds(1)) }
+        try bench.query("example.com")
+        #expect(try bench.takeReply().answers.map(\.ttl) == [30])
+        for _ in 0..<9 { bench.pass(.seconds(1)) }
         #expect(bench.resolver.deadline == nil)
         bench.actions = []
         // The refresh is not retried for 30 seconds.
@@ -211,7 +213,7 @@ struct ForwardedAnswerTests {
     func failuresAreCachedForFiveSeconds() throws {
         var bench = try ResolverHarness()
         try bench.query("example.com")
-        for _ in 0..<5 { bench.pass(.seconds(1)) }
+        for _ in 0..<10 { bench.pass(.seconds(1)) }
         #expect(try bench.takeReply().code == .serverFailure)
         bench.actions = []
         bench.pass(.seconds(3))

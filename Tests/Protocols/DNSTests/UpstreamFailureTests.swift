@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Upstream failures")
 struct UpstreamFailureTests {
-    @Test("A query tries each unresponsive upstream and fails within five seconds")
+    @Test("A query tries each unresponsive upstream and fails after ten seconds, like glibc")
     func queryTriesEachUnresponsiveUpstream() throws {
         var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
@@ -21,7 +21,18 @@ struct UpstreamFailureTests {
         #expect(asked.prefix(2) == [ResolverHarness.first, ResolverHarness.second])
         #expect(asked.count >= 3)
         #expect(bench.resolver.counters.failures == 1)
-        #expect(bench.now - BootInstant(nanoseconds: 1_000_000_000_000) < .seconds(5))
+        #expect(bench.now - BootInstant(nanoseconds: 1_000_000_000_000) == .seconds(10))
+    }
+
+    @Test("A slow upstream's reply counts although the query was repeated", arguments: [3, 9])
+    func slowUpstream(seconds: Int) throws {
+        var bench = try ResolverHarness()
+        try bench.query("example.com")
+        let first = try bench.takeUpstreamQuery()
+        for _ in 0..<seconds * 2 { bench.pass(.milliseconds(500)) }
+        bench.answer(first, try first.positive())
+        #expect(try bench.takeReply().answers.count == 1)
+        #expect(bench.resolver.deadline == nil)
     }
 
     @Test("A query that times out gets SERVFAIL")

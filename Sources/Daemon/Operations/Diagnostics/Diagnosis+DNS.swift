@@ -75,10 +75,13 @@ extension Diagnosis {
 
     private func upstreams(_ servers: [String]) -> Diagnostic {
         guard !servers.isEmpty else {
+            // The node omits a configured upstream only if that is its own address.
+            let fix =
+                details?.dnsUpstreams.isEmpty == false
+                ? "start this machine's own DNS server, which dns-upstream selects, on 127.0.0.1 too"
+                : "add a nameserver line to /etc/resolv.conf"
             return Diagnostic(
-                .upstreamsMissing,
-                remedy: Remedy(.manual("add a nameserver line to /etc/resolv.conf"))
-                    .or(Self.otherUpstream))
+                .upstreamsMissing, remedy: Remedy(.manual(fix)).or(Self.otherUpstream))
         }
         let unresponsive = probes.unresponsiveUpstreams
         let refusing = probes.refusingUpstreams.filter { !unresponsive.contains($0) }
