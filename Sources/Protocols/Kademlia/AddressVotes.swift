@@ -7,7 +7,7 @@ struct AddressVotes: Sendable {
     private var votes: [Vote] = []
 
     private struct Vote: Sendable {
-        var observer: IPAddress
+        var observer: SocketAddress
         var address: SocketAddress
     }
 
@@ -18,8 +18,8 @@ struct AddressVotes: Sendable {
 
     mutating func add(_ address: SocketAddress, by observer: SocketAddress) {
         guard address.isUsable, address.family == observer.family else { return }
-        votes.removeAll { $0.observer == observer.ip }
-        votes.append(Vote(observer: observer.ip, address: address))
+        votes.removeAll { $0.observer.ip == observer.ip }
+        votes.append(Vote(observer: observer, address: address))
         if votes.count > Self.limit { votes.removeFirst() }
     }
 
@@ -41,8 +41,13 @@ struct AddressVotes: Sendable {
 
     /// Whether observers in at least `count` different subnets agree on `ip`.
     func agree(on ip: IPAddress, count: Int) -> Bool {
-        let observers = votes.filter { $0.address.ip == ip }.map(\.observer.sourceSubnet)
+        let observers = votes.filter { $0.address.ip == ip }.map(\.observer.ip.sourceSubnet)
         return Set(observers).count >= count
+    }
+
+    /// The nodes that have reported an IPv4 address most recently.
+    func latestObservers(_ count: Int) -> [SocketAddress] {
+        votes.map(\.observer).filter(\.ip.isIPv4).suffix(count)
     }
 
     private func recent(_ family: IPFamily) -> [SocketAddress] {

@@ -105,6 +105,7 @@ package struct DHTAgent: Sendable {
     package mutating func setEffort(_ effort: DHTEffort, at now: BootInstant) {
         guard effort != self.effort else { return }
         self.effort = effort
+        node.budget.limit = effort.hostLimit
         beacon?.setEffort(effort)
         applyEffort(at: now)
     }
@@ -332,10 +333,14 @@ package struct DHTAgent: Sendable {
             switch action {
             case .lookUp(let target, let key, let salt):
                 let slot = Slot(secret: secret, slot: target)
-                if let former = latestLookups[slot] { forget(former) }
+                if let former = latestLookups[slot] {
+                    guard !node.isRunning(former) else { continue }
+                    forget(former)
+                }
                 var results: [DHTAction] = []
                 let operation = node.get(
-                    key, salt: salt, at: now.boot, random: &random, into: &results)
+                    key, salt: salt, isScan: rendezvous[secret]?.publishes(in: target) == false,
+                    at: now.boot, random: &random, into: &results)
                 if let operation {
                     slots[operation] = slot
                     latestLookups[slot] = operation
@@ -370,6 +375,8 @@ package struct DHTEffort: Hashable, Sendable {
     package var scanPeriod: Int?
     /// The time between polls for signals; `nil` if the node does not listen.
     package var pollInterval: Duration?
+    /// This node's share of the ``HostBudget``.
+    package var hostLimit: Int = HostBudget.siteLimit
 
     package init(scanPeriod: Int? = 1, pollInterval: Duration? = nil) {
         self.scanPeriod = scanPeriod

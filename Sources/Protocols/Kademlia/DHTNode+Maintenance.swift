@@ -80,6 +80,8 @@ extension DHTNode {
         upkeep.tickAt = now + DHTMaintenance.tick
         storage.expire(at: now)
         pacer.expire(at: now)
+        budget.expire(at: now)
+        recentHolders.expire(at: now)
         if nodeCount == 0, upkeep.attempts > 3 {
             // The network was down, so bootstrap again.
             upkeep.attempts = 0

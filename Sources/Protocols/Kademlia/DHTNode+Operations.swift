@@ -6,6 +6,8 @@ struct RunningOperation: Sendable {
     var lookup: Lookup
     var isMaintenance = false
     var hasEnded = false
+    /// Whether the lookup has a candidate that the ``HostBudget`` does not admit yet.
+    var isWaiting: Bool = false
     /// If set, this node announces itself when the lookup finishes (BEP 5). The port is for nodes
     /// that ignore `implied_port`.
     var announcedPort: UInt16?
@@ -42,15 +44,17 @@ extension DHTNode {
     }
 
     /// Looks up the latest mutable value of a key (BEP 44).
+    ///
+    /// - Parameter isScan: no write follows, and other lookups go first.
     package mutating func get(
-        _ key: NodeID, salt: [UInt8], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
+        _ key: NodeID, salt: [UInt8], isScan: Bool = false, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [DHTAction]
     ) -> DHTOperation? {
-        walk(
-            Lookup(
-                target: MutableItem.target(key: key, salt: salt),
-                kind: .getMutable(key, salt: salt), rules: rules),
-            at: now, random: &random, into: &actions)
+        var lookup = Lookup(
+            target: MutableItem.target(key: key, salt: salt), kind: .getMutable(key, salt: salt),
+            rules: rules)
+        if isScan { lookup.urgency = .scan }
+        return walk(lookup, at: now, random: &random, into: &actions)
     }
 
     /// Reads a mutable value ahead of other lookups, unless its sequence number is at most `sequence`.
@@ -63,7 +67,7 @@ extension DHTNode {
         var lookup = Lookup(
             target: MutableItem.target(key: key, salt: salt), kind: .getMutable(key, salt: salt),
             rules: rules)
-        lookup.priority = .urgent
+        lookup.urgency = .signal
         lookup.knownSequence = sequence
         lookup.isPoll = holders != nil
         for holder in holders ?? [] { lookup.add(holder) }
@@ -104,10 +108,20 @@ extension DHTNode {
         _ start: Lookup, isMaintenance: Bool = false, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [DHTAction]
     ) -> DHTOperation? {
-        guard operations.count < Self.operationLimit * secretCount || forgetOldest() else {
-            return nil
-        }
+        // Signals are few, and must not fail because scans wait for the budget.
+        guard
+            operations.count < Self.operationLimit * secretCount || forgetOldest()
+                || start.urgency == .signal
+        else { return nil }
         var lookup = start
+        if isMaintenance {
+            guard
+                !operations.values.contains(where: {
+                    $0.isWaiting && $0.lookup.target == start.target
+                })
+            else { return nil }
+            lookup.urgency = .maintenance
+        }
         if !lookup.isPoll { addKnownNodes(to: &lookup, at: now) }
         let operation = DHTOperation(number: nextOperation)
         nextOperation += 1
@@ -120,6 +134,7 @@ extension DHTNode {
         if rules.expectsSybils {
             lookup.sybilRadius = sizes.mapValues(\.sybilRadius)
         }
+        for contact in recentHolders[lookup.target] { lookup.add(contact) }
         for family in IPFamily.allCases {
             let known = tables[family]?.closest(to: lookup.target, count: 16) ?? []
             for contact in known { lookup.add(contact) }
@@ -157,24 +172,59 @@ extension DHTNode {
             case .getPeers: .getPeers(infoHash: target)
             case .get, .getMutable: .get(target: target, sequence: running.lookup.knownSequence)
             }
-        while let address = operations[operation]?.lookup.nextUnlessFinished() {
+        let claim = claim(of: operation, running.lookup)
+        var isWaiting = false
+        while let address = operations[operation]?.lookup.next(where: { [budget] address in
+            let isAdmitted = claim.map { budget.admits(address, $0, at: now) } ?? true
+            isWaiting = isWaiting || !isAdmitted
+            return isAdmitted
+        }) {
             let lacksStorage = kind.isGet && storageSupport.isMissing(at: address, at: now)
             let method = lacksStorage ? .findNode(target: target) : method
             let isSent = ask(
                 method, address, for: .walk(operation), at: now, random: &random, into: &actions)
             if !isSent { operations[operation]?.lookup.mark(address, .failed) }
         }
+        operations[operation]?.isWaiting = isWaiting
+        if isWaiting { resumeAt = resumeAt ?? now + Self.resumeInterval }
         guard operations[operation]?.lookup.isFinished == true else { return }
         operations[operation]?.hasEnded = true
         end(operation, at: now, random: &random, into: &actions)
     }
+
+    /// Lookups take turns, because those that shared a scarce budget would all finish late.
+    private static let concurrentLookups: Int = 2
+    private static let resumeInterval: Duration = .milliseconds(250)
+
+    /// `nil` if the budget does not apply.
+    private func claim(of operation: DHTOperation, _ lookup: Lookup) -> HostBudget.Claim? {
+        guard rules.pacesQueries, !lookup.isPoll else { return nil }
+        guard lookup.urgency != .signal else { return .all }
+        let ahead = operations.count {
+            !$1.hasEnded && !$1.lookup.isPoll
+                && ($1.lookup.urgency, $0) < (lookup.urgency, operation)
+        }
+        return ahead < Self.concurrentLookups ? .most : .little
+    }
+
+    mutating func resume(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
+    ) {
+        resumeAt = nil
+        let waiting = operations.filter(\.value.isWaiting).map { ($1.lookup.urgency, $0) }
+        for (_, operation) in waiting.sorted(by: <) {
+            advance(operation, at: now, random: &random, into: &actions)
+        }
+    }
+
+    func isRunning(_ operation: DHTOperation) -> Bool { operations[operation]?.hasEnded == false }
 
     private mutating func end(
         _ operation: DHTOperation, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [DHTAction]
     ) {
         guard let running = operations[operation] else { return }
-        for family in tables.keys where !running.lookup.isPoll {
+        for family in tables.keys where !running.lookup.isPoll && running.lookup.urgency != .scan {
             sizes[family, default: SizeEstimate()].add(
                 distances: running.lookup.nearestDistances(family))
         }
@@ -184,6 +234,10 @@ extension DHTNode {
         }
         keepResult(of: operation, until: now + Self.resultLifetime)
         let lookup = running.lookup
+        if rules.pacesQueries, !lookup.isPoll {
+            recentHolders.record(
+                lookup.storageNodes.compactMap(\.contact), of: lookup.target, at: now)
+        }
         actions.append(
             .lookupFinished(
                 operation,

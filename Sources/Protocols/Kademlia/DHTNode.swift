@@ -22,6 +22,10 @@ package struct DHTNode: Sendable {
     var secretCount = 1
     var verifications = RateLimit()
     var pacer: QueryPacer
+    var budget: HostBudget = HostBudget()
+    /// When to continue the lookups that wait for ``budget``.
+    var resumeAt: BootInstant?
+    var recentHolders: RecentHolders = RecentHolders()
     var votes = AddressVotes()
     var externalAddress: [IPFamily: SocketAddress] = [:]
     /// Whether the NAT gives each destination another IPv4 port.
@@ -118,6 +122,27 @@ package struct DHTNode: Sendable {
         externalAddress[family]
     }
 
+    /// Returns pings for another socket to send, whose responses report that socket's external address.
+    /// Three cover a loss and a node that has left.
+    package func addressQueries(transaction: UInt32) -> [([UInt8], SocketAddress)] {
+        guard let id = ownID(.ipv4) else { return [] }
+        var writer = ByteWriter(capacity: 4)
+        writer.write(transaction)
+        let ping = KRPCMessage(
+            transaction: writer.bytes, body: .query(KRPCQuery(sender: id, method: .ping)),
+            version: DHTConfiguration.version, isReadOnly: true)
+        return votes.latestObservers(3).map { (ping.encoded, $0) }
+    }
+
+    /// Parses a response to ``addressQueries(transaction:)``.
+    package static func observedAddress(in bytes: [UInt8], transaction: UInt32) -> SocketAddress? {
+        guard let message = try? KRPCMessage(decoding: bytes), let address = message.observed,
+            address.isUsable
+        else { return nil }
+        var reader = ByteReader(message.transaction)
+        return (try? reader.readUInt32()) == transaction ? address : nil
+    }
+
     /// Whether DHT nodes respond.
     package var isOnline: Bool { upkeep.unansweredQueries < DHTMaintenance.outageQueries }
 
@@ -156,7 +181,7 @@ package struct DHTNode: Sendable {
             transaction: writer.bytes,
             body: .query(KRPCQuery(sender: table.ownID, method: method, want: want)),
             version: DHTConfiguration.version, isReadOnly: !reachability.serves)
-        let priority = lookup?.priority ?? .normal
+        let priority: QueryPacer.Priority = lookup?.urgency == .signal ? .urgent : .normal
         let sendAt = pacer.reserve(for: address.ip, priority, at: now)
         let query = PendingQuery(
             address: address, purpose: purpose, priority: priority, datagram: message.encoded,
@@ -164,6 +189,7 @@ package struct DHTNode: Sendable {
             sentAt: sendAt, isQueued: sendAt > now, again: sendAt + roundTrip.responseTimeout)
         pending[transaction] = query
         dueAt = earlier(dueAt, query.next)
+        if rules.pacesQueries { budget.recordContact(with: address, at: now) }
         reachability.contacted(address.ip, at: now)
         tables[address.family]?.asked(address, at: now)
         if !query.isQueued { actions.append(query.transmission) }
@@ -171,7 +197,7 @@ package struct DHTNode: Sendable {
     }
 
     /// When to call ``timeout(at:random:into:)`` next.
-    package var deadline: BootInstant? { earlier(upkeep.deadline, dueAt) }
+    package var deadline: BootInstant? { earlier(upkeep.deadline, earlier(dueAt, resumeAt)) }
 
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
@@ -187,6 +213,7 @@ package struct DHTNode: Sendable {
             for operation in expired { operations[operation] = nil }
             findDue()
         }
+        if let due = resumeAt, due <= now { resume(at: now, random: &random, into: &actions) }
         runMaintenance(at: now, random: &random, into: &actions)
     }
 

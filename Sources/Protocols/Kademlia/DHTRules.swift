@@ -3,7 +3,8 @@ import NetAddress
 
 /// The limits and policies of a node, which differ between the public DHT and a private one.
 package struct DHTRules: Hashable, Sendable {
-    /// Nodes derive their IDs from their IP addresses (BEP 42). Those that do not are a last resort.
+    /// Nodes derive their IDs from their IP addresses (BEP 42). Those that do not rank last
+    /// for storage.
     var requiresSecureIDs: Bool
     /// Allows one entry per /24 or /64 instead of one per address and port.
     var limitsPerSubnet: Bool
@@ -25,7 +26,8 @@ package struct DHTRules: Hashable, Sendable {
     var expectsSybils: Bool
     /// Pings per second to nodes that sent a query, to verify them for the routing table.
     var verificationRate: Int
-    /// Whether other nodes ban a source that sends too fast; see ``QueryPacer``.
+    /// Whether other nodes ban a source that sends too fast, and are too many for a router's connection
+    /// table. See ``QueryPacer`` and ``HostBudget``.
     var pacesQueries: Bool = false
 
     /// The public DHT, with libtorrent's limits (5 messages per second per source, 8 kB/s).

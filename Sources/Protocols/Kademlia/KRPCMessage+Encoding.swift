@@ -51,7 +51,8 @@ extension KRPCQuery {
         case .get(let target, let sequence):
             pairs += [("target", .bytes(target.bytes)), ("seq", sequence.map { .integer($0) })]
         case .put(let stored, let comparing, let token):
-            pairs.append(("token", .bytes(token)))
+            // BEP 44 has no target here, but the mainline crate drops a put without one.
+            pairs += [("token", .bytes(token)), ("target", .bytes(stored.target.bytes))]
             pairs.append(("v", try? Bencode(decoding: stored.value)))
             if case .mutable(let item) = stored {
                 pairs += [

@@ -11,8 +11,8 @@ import NetAddress
 /// expected, the lookup queries and writes to more than k nodes, so that a Sybil cluster cannot
 /// displace all honest ones.
 ///
-/// Many clients ignore BEP 42, and a router may list only such nodes. They rank after all others,
-/// so a lookup uses them only while it knows fewer than k nodes with valid IDs.
+/// Many clients ignore BEP 42. A lookup asks them for directions like any other node, but they never
+/// displace a node with a valid ID, which cannot choose its place.
 struct Lookup: Sendable {
     let target: KademliaID
     let kind: Kind
@@ -23,7 +23,8 @@ struct Lookup: Sendable {
     private(set) var immutable: [UInt8]?
     private(set) var peers: [SocketAddress] = []
     private var queryCount = 0
-    var priority: QueryPacer.Priority = .normal
+    private var invalidQueryCount: Int = 0
+    var urgency: Urgency = .normal
     /// If set, nodes omit a mutable value unless its sequence number is higher.
     var knownSequence: Int64?
     /// Whether the lookup queries only its initial candidates, all at once.
@@ -43,6 +44,14 @@ struct Lookup: Sendable {
             case .findNode, .getPeers: false
             }
         }
+    }
+
+    /// The order in which lookups get the ``HostBudget``.
+    enum Urgency: Comparable, Sendable {
+        case signal, normal
+        /// Only reads, so the closest few nodes are enough.
+        case scan
+        case maintenance
     }
 
     enum State: Hashable, Sendable {
@@ -71,14 +80,19 @@ struct Lookup: Sendable {
         var token: [UInt8]?
         /// The sequence number of the value that the node stores.
         var sequence: Int64?
+
+        var contact: NodeContact? { id.map { NodeContact(id: $0, address: address) } }
     }
 
     /// The closest candidates to keep. A lookup queries 20 to 60.
     static let candidateLimit = 100
     /// After this many queries, a lookup adds no more candidates, which guarantees termination.
     static let queryLimit = 200
-    /// Concurrent queries per branch.
-    let concurrency: Int
+    /// Invalid IDs cost an attacker nothing, so they get only this many of the candidates, and twice
+    /// as many of the queries.
+    private static let invalidLimit: Int = 32
+    /// With fewer valid IDs among the k closest nodes, this many closest nodes store regardless of ID.
+    private static let commonHolders: Int = 3
     static let peerLimit = 500
     /// The most nodes to query per branch, and to write to in total, in a Sybil cluster. The
     /// mainline crate always uses this many.
@@ -90,8 +104,10 @@ struct Lookup: Sendable {
         self.target = target
         self.kind = kind
         self.rules = rules
-        concurrency = rules.branches == 1 ? 5 : 3
     }
+
+    /// Concurrent queries per branch.
+    private var concurrency: Int { rules.branches == 1 ? 5 : urgency == .scan ? 2 : 3 }
 
     // MARK: - Candidates
 
@@ -139,7 +155,9 @@ struct Lookup: Sendable {
     private mutating func insert(_ candidate: Candidate) {
         let index = candidates.partitioningIndex { isNearer(candidate, than: $0) }
         candidates.insert(candidate, at: index)
-        if candidates.count > Self.candidateLimit { candidates.removeLast() }
+        let firstInvalid = candidates.partitioningIndex { $0.rank == .invalidID }
+        if candidates.count - firstInvalid > Self.invalidLimit { candidates.removeLast() }
+        if firstInvalid > Self.candidateLimit { candidates.remove(at: firstInvalid - 1) }
     }
 
     private func isNearer(_ first: Candidate, than second: Candidate) -> Bool {
@@ -149,18 +167,18 @@ struct Lookup: Sendable {
         return firstID ^ target < secondID ^ target
     }
 
-    mutating func nextUnlessFinished() -> SocketAddress? { isFinished ? nil : next() }
-
     /// Returns the next address to query and marks it as queried. Returns `nil` if the concurrency
     /// limit is reached or no candidate is left.
-    mutating func next() -> SocketAddress? {
+    mutating func next(where isAdmitted: (SocketAddress) -> Bool) -> SocketAddress? {
         for branch in 0..<rules.branches {
             let running = candidates.count { $0.state == .asked && $0.branch == branch }
             guard running < concurrency || isPoll else { continue }
             for family in IPFamily.allCases {
-                for index in nearest(family, branch) where candidates[index].state == .fresh {
+                for index in frontier(family, branch)
+                where candidates[index].state == .fresh && isAdmitted(candidates[index].address) {
                     candidates[index].state = .asked
                     queryCount += 1
+                    if candidates[index].rank == .invalidID { invalidQueryCount += 1 }
                     return candidates[index].address
                 }
             }
@@ -168,9 +186,43 @@ struct Lookup: Sendable {
         return nil
     }
 
-    /// Returns the closest candidates of a family and branch that have not failed.
-    private func nearest(_ family: IPFamily, _ branch: Int) -> [Int] {
-        around(family) { $0.branch == branch && $0.state != .failed }
+    /// Returns the candidates of a family and branch that must respond, in the order to query them.
+    private func frontier(_ family: IPFamily, _ branch: Int) -> [Int] {
+        func counts(_ candidate: Candidate) -> Bool {
+            candidate.branch == branch && candidate.state != .failed
+        }
+        if isPoll {
+            return candidates.indices.filter {
+                candidates[$0].address.family == family && counts(candidates[$0])
+            }
+        }
+        let ranked = around(family, counts)
+        guard rules.branches > 1 else { return ranked }
+        let overall = around(family) { $0.state != .failed }
+        let share = RoutingTable.bucketSize / rules.branches
+        let isSybilCluster = overall.count > RoutingTable.bucketSize
+        let holders = urgency == .scan ? [] : overall.filter { counts(candidates[$0]) }
+        return guides(family, count: share, counts)
+            + (isSybilCluster ? ranked : Array(ranked.prefix(share))) + holders
+    }
+
+    /// Returns the `count` closest candidates regardless of their IDs, and the slow ones among them.
+    private func guides(_ family: IPFamily, count: Int, _ counts: (Candidate) -> Bool) -> [Int] {
+        let asksInvalid = invalidQueryCount < 2 * Self.invalidLimit
+        var result: [Int] = []
+        for index in byDistance(family)
+        where counts(candidates[index]) && (asksInvalid || candidates[index].rank == .validID) {
+            guard result.count(where: { candidates[$0].state != .slow }) < count else { break }
+            result.append(index)
+        }
+        return result
+    }
+
+    /// Returns the candidates whose IDs are known, closest first.
+    private func byDistance(_ family: IPFamily) -> [Int] {
+        candidates.enumerated().compactMap { index, candidate in
+            candidate.address.family == family ? candidate.id.map { ($0 ^ target, index) } : nil
+        }.sorted(by: <).map(\.1)
     }
 
     /// Returns the closest candidates that satisfy `counts`: k of them, or more in a Sybil cluster.
@@ -208,7 +260,7 @@ struct Lookup: Sendable {
     var isFinished: Bool {
         (0..<rules.branches).allSatisfy { branch in
             IPFamily.allCases.allSatisfy { family in
-                nearest(family, branch).allSatisfy { candidates[$0].state == .answered }
+                frontier(family, branch).allSatisfy { candidates[$0].state == .answered }
             }
         }
     }
@@ -281,9 +333,23 @@ struct Lookup: Sendable {
     }
 
     /// The nodes to write to: the closest ones of each family that returned a write token.
+    ///
+    /// Every lookup sees the same k closest nodes, but those beyond them depend on its route. Where
+    /// valid IDs are rare, two lookups would therefore have no valid holder in common.
     var storageNodes: [Candidate] {
-        IPFamily.allCases.flatMap { family in
-            around(family) { $0.state == .answered && $0.token != nil }.map { candidates[$0] }
+        func stores(_ candidate: Candidate) -> Bool {
+            candidate.state == .answered && candidate.token != nil
+        }
+        guard !isPoll else { return candidates.filter(stores) }
+        return IPFamily.allCases.flatMap { family in
+            let closest = byDistance(family)
+            let valid = closest.prefix(RoutingTable.bucketSize).count {
+                stores(candidates[$0]) && candidates[$0].rank == .validID
+            }
+            let common = closest.filter { stores(candidates[$0]) }
+                .prefix(valid < Self.commonHolders ? Self.commonHolders : 0)
+            let others = around(family, stores).filter { !common.contains($0) }
+            return (Array(common) + others).map { candidates[$0] }
         }
     }
 

@@ -60,6 +60,11 @@ package struct Rendezvous: Sendable {
     /// A new beacon under the same secret.
     var beacon: Beacon { Beacon(secret: secret) }
 
+    /// Whether this node writes its record to `slot`.
+    func publishes(in slot: RendezvousSlot) -> Bool {
+        schedule.publishes && slot == RendezvousSlot(of: node, epoch: slot.epoch)
+    }
+
     private var ownTag: UInt64 { node.bytes.prefix64 }
 
     // MARK: - Inputs
@@ -93,7 +98,11 @@ package struct Rendezvous: Sendable {
         at now: Now, random: inout SeededGenerator, into actions: inout [RendezvousAction]
     ) {
         if schedule.beginRoundIfDue(at: now.boot, random: &random) { beginRound(at: now) }
-        for slot in slots.keys.sorted() {
+        // Lookups get the budget in this order, and the current hour has the most records.
+        let current = RendezvousSlot.epochs(at: now.wall).first
+        let sorted = slots.keys.sorted()
+        for slot in sorted.filter({ $0.epoch == current }) + sorted.filter({ $0.epoch != current })
+        {
             guard var slotState = slots[slot] else { continue }
             if let busy = slotState.busyUntil {
                 guard busy <= now.boot else { continue }
@@ -121,9 +130,7 @@ package struct Rendezvous: Sendable {
             for index in 0..<RendezvousSlot.count {
                 let slot = RendezvousSlot(epoch: epoch, index: index)
                 let isRead = schedule.scans && (schedule.isIsolated || epoch == active.first)
-                let isUnpublished =
-                    schedule.publishes && slot == RendezvousSlot(of: node, epoch: epoch)
-                    && slots[slot]?.publishedAt == nil
+                let isUnpublished = publishes(in: slot) && slots[slot]?.publishedAt == nil
                 guard isRead || isUnpublished else { continue }
                 if slots[slot] == nil {
                     slots[slot] = SlotState(
@@ -145,7 +152,8 @@ package struct Rendezvous: Sendable {
         _ slot: RendezvousSlot, item: MutableItem?, storageNodes: Int, at now: Now,
         random: inout SeededGenerator, into actions: inout [RendezvousAction]
     ) {
-        guard var slotState = slots[slot], slotState.busyUntil != nil else { return }
+        // A lookup that has waited for the budget can finish after it counts as lost.
+        guard var slotState = slots[slot] else { return }
         slotState.busyUntil = nil
         var records: [RendezvousRecord] = []
         if let item {
@@ -159,7 +167,7 @@ package struct Rendezvous: Sendable {
         slots[slot] = slotState
         let others = records.filter { $0.tag != ownTag }
         if !others.isEmpty { actions.append(.found(others)) }
-        guard schedule.publishes, slot == RendezvousSlot(of: node, epoch: slot.epoch),
+        guard publishes(in: slot),
             RendezvousSlot.epochs(at: now.wall).contains(slot.epoch), storageNodes > 0,
             !endpoints.isEmpty
         else { return }

@@ -30,6 +30,8 @@ struct VirtualDHT {
     var sybils: [SocketAddress: KademliaID] = [:]
     /// The contacts that a Sybil node returns instead of the other Sybil nodes.
     var fakeContacts: ((_ liar: SocketAddress) -> [NodeContact])?
+    /// Further nodes, which only respond.
+    var large: LargeDHT?
     private var deadlines: [SocketAddress: BootInstant] = [:]
     /// A min-heap of timers, some of which are stale.
     private var alarms: [Alarm] = []
@@ -177,6 +179,13 @@ struct VirtualDHT {
 
     private mutating func deliver(_ datagram: Datagram) {
         if sybils[datagram.target] != nil { return lie(datagram) }
+        if large?.contains(datagram.target) == true {
+            guard
+                let bytes = large?.respond(
+                    to: datagram.bytes, from: datagram.source, at: datagram.target)
+            else { return }
+            return send(bytes, room: 0, from: datagram.target, to: datagram.source)
+        }
         if withoutGet.contains(datagram.target), datagram.isGet { return }
         with(datagram.target) {
             $0.receive(
@@ -279,7 +288,7 @@ struct VirtualDHT {
     ) {
         sentBytes += bytes.count
         observer?(source, target, now)
-        guard agents[target] != nil || sybils[target] != nil,
+        guard agents[target] != nil || sybils[target] != nil || large?.contains(target) == true,
             farSide.contains(source) == farSide.contains(target),
             Double(random.next() >> 11) / Double(1 << 53) >= loss
         else { return }

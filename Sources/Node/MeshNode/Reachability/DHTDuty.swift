@@ -22,6 +22,8 @@ struct DHTDuty: Equatable, Sendable {
         var isRepresented: Bool = false
         /// Whether the node has no path to an online member, and one of the two needs it.
         var lacksPath: Bool = false
+        /// The other members on the LAN.
+        var localMembers: Int = 0
     }
 
     /// Whether the node sends nothing to the DHT.
@@ -48,6 +50,8 @@ struct DHTDuty: Equatable, Sendable {
             effort.pollInterval =
                 situation.isMetered ? SignalTiming.meteredPoll : SignalTiming.idlePoll
         }
+        effort.hostLimit = HostBudget.share(
+            neighbors: situation.localMembers, representsSite: !isRelieved, needsSignals: listens)
         guard situation.canSignal, situation.isOnline, !situation.isVisitor else { return }
         if !isRelieved { role.insert(.representsSite) }
         if situation.isReachableRelay { role.insert(.reachableRelay) }
@@ -90,5 +94,5 @@ extension MachineFacts {
     }
 
     /// As many as can reply to one request.
-    private static let soughtLimit: Int = 6
+    static let soughtLimit: Int = 6
 }

@@ -49,6 +49,7 @@ extension Reachability {
         situation.isMetered = isMetered
         situation.isVisitor = settings.isVisitor
         situation.isIsolated = isIsolated
+        situation.localMembers = membership.links.local.count { present[$0] != nil }
         situation.isReachableRelay =
             settings.relayBudget != .off && paths.isReachedByStrangers(at: now)
         situation.hasReachableRelay = present.contains {
