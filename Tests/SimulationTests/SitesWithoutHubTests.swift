@@ -95,6 +95,43 @@ struct SitesWithoutHubTests {
         try requireMeeting([2, 3], [0, 1], in: world)
     }
 
+    @Test("Two homes meet although their carriers map them into blocks of ports", arguments: seeds)
+    func portBlocks(seed: UInt64) throws {
+        let world = simulate([(.doubleNAT, 1), (.doubleNAT, 1)], seed: seed) {
+            $0.routersAcceptInput = true
+            $0.portBlock = 4_096..<6_144
+        }
+        start([1], in: world, after: 20)
+        try requireMeeting([1], [0], in: world)
+    }
+
+    @Test(
+        "Two sites with random ports connect although each first met another home", arguments: seeds
+    )
+    func commonRelay(seed: UInt64) throws {
+        let world = simulate(
+            [(.portRestricted, 1), (.portRestricted, 1), (.symmetric, 1), (.symmetric, 1)],
+            seed: seed)
+        world.cutSites([(2, 1), (3, 0)])
+        start(1...3, in: world, after: 10)
+        try requireMeeting([2, 3], [0, 1], in: world, within: 90)
+        world.cutSites([])
+        try requireMeeting([2], [3], in: world, within: 120)
+    }
+
+    @Test(
+        "Every pair of 19 machines connects, although half of the sites have random ports",
+        arguments: seeds)
+    func manySitesWithRandomPorts(seed: UInt64) throws {
+        let homes = (0..<10).map { site -> (SimulatedNAT?, Int) in
+            (site.isMultiple(of: 2) ? .portRestricted : .symmetric, site == 9 ? 1 : 2)
+        }
+        let world = simulate(homes, seed: seed)
+        start(2..<19, in: world, after: 10)
+        try requireMeeting(Array(2..<19), [0], in: world, within: 300)
+        try requireMeeting([2, 3, 6, 7, 10], [11, 14, 15, 18], in: world, within: 120)
+    }
+
     @Test(
         "Every pair of machines in two homes connects, also after a new public address",
         arguments: [.portRestricted, .symmetric] as [SimulatedNAT], seeds)
@@ -211,6 +248,9 @@ struct SitesWithoutHubTests {
         func home() -> Diagnostic? { problem(on: 0, in: world) ?? problem(on: 1, in: world) }
         try world.require("both report it", within: 45) { _ in
             home() != nil && problem(on: 2, in: world) != nil
+        }
+        try world.require("every machine of the home reports it", within: 30) { world in
+            [0, 1].allSatisfy { problem(on: $0, in: world) != nil }
         }
         let finding = try #require(problem(on: 2, in: world))
         #expect(finding.level == .problem)

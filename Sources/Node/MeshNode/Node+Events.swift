@@ -181,7 +181,7 @@ extension Node {
         case .joinNotice(.clusterExists): foundCluster(.rejection)
         case .joinNotice(let notice): joins.receive(notice, &context)
         case .send, .sendWithTTL, .socket, .channelsChanged, .introduced, .rejected, .dropped,
-            .resolveConfigured, .signal:
+            .observeSocket, .resolveConfigured, .signal:
             break
         }
     }

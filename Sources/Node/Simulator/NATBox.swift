@@ -58,6 +58,8 @@ struct NATBox {
     /// rules. Such a packet creates a conntrack entry, so a colliding outbound flow gets another
     /// port.
     let acceptsInput: Bool
+    /// If set, the router maps every port into this block, as many carriers do.
+    var portBlock: Range<UInt16>?
     private var ports: [Flow: UInt16] = [:]
     private var inners: [UInt16: SocketAddress] = [:]
     /// When each external port last sent to each remote address.
@@ -153,7 +155,9 @@ struct NATBox {
     ) -> UInt16 {
         if kind == .firewall { return inner.port }
         let anyFlow = Flow(inner: inner, remote: nil)
-        let usual = acceptsInput ? ports[anyFlow] ?? inner.port : inner.port
+        let preferred =
+            portBlock.map { $0.lowerBound + inner.port % UInt16($0.count) } ?? inner.port
+        let usual = acceptsInput ? ports[anyFlow] ?? preferred : preferred
         let owner = inners[usual]
         let isTaken =
             inputFlows[inputFlow(usual, remote)].map { now - $0 < Self.unrepliedFlowTimeout }

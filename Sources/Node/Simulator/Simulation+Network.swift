@@ -29,6 +29,14 @@ extension Simulation {
                 SiteLink(source: machines[first].site, destination: machines[second].site))
     }
 
+    /// Drops the packets between exactly these pairs of sites.
+    package func cutSites(_ pairs: [(Int, Int)]) {
+        cuts = Set(
+            pairs.flatMap {
+                [SiteLink(source: $0, destination: $1), SiteLink(source: $1, destination: $0)]
+            })
+    }
+
     /// Returns the combined uplinks between two machines.
     func uplink(from sender: SimulatedMachine, to receiver: SimulatedMachine) -> SimulatedUplink {
         guard sender.site != receiver.site, let near = uplinks[sender.site],
@@ -125,9 +133,14 @@ extension Simulation {
         far.traffic.dhtBytes += bytes.count + SimulatedTraffic.headerSize
         guard passes(bytes, .inbound, link, of: far),
             let inner = translate(target, entering: link.gateway, from: source),
-            let receiver = machines.first(where: { $0.site == far.site && $0.address == inner })
+            let receiver = machines.first(where: {
+                $0.site == far.site && $0.address.ip == inner.ip
+            })
         else { return }
-        after(uplink.delay) { $0.arrived(bytes, at: receiver, from: source) }
+        after(uplink.delay) {
+            if inner == receiver.address { return $0.arrived(bytes, at: receiver, from: source) }
+            $0.receive(bytes, at: receiver, extraPort: inner.port, from: source)
+        }
     }
 
     /// Whether a datagram gets through a machine's uplink and the filter on its router.

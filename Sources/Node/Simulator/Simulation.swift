@@ -114,6 +114,9 @@ package final class Simulation {
                 machine.settle(
                     behind: index < options.nats.count ? options.nats[index] : nil,
                     acceptingInput: options.routersAcceptInput)
+                if let outermost = machine.gateway.routers.indices.last {
+                    machine.gateway.routers[outermost].portBlock = options.portBlock
+                }
                 if let other = options.sharedLANs[index] { machine.settle(beside: machines[other]) }
                 machine.canOpenSockets =
                     options.routersAcceptInput || options.guessesPorts || options.usesStreams

@@ -39,6 +39,8 @@ package struct SimulationOptions: Sendable {
     /// Whether the routers accept unsolicited inbound packets themselves. Also lets machines open
     /// extra sockets.
     package var routersAcceptInput = false
+    /// The ports into which each site's outermost router maps its flows; `nil` keeps their ports.
+    package var portBlock: Range<UInt16>?
     /// Whether machines may open TCP streams to those with a public address.
     package var usesStreams = false
     /// Whether birthday hole punching is enabled.

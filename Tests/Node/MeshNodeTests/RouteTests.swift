@@ -150,6 +150,8 @@ struct RouteTests {
         facts.offeredExit = [.ipv4, .ipv6]
         facts[.adminLog] = [UInt8](repeating: 0xFF, count: 64)
         facts[.discoveryRole] = [0xFF]
+        facts[.unreachedMachines] = [UInt8](repeating: 0xFF, count: 159)
+        facts[.unmeteredHomeRelay] = [UInt8](repeating: 0xFF, count: 32)
         facts[.soughtMembers] = [UInt8](repeating: 0xFF, count: 64)
         facts.networkResolvers = networks.compactMap {
             NetworkResolver(suffix: "lan", server: SocketAddress(ip: $0.address, port: 53))

@@ -85,6 +85,19 @@ struct MeetingTests {
             Set(bert.knocks) == [anna.external, SocketAddress(ip: anna.external.ip, port: 9_000)])
     }
 
+    @Test("Two nodes with the same public address report the missing hairpinning")
+    func sharedAddress() throws {
+        var (anna, bert) = (Site(1), Site(2))
+        bert.finder.setDiscovered(
+            SocketAddress(ip: anna.external.ip, port: 701), hasRandomPorts: false,
+            endpoints: [SocketAddress(ip: .v4(0x6440_0007), port: 701)], at: bert.now,
+            random: &bert.random, into: &bert.actions)
+        bert.read(try anna.ask(), for: .seconds(2))
+        anna.read(try #require(bert.requests.last), for: .seconds(40))
+        let unreached = try #require(anna.finder.unreachedMachines(at: anna.now).first)
+        #expect(unreached.failure == .noHairpinning && unreached.isBehindCarrier)
+    }
+
     @Test("After a failure, ports are guessed from a new socket, and the other node aims at it")
     func guessingLeavesTheMainPort() throws {
         var (anna, bert) = (Site(1, hasRandomPorts: true), Site(2))

@@ -61,6 +61,10 @@ extension Members {
         where known[member]?.sending == nil && !neighborhood.isSelected(member) {
             disconnect(member)
         }
+        if relayChoice.isMaintained, let relay = unmeteredHomeRelay, !neighborhood.isSelected(relay)
+        {
+            context.emit(.pathNeeded(to: relay, candidates: known[relay]?.candidates ?? []))
+        }
         for member in neighborhood.selected {
             guard let found = known[member], found.state != .left else { continue }
             if found.isConnected {
@@ -126,6 +130,11 @@ extension Members {
     mutating func selectHomeRelay(
         _ settings: NodeSettings, _ reachability: Reachability, _ context: inout StepContext
     ) {
+        if settings.isMetered || settings.isVisitor || isLeaving {
+            relayChoice = HomeRelay()
+        } else {
+            relayChoice.select(in: known, neighborhood, reachability, at: context.now.boot)
+        }
         guard !isLeaving,
             neighborhood.metering.selectHomeRelay(
                 in: known, settings, neighborhood.election, reachability, at: context.now.boot)

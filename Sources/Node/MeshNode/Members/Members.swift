@@ -22,6 +22,7 @@ struct Members: Sendable {
     var keys: TunnelKeys
     var neighborhood: Neighborhood
     var searches: MemberSearchSchedule
+    var relayChoice: HomeRelay = HomeRelay()
     var tunnels: TunnelDevice
     var pings: PendingPings = PendingPings()
     var mtuProber: PathMTUProber
@@ -60,6 +61,7 @@ struct Members: Sendable {
     var isMissingPeers: Bool { neighborhood.isMissingPeers(in: known) }
     var metering: Metering { neighborhood.metering }
     var homeRelay: NodeID? { neighborhood.metering.homeRelay }
+    var unmeteredHomeRelay: NodeID? { relayChoice.selected }
     var links: MemberLinks { neighborhood.metering.links }
     var load: MeshLoad { MeshLoad(isSmall: isSmall, grace: swim.lag.grace) }
 

@@ -9,6 +9,9 @@ struct PathNeeds: Sendable {
     private(set) var online: Set<NodeID> = []
     /// Those of the online ones that this node needs itself.
     private(set) var wanted: Set<NodeID> = []
+    /// Those of the online ones to which a relayed path is not enough: the home relays through which
+    /// to reach the others, and the members that may need this node as such a relay.
+    private(set) var direct: Set<NodeID> = []
     /// The online members that need no path to this node. Their requests are for other nodes.
     private(set) var others: Set<NodeID> = []
     /// The connected members whose path is relayed.
@@ -21,21 +24,41 @@ struct PathNeeds: Sendable {
     init(_ membership: Members, _ paths: PathFinder, at now: BootInstant) {
         isMissingPeers = membership.isMissingPeers
         let ownTag = membership.node.bytes.prefix64
+        var relays: Set<NodeID> = []
         for (id, member) in membership.known.all where member.state != .left {
             if member.isConnected, paths.address(of: id)?.isRelayed == true { relayed.insert(id) }
             // A join request, for example, goes to a server that need not be a neighbor.
             let isWanted =
                 membership.wantsSession(with: id) || member.hasQueuedPackets
                 || member.isPresent && member.hasQueuedTraffic
-            guard isWanted || member.isPresent && member.facts.soughtMembers.contains(ownTag) else {
+            let isSeeking = member.isPresent && member.facts.soughtMembers.contains(ownTag)
+            guard isWanted || isSeeking else {
                 if member.isPresent, !member.isConnected { others.insert(id) }
                 continue
             }
+            if isSeeking, !paths.hasUnrelayedPath(to: id, at: now) { direct.insert(id) }
             guard !paths.hasUsablePath(to: id, at: now) else { continue }
             missing.insert(id)
-            if member.isPresent { online.insert(id) }
-            if member.isPresent, isWanted { wanted.insert(id) }
+            guard member.isPresent else { continue }
+            online.insert(id)
+            if isWanted { wanted.insert(id) }
+            relays.formUnion(
+                [member.facts.anyHomeRelay, membership.unmeteredHomeRelay].compactMap(\.self))
         }
+        relays = relays.filter {
+            membership.known[$0]?.isPresent == true && !paths.hasUnrelayedPath(to: $0, at: now)
+        }
+        wanted.formUnion(relays)
+        direct.formUnion(relays)
+        online.formUnion(direct)
+        missing.formUnion(direct)
+        others.subtract(direct)
+    }
+
+    /// Whether this node has the kind of path that it needs to `member` by now.
+    func isMet(for member: NodeID, _ paths: PathFinder, at now: BootInstant) -> Bool {
+        direct.contains(member)
+            ? paths.hasUnrelayedPath(to: member, at: now) : paths.hasUsablePath(to: member, at: now)
     }
 
     /// Whether something is missing that was not before.

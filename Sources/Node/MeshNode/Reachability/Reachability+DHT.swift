@@ -32,6 +32,8 @@ struct DHTParticipant: Sendable {
     var needs: PathNeeds = PathNeeds()
     /// The online members that this node's requests are for.
     var sought: Set<NodeID> = []
+    /// As of the last update of ``duty``, for the other machines of the site.
+    var unreached: [UnreachedMachine] = []
 
     /// Contacts go stale slowly, and each save writes a disk block.
     static let saveInterval = Duration.seconds(600)

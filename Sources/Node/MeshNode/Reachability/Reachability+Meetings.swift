@@ -17,9 +17,12 @@ extension Reachability {
         let duty = DHTDuty(situation)
         let formerNeeds = dht?.needs ?? PathNeeds()
         dht?.needs = needs
+        paths.setNeedDirectPaths(needs.direct)
         dht?.sought.formIntersection(duty.listens ? needs.wanted : [])
         dht?.duty = duty
         dht?.agent.setEffort(duty.effort, at: now)
+        let unreached = duty.role.contains(.representsSite) ? unreachedMachines(at: now) : []
+        dht?.unreached = unreached
 
         let isMissingMore = needs.exceeds(formerNeeds)
         if !duty.listens {
@@ -77,6 +80,29 @@ extension Reachability {
         }
     }
 
+    // MARK: - Extra sockets
+
+    /// Asks DHT nodes for the external address of an extra socket. Its random ID is the transaction.
+    func observeSocket(_ id: UInt32, _ context: inout StepContext) {
+        guard let dht, dht.envelope == nil, !dht.duty.isPaused else { return }
+        for (query, target) in dht.agent.node.addressQueries(transaction: id) {
+            context.countSent(query.count, as: "dht")
+            context.act(.socket(.send(query, socket: id, to: target, hops: nil)))
+        }
+    }
+
+    /// Returns `false` if the datagram is no response to ``observeSocket(_:_:)``.
+    mutating func receiveObservation(
+        _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
+    ) -> Bool {
+        guard bytes.first == UInt8(ascii: "d"), let id = paths.extraSocket(of: source),
+            let address = DHTNode.observedAddress(in: bytes, transaction: id)
+        else { return false }
+        paths.recordObserved(address, ofSocket: id, at: context.now.boot)
+        context.emit(.pathTimersDue)
+        return true
+    }
+
     // MARK: - Requests
 
     mutating func runRequestTimer(_ context: inout StepContext) {
@@ -91,18 +117,22 @@ extension Reachability {
             dht?.requests.postpone(at: now)
             return
         }
+        let needs = dht?.needs ?? PathNeeds()
         let isMissingMembers =
-            dht?.needs.isMissingPeers == true || !unreachedMachines(at: now).isEmpty
-            || dht?.needs.missing.contains { !paths.hasUsablePath(to: $0, at: now) } == true
+            needs.isMissingPeers || !unreachedMachines(at: now).isEmpty
+            || needs.missing.contains { !needs.isMet(for: $0, paths, at: now) }
         guard
             dht?.requests.beginRequest(
                 isMissingMembers: isMissingMembers, at: now, random: &context.random) == true
         else { return }
-        let sought = Set((dht?.needs.wanted ?? []).filter { !paths.hasUsablePath(to: $0, at: now) })
-        dht?.sought = sought
-        let online = dht?.needs.online ?? []
+        let unmet = needs.wanted.filter { !needs.isMet(for: $0, paths, at: now) }.sorted()
+        // One relay can connect several members.
+        let relaysFirst =
+            unmet.filter(needs.direct.contains) + unmet.filter { !needs.direct.contains($0) }
+        dht?.sought = Set(relaysFirst.prefix(MachineFacts.soughtLimit))
         var results: [PathAction] = []
-        paths.requestMeetings(seeking: online, at: now, random: &context.random, into: &results)
+        paths.requestMeetings(
+            seeking: needs.online, at: now, random: &context.random, into: &results)
         apply(results, &context)
     }
 

@@ -26,6 +26,8 @@ extension Reachability {
                 context.act(.resolvePeers)
             case .signal(let request):
                 publish(request, &context)
+            case .observeSocket(let id):
+                observeSocket(id, &context)
             case .channelsChanged:
                 context.revisions.channels &+= 1
             case .introduced(let introduction):
@@ -94,7 +96,7 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Searches for a member and, if it is metered, for its home relay.
+    /// Searches for a member and for its home relay.
     mutating func search(
         for member: NodeID, among members: [NodeID: Member], isForced: Bool, hint: SocketAddress?,
         _ context: inout StepContext
@@ -106,9 +108,17 @@ extension Reachability {
         }
         let addresses = found.candidates + (hint.map { [$0] } ?? [])
         search(for: member, at: addresses, isForced: isForced || found.suites == nil, &context)
-        guard !paths.isAbsent(member), let id = found.facts.homeRelay, let relay = members[id],
+        paths.setHomeRelay(found.facts.anyHomeRelay, of: member)
+        guard !paths.isAbsent(member), let id = found.facts.anyHomeRelay, let relay = members[id],
             relay.isPresent
         else { return }
+        // A metered member is slow to respond on any other path.
+        let now = context.now.boot
+        let isNeeded =
+            found.isPresent && !paths.hasUsablePath(to: member, at: now)
+            && !paths.hasUnrelayedPath(to: id, at: now)
+            && !found.candidates.contains(where: paths.isOnLink)
+        guard isNeeded || found.facts.homeRelay != nil else { return }
         search(for: id, at: relay.candidates, isForced: relay.suites == nil, &context)
     }
 

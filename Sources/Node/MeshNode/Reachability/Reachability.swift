@@ -118,6 +118,7 @@ struct Reachability {
         }
         // Streams and relays never carry DHT traffic.
         if !source.isVirtual, receiveDHT(bytes, from: source, &context) { return }
+        if source.isExtraSocket, receiveObservation(bytes, from: source, &context) { return }
         if let reason = exclusion(of: source) { return context.drop(reason) }
         switch bytes.first {
         case 1, 2, 3, 5, 6:

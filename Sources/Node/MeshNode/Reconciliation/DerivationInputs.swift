@@ -2,6 +2,7 @@ import WireGuard
 import Cryptography
 import MeshBase
 import NetAddress
+import PathDiscovery
 
 /// Everything besides the member table that ``DerivedState`` depends on.
 ///
@@ -45,6 +46,7 @@ struct DerivationInputs: Sendable {
     let contestedPriority: ClaimPriority?
     let isVoter: Bool
     let homeRelay: NodeID?
+    let unmeteredHomeRelay: NodeID?
     let links: MemberLinks
     let ephemeral: Set<NodeID>
     let guests: GuestTable
@@ -62,6 +64,7 @@ struct DerivationInputs: Sendable {
     let reach: ClusterSearch.Reach?
     let discoveryRole: DiscoveryRole?
     let soughtMembers: Set<NodeID>?
+    let unreachedMachines: [UnreachedMachine]?
     let isHeld: Bool
     let hasLeftCluster: Bool
     let isLogSaved: Bool
@@ -83,6 +86,8 @@ struct DerivationInputs: Sendable {
             ? nil : node.records.address.priority
         mayYieldAddress = node.records.mayYieldAddress
         homeRelay = node.membership.homeRelay
+        unmeteredHomeRelay = node.membership.unmeteredHomeRelay
+        unreachedMachines = node.reachability.dht?.unreached
         links = node.membership.links
         ephemeral = node.membership.ephemeral
         isVoter = node.configuration.certificate.roles.contains(.voter)

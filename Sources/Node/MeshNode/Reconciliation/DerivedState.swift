@@ -151,6 +151,8 @@ extension StaleState {
         if old.forwardedEndpoints != new.forwardedEndpoints || old.homeRelay != new.homeRelay
             || old.isLogSaved != new.isLogSaved || old.discoveryRole != new.discoveryRole
             || old.soughtMembers != new.soughtMembers
+            || old.unreachedMachines != new.unreachedMachines
+            || old.unmeteredHomeRelay != new.unmeteredHomeRelay
         {
             insert(.ownFacts)
         }

@@ -230,10 +230,12 @@ extension Node {
         facts.release = .current
         facts.logConfirmation = trust.confirmation(at: context.now.boot)
         facts.homeRelay = membership.homeRelay
+        facts.unmeteredHomeRelay = membership.unmeteredHomeRelay
         facts.isVisitor = settings.isVisitor
         facts.lacksIPv6 = records.lacksIPv6
         facts.discoveryRole = reachability.dht?.duty.role ?? []
         facts.soughtMembers = reachability.dht?.sought.map(\.bytes.prefix64).sorted() ?? []
+        facts.unreachedMachines = reachability.dht?.unreached ?? []
         routes.describe(in: &facts, settings)
         describeRelayLimit(in: &facts)
         records.publish(facts, &context)

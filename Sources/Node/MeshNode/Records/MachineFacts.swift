@@ -51,6 +51,10 @@ package struct MachineFacts: Hashable, Sendable {
         case soughtMembers = 19
         /// The configured subnets to which the machine cannot forward. Default: none.
         case failingNetworks = 24
+        /// The node ID of the ``HomeRelay`` of a machine that is not metered. Default: none.
+        case unmeteredHomeRelay = 25
+        /// The machines that reply through the DHT, but to which hole punching fails. Default: none.
+        case unreachedMachines = 26
     }
 
     private var values: [UInt8: [UInt8]] = [:]
@@ -90,7 +94,8 @@ package struct MachineFacts: Hashable, Sendable {
 
     /// The longest lists of routes and resolvers fill the entry. It then omits these, in order.
     private static let expendable: [Tag] = [
-        .hostnameClaim, .withoutIPv6, .soughtMembers, .discoveryRole,
+        .unreachedMachines, .unmeteredHomeRelay, .hostnameClaim, .withoutIPv6, .soughtMembers,
+        .discoveryRole,
     ]
 
     package var encoded: [UInt8] {

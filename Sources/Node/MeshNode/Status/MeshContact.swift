@@ -140,8 +140,10 @@ package struct MeshContact: Sendable {
             remedy = remedy.or(
                 Self.enableRelay(on: [closedRelay], "if the other machines cannot use UDP"))
         }
-        if let admissible {
-            let admit = Remedy(.run(.admit(admissible), on: .admin), "if the token is closed")
+        let admit = admissible.map {
+            Remedy(.run(.admit($0), on: .admin), "if the token is closed")
+        }
+        if let admit {
             // A node that has found a member and gets no session is most likely being rejected.
             remedy = knownPeers > 0 ? admit.or(remedy) : remedy.or(admit)
         }
@@ -154,7 +156,7 @@ package struct MeshContact: Sendable {
         }
         if knownPeers == 0, addresses.isEmpty {
             let level: Diagnostic.Level = servesCluster ? .detail : .waiting
-            if let progress = unreached.progress(level: level, remedy: remedy) { return progress }
+            if let progress = unreached.progress(level: level, admission: admit) { return progress }
             // This is normal for a mesh's first machine.
             return Diagnostic(
                 .noPeers, level, "no peers discovered",

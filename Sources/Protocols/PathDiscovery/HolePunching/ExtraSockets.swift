@@ -83,6 +83,9 @@ struct ExtraSockets {
         return owner
     }
 
+    /// The peer that a socket is for.
+    func owner(of id: UInt32) -> NodeID? { sockets.first { $0.value.id == id }?.key }
+
     /// Chooses two members with public addresses to report the external address of a peer's socket.
     mutating func chooseObservers(
         for node: NodeID, among peers: PeerTable<PeerPaths>, at now: BootInstant
@@ -162,8 +165,8 @@ struct ExtraSockets {
         return true
     }
 
-    /// Returns the external address of a peer's socket: the observed one, or the one that a
-    /// port-preserving NAT would assign.
+    /// Returns the external address of a peer's socket: the observed one, or as a last resort the one
+    /// that a port-preserving NAT would assign.
     func candidates(for node: NodeID, own: IPAddress?) -> [SocketAddress] {
         guard let socket = sockets[node], let port = socket.port else { return [] }
         if let observed = socket.observed { return [observed] }

@@ -2,11 +2,13 @@ import MeshBase
 import NetAddress
 
 /// Why two nodes that exchanged requests got no path.
-package enum MeetingFailure: Hashable, Sendable {
-    case bothHaveRandomPorts
+package enum MeetingFailure: UInt8, Hashable, Sendable {
+    case bothHaveRandomPorts = 1
     /// One NAT has random ports, and one of the nodes forbids port guessing.
-    case guessingIsOff
-    case noResponse
+    case guessingIsOff = 2
+    /// Both nodes are behind one NAT, which does not forward between its own clients.
+    case noHairpinning = 3
+    case noResponse = 0
 }
 
 /// An action that a ``Meeting`` requests, in order.
@@ -46,12 +48,15 @@ struct Meeting {
     let startedAt: BootInstant
     private let method: Method
     private let usesExtraSocket: Bool
+    private let sharesAddress: Bool
     /// `nil` until the first openers.
     private(set) var reply: MeetingRequest.Reply?
     private var peerReply: MeetingRequest.Reply?
     private var answeredAt: BootInstant?
     private(set) var sockets: [UInt32] = []
     private var ports: [UInt32: UInt16] = [:]
+    /// The port of the extra socket outside the NAT, which may differ although it is not random.
+    private var externalPort: UInt16?
     private var socketsRequestedAt: BootInstant?
     private var nextKnock: BootInstant
     private var nextVolley: BootInstant = .distantFuture
@@ -70,6 +75,8 @@ struct Meeting {
     private static let replyTimeout: Duration = .seconds(60)
     /// Covers two more signals, all guesses and two volleys.
     private static let punchingTime: Duration = .seconds(30)
+    /// Covers one signal and all guesses, and leaves a waiting meeting enough of its ``punchingTime``.
+    private static let turnTime: Duration = .seconds(12)
     /// Only a forwarded port can work, and that responds at once.
     private static let hopelessTime: Duration = .seconds(8)
 
@@ -85,6 +92,7 @@ struct Meeting {
         startedAt = now
         nextKnock = now
         nextStep = now + delay
+        sharesAddress = own.external != nil && own.external?.ip == request.external?.ip
         method =
             switch (own.hasRandomPorts, request.hasRandomPorts) {
             case (false, false): canOpenSockets ? .extraSocket : .none(.noResponse)
@@ -97,7 +105,7 @@ struct Meeting {
             switch method {
             case .extraSocket: true
             case .manySockets: false
-            // Some routers do not preserve the port of a new socket, so the two take turns.
+            // A new socket's external port may stay unknown, so the two take turns.
             case .guessing: canOpenSockets && !failures.isMultiple(of: 2)
             case .none: canOpenSockets
             }
@@ -112,13 +120,28 @@ struct Meeting {
         method == .manySockets && socketsRequestedAt != nil || guesses.hasBegun
     }
 
+    /// Whether this meeting waits for another one to close its many sockets.
+    var awaitsTurn: Bool { method == .manySockets && isAnswered && socketsRequestedAt == nil }
+
+    /// Whether the other node has had the time to find one of this meeting's many sockets.
+    func hasHadTurn(at now: BootInstant) -> Bool {
+        method == .manySockets && socketsRequestedAt.map { now - $0 >= Self.turnTime } == true
+    }
+
     var failure: MeetingFailure {
-        if case .none(let failure) = method { failure } else { .noResponse }
+        if sharesAddress { return .noHairpinning }
+        return if case .none(let failure) = method { failure } else { .noResponse }
+    }
+
+    /// Whether the other node aims at the extra socket.
+    var needsExternalPort: Bool {
+        usesExtraSocket && (method == .extraSocket || method == .guessing)
     }
 
     func hasExpired(at now: BootInstant) -> Bool {
         guard let answeredAt else { return now - startedAt >= Self.replyTimeout }
-        return now - answeredAt >= (failure == .noResponse ? Self.punchingTime : Self.hopelessTime)
+        let isHopeless = method == .none(.bothHaveRandomPorts) || method == .none(.guessingIsOff)
+        return now - answeredAt >= (isHopeless ? Self.hopelessTime : Self.punchingTime)
     }
 
     // MARK: - Inputs
@@ -142,6 +165,12 @@ struct Meeting {
         if ports.count == sockets.count { nextStep = now }
     }
 
+    mutating func recordExternalPort(_ port: UInt16, at now: BootInstant) {
+        guard reply == nil else { return }
+        externalPort = port
+        nextStep = now
+    }
+
     // MARK: - Steps
 
     /// - Parameter mayGuess: `false` while port guessing with another node is running.
@@ -150,9 +179,10 @@ struct Meeting {
     ) -> [MeetingAction] {
         nextStep = now + Self.stepInterval
         if usesExtraSocket, !hasSockets(at: now) { return requestSockets(1, at: now) }
+        if awaitsExternalPort(at: now) { return [] }
         var actions = knocks(at: now)
         if reply == nil {
-            let port = sockets.first.flatMap { ports[$0] } ?? 0
+            let port = externalPort ?? sockets.first.flatMap { ports[$0] } ?? 0
             reply = MeetingRequest.Reply(attemptID: request.attemptID, isReady: false, port: port)
             actions.append(.reply)
         }
@@ -187,7 +217,7 @@ struct Meeting {
         return main + (peerReply?.isReady == true ? extraSocketKnocks(isOpener: false) : [])
     }
 
-    /// The other node's extra socket, whose port the affected routers preserve, or its main port.
+    /// The other node's extra socket, or its main port.
     private var peerTarget: SocketAddress? {
         guard let ip = request.external?.ip, let port = peerReply?.port, port != 0 else {
             return request.external
@@ -219,6 +249,12 @@ struct Meeting {
         }
         reply?.isReady = true
         return openers + [.reply]
+    }
+
+    /// If no DHT node reports the port in time, the local port is the best guess.
+    private func awaitsExternalPort(at now: BootInstant) -> Bool {
+        guard needsExternalPort, externalPort == nil, let socketsRequestedAt else { return false }
+        return now - socketsRequestedAt < Self.stageTime
     }
 
     /// Whether the sockets are open, or the missing ones will not open.

@@ -19,7 +19,7 @@ package struct MeetingRequest: Hashable, Sendable {
         var attemptID: UInt32
         /// The sender has seen a reply too, and has opened the NAT for its extra sockets.
         var isReady: Bool
-        /// The port of the sender's extra socket; 0 if it has none.
+        /// The external port of the sender's extra socket; 0 if it has none.
         var port: UInt16
     }
 
@@ -36,6 +36,13 @@ package struct MeetingRequest: Hashable, Sendable {
 
     /// The endpoint at which DHT nodes see the sender.
     var external: SocketAddress? { endpoints.first(where: \.ip.isIPv4) }
+
+    /// Whether the sender's own IPv4 addresses are all from a carrier's NAT, so that it has no router
+    /// on which to forward a port.
+    var isBehindCarrier: Bool {
+        let own = endpoints.map(\.ip).filter { $0.isIPv4 && $0.isInternal }
+        return !own.isEmpty && own.allSatisfy(\.isShared)
+    }
 
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 96)

@@ -16,6 +16,8 @@ struct Meetings {
     /// This node's endpoints, the external IPv4 endpoint first.
     var endpoints: [SocketAddress] = []
     var guessesPorts: Bool = true
+    /// The nodes with which a relayed path is not enough, because one of the two must relay for the other.
+    var needDirectPaths: Set<NodeID> = []
     var running: [NodeID: Meeting] = [:]
     var arrivals: [NodeID: Arrival] = [:]
     var history: MeetingHistory = MeetingHistory()

@@ -37,6 +37,14 @@ extension PathFinder {
         meetings.guessesPorts = isAllowed
     }
 
+    /// Sets the nodes whose meetings go on although a relayed path responds.
+    package mutating func setNeedDirectPaths(_ nodes: Set<NodeID>) {
+        meetings.needDirectPaths = nodes
+    }
+
+    /// See ``UnreachedMachine/isBehindCarrier``.
+    package var isBehindCarrier: Bool { ownRequest.isBehindCarrier }
+
     package func unreachedMachines(at now: BootInstant) -> [UnreachedMachine] {
         meetings.history.unreached(at: now)
     }
@@ -58,7 +66,8 @@ extension PathFinder {
     ) {
         for node in meetings.running.keys.sorted() { abandonMeeting(with: node, into: &actions) }
         meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &random)
-        meetings.history.expectReplies(seeking: members, at: now)
+        meetings.history.expectReplies(
+            seeking: members, isAlone: outsideRelays(at: now).isEmpty, at: now)
         actions.append(.signal(ownRequest))
     }
 
@@ -80,8 +89,11 @@ extension PathFinder {
         if meetings.attemptID == 0 {
             meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &random)
         }
+        let allowance = MeetingHistory.Allowance(
+            isUnderRotatedSecret: isUnderRotatedSecret,
+            isHopeless: request.hasRandomPorts && localEndpoints.hasRandomPorts)
         switch meetings.history.record(
-            request, ownAttempt: meetings.attemptID, isUnderRotatedSecret: isUnderRotatedSecret,
+            request, ownAttempt: meetings.attemptID, allowance: allowance,
             at: now)
         {
         case .outdated:
@@ -153,11 +165,14 @@ extension PathFinder {
         into actions: inout [PathAction]
     ) {
         guard var meeting = meetings.running[node] else { return }
-        if hasResponded(node, since: meeting.startedAt) {
+        let acceptsRelay = !meetings.needDirectPaths.contains(node)
+        if hasResponded(node, since: meeting.startedAt, acceptsRelay: acceptsRelay) {
             meetings.history.recordSuccess(with: node)
             return abandonMeeting(with: node, into: &actions)
         }
-        guard !meeting.hasExpired(at: now) else {
+        let yields =
+            meeting.hasHadTurn(at: now) && meetings.running.values.contains(where: \.awaitsTurn)
+        guard !meeting.hasExpired(at: now), !yields else {
             meetings.history.recordFailure(
                 meeting.isAnswered ? meeting.failure : nil, with: node,
                 hasGuessed: meeting.isGuessingPorts, at: now)
@@ -171,8 +186,10 @@ extension PathFinder {
         execute(steps, meeting: node, at: now, random: &random, into: &actions)
     }
 
-    private func hasResponded(_ node: NodeID, since time: BootInstant) -> Bool {
-        peers[node]?.paths.values.contains { $0.lastResponse ?? .zero > time } ?? false
+    private func hasResponded(_ node: NodeID, since time: BootInstant, acceptsRelay: Bool) -> Bool {
+        peers[node]?.paths.contains { address, path in
+            (acceptsRelay || !address.isRelayed) && path.lastResponse ?? .zero > time
+        } ?? false
     }
 
     private mutating func execute(
@@ -207,11 +224,14 @@ extension PathFinder {
     }
 
     /// - Returns: whether the socket belongs to a meeting.
-    mutating func recordMeetingSocket(_ id: UInt32, port: UInt16, at now: BootInstant) -> Bool {
+    mutating func recordMeetingSocket(
+        _ id: UInt32, port: UInt16, at now: BootInstant, into actions: inout [PathAction]
+    ) -> Bool {
         guard let node = meetings.running.first(where: { $1.sockets.contains(id) })?.key else {
             return false
         }
         meetings.running[node]?.recordOpen(id, port: port, at: now)
+        if meetings.running[node]?.needsExternalPort == true { actions.append(.observeSocket(id)) }
         return true
     }
 
@@ -267,9 +287,9 @@ extension PathFinder {
     ) {
         meetings.arrivals[node]?.nextCheck = now + Meetings.arrivalCheckInterval
         guard let arrival = meetings.arrivals[node] else { return }
-        let isConnected = hasResponded(node, since: arrival.startedAt)
+        let isConnected = hasResponded(node, since: arrival.startedAt, acceptsRelay: false)
         let isOver = isConnected || now - arrival.startedAt >= Meetings.arrivalLifetime
-        let paths = isOver ? [peers[node]?.selected].compactMap(\.self) : arrival.sources
+        let paths = isOver ? [unrelayedAddress(of: node)].compactMap(\.self) : arrival.sources
         let used = paths.compactMap(extraSockets.socket(of:)).filter(arrival.sockets.contains)
         // The event that names a flow's socket can arrive after the flow's first datagram.
         guard isOver || !used.isEmpty || !paths.contains(where: \.isExtraSocket) else { return }

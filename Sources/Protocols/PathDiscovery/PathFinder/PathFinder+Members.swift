@@ -15,6 +15,7 @@ extension PathFinder {
     /// Adds a member that the node has admitted.
     package mutating func admit(_ credential: PeerCredential) {
         unadmittedPeers.removeAll { $0 == credential.node }
+        meetings.history.refund(credential.node)
         addPeer(credential)
     }
 

@@ -102,7 +102,7 @@ extension PathFinder {
         _ id: UInt32, port: UInt16, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        guard !recordMeetingSocket(id, port: port, at: now) else { return }
+        guard !recordMeetingSocket(id, port: port, at: now, into: &actions) else { return }
         if let (peer, target) = guessing.recordOpen(id, at: now) {
             let ping = PathMessage.ping(id: random.next()).encode()
             guard let datagram = seal(ping, for: peer, random: &random) else { return }
@@ -114,7 +114,9 @@ extension PathFinder {
             extraSockets.close(id, into: &actions)
             return
         }
-        for (node, address) in extraSockets.chooseObservers(for: owner, among: peers, at: now) {
+        let observers = extraSockets.chooseObservers(for: owner, among: peers, at: now)
+        if observers.isEmpty { actions.append(.observeSocket(id)) }
+        for (node, address) in observers {
             probe(node, at: address, fromSocketFor: owner, random: &random, into: &actions)
             // Whatever broke the path may have changed the main port's mapping, too.
             probe(node, at: address, now: now, random: &random, into: &actions)
@@ -142,6 +144,25 @@ extension PathFinder {
     ) {
         if extraSockets.recordObserved(address, of: owner) { punching.restart(owner, at: now) }
         peers[owner]?.nextCheck = now
+    }
+
+    /// The extra socket on which a datagram from this virtual address has arrived.
+    package func extraSocket(of address: SocketAddress) -> UInt32? {
+        extraSockets.socket(of: address)
+    }
+
+    /// Handles the result of ``PathAction/observeSocket(_:)``.
+    package mutating func recordObserved(
+        _ address: SocketAddress, ofSocket id: UInt32, at now: BootInstant
+    ) {
+        if let node = meetings.running.first(where: { $1.sockets.contains(id) })?.key {
+            meetings.running[node]?.recordExternalPort(address.port, at: now)
+        } else if let owner = extraSockets.owner(of: id),
+            extraSockets.candidates(for: owner, own: localEndpoints.observedIPv4) != [address],
+            !localEndpoints.hasRandomPorts
+        {
+            recordObserved(address, ofSocketFor: owner, at: now)
+        }
     }
 
     // MARK: - Port guessing

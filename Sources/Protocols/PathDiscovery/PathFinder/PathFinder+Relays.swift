@@ -25,14 +25,25 @@ extension PathFinder {
         {
             verify(relay, at: now)
         }
+        let likely =
+            members(at: configured.union(paused), now: now) + [peer.homeRelay].compactMap(\.self)
         let relays = relayClient.nextRelays(
-            for: node, peer, nearest: relays(at: now),
-            configured: members(at: configured.union(paused), now: now), at: now)
+            for: node, peer, nearest: relays(at: now), likely: likely, at: now)
         for relay in relays {
             send(
                 .openRelay(to: node), to: relay, at: unrelayedAddress(of: relay), random: &random,
                 into: &actions)
         }
+    }
+
+    /// Sets the relay to ask first for a channel to `node`.
+    package mutating func setHomeRelay(_ relay: NodeID?, of node: NodeID) {
+        peers[node]?.homeRelay = relay
+    }
+
+    /// Whether a path to a member works without a relay, so that the member can be one.
+    package func hasUnrelayedPath(to node: NodeID, at now: BootInstant) -> Bool {
+        peers[node]?.paths.contains { !$0.isRelayed && $1.isUsable(at: now) } == true
     }
 
     /// A metered node lets the paths over its streams go idle, but they may be its only way out.

@@ -116,6 +116,9 @@ package enum PathAction: Sendable {
     case probeTunnel(NodeID, at: SocketAddress, id: UInt32)
     /// Publish this node's request to the nodes that it has no path to.
     case signal(MeetingRequest)
+    /// Ask DHT nodes for this extra socket's external address, and pass it to
+    /// ``PathFinder/recordObserved(_:ofSocket:at:)``.
+    case observeSocket(UInt32)
     /// A configured peer does not respond, so its hostname may have a new address.
     case resolveConfigured
     /// ``PathFinder/forwardedChannels`` or ``PathFinder/relayedChannels`` changed.

@@ -19,6 +19,8 @@ struct PeerPaths {
     var restartedAt: BootInstant?
     /// The path from which the peer sends relay frames, if that is not the selected one.
     var relaySource: SocketAddress?
+    /// The relay that the peer has published.
+    var homeRelay: NodeID?
     /// The path for relay frames to and from the peer, because relays cannot be chained.
     private(set) var unrelayedPath: SocketAddress?
     /// The path of the peer's last reported packet.

@@ -3,7 +3,7 @@ import NetAddress
 
 /// Requests relay channels to peers that have no direct path, and keeps track of them.
 ///
-/// 1. ``nextRelays(for:_:nearest:configured:at:)`` picks the relays to request a channel from.
+/// 1. ``nextRelays(for:_:nearest:likely:at:)`` picks the relays to request a channel from.
 /// 2. The relay sends a random channel number to both nodes: ``add(_:at:among:)``.
 /// 3. The channel's virtual address (``SocketAddress/init(relay:channel:)``) becomes another path
 ///    to the peer.
@@ -74,14 +74,14 @@ struct RelayClient {
     /// Returns the relays to request a channel from now, including those in use, whose channels need
     /// renewal.
     ///
-    /// - Parameter configured: the configured peers, which the other end probably reaches too.
+    /// - Parameter likely: the configured peers and the peer's home relay, which it probably reaches.
     mutating func nextRelays(
-        for node: NodeID, _ peer: PeerPaths, nearest: [NodeID], configured: [NodeID],
+        for node: NodeID, _ peer: PeerPaths, nearest: [NodeID], likely: [NodeID],
         at now: BootInstant
     ) -> [NodeID] {
         let former = requests[node] ?? Requests()
         let chosen = choose(
-            among: nearest.filter { $0 != node }, configured: configured, peer,
+            among: nearest.filter { $0 != node }, likely: likely, peer,
             requests: former.count, at: now)
         guard !chosen.isEmpty else { return [] }
         let hasUsable = peer.paths.contains { $0.key.isRelayed && $0.value.isUsable(at: now) }
@@ -96,14 +96,14 @@ struct RelayClient {
         return chosen
     }
 
-    /// Picks the selected relay and a standby. While none works, picks the configured peers and
+    /// Picks the selected relay and a standby. While none works, picks the likely ones and
     /// rotates through the others in pairs, because not every relay reaches every member.
     private func choose(
-        among nearest: [NodeID], configured: [NodeID], _ peer: PeerPaths, requests count: Int,
+        among nearest: [NodeID], likely: [NodeID], _ peer: PeerPaths, requests count: Int,
         at now: BootInstant
     ) -> [NodeID] {
         let working = peer.paths.compactMap { $1.isUsable(at: now) ? channels[$0]?.relay : nil }
-        let shared = nearest.filter(configured.contains).prefix(2)
+        let shared = nearest.filter(likely.contains).prefix(2)
         let others = nearest.filter { !shared.contains($0) }
         guard !working.isEmpty else {
             return shared
