@@ -149,7 +149,7 @@ struct CloneSimulationTests {
         world.move(2)
         world.run(until: world.now + .seconds(60))
         let advice = try #require(
-            world.node(of: 1)?.clusterHealth(at: world.clock(of: 1).boot).findings.first {
+            world.node(of: 1)?.roster(at: world.clock(of: 1).boot).findings.first {
                 $0.code == "alarm"
             }, "\(world.traceTail())")
         #expect(advice.remedy.text.contains("cluster reset --even-if-ready"))

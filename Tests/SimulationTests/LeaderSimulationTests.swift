@@ -36,7 +36,7 @@ import Testing
         let world = try twoSites()
         func reports(_ world: Simulation) -> Int {
             (0..<3).count { index in
-                let health = world.node(of: index)?.clusterHealth(at: world.clock(of: index).boot)
+                let health = world.node(of: index)?.roster(at: world.clock(of: index).boot)
                 return health?.placement.findings.contains { $0.code == "remote-leader" } == true
             }
         }

@@ -97,7 +97,7 @@ import Testing
     func invalidMoves() throws {
         let world = try cluster(sites: [nil, nil, nil, nil, nil]) { $0.agents = 1 }
         let cases: [(String, String, Int, ServerMoveError)] = [
-            ("n0", "n3", 3, .notServing), ("n0", "n9", 0, .unknown("n9")),
+            ("n0", "n3", 3, .blocked(.notServing)), ("n0", "n9", 0, .unknown("n9")),
             ("n0", "n0", 0, .repeated("n0")), ("n4", "n3", 0, .notServer("n4")),
             ("n0", "n1", 0, .notAgent("n1")), ("n0", "n4", 0, .fixedRole("n4")),
         ]
@@ -114,7 +114,10 @@ import Testing
         #expect(!world.run(until: world.now + .seconds(10)) { $0.clusterMembers != (3, 2) })
         world.crash(2)
         world.run(until: world.now + .seconds(40))
-        #expect(throws: ServerMoveError.unhealthy) { try world.beginMove([("n1", "n3")], on: 0) }
+        let refusal = #expect(throws: ServerMoveError.self) {
+            try world.beginMove([("n1", "n3")], on: 0)
+        }
+        #expect(refusal?.text == "the cluster is not healthy: n2 is not ready")
     }
 
     @Test("Servers behind symmetric NATs depend on their relay until there is a second one")
@@ -142,7 +145,7 @@ extension Simulation {
     }
 
     fileprivate func placement(on index: Int) -> PlacementReport {
-        node(of: index)?.clusterHealth(at: clock(of: index).boot).placement ?? PlacementReport()
+        node(of: index)?.roster(at: clock(of: index).boot).placement ?? PlacementReport()
     }
 
     fileprivate func moveState(on index: Int) -> ServerMoveRun.State? {

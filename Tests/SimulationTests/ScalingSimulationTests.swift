@@ -114,8 +114,8 @@ import Testing
 }
 
 extension Simulation {
-    fileprivate func health(on index: Int) -> ClusterHealthState? {
-        node(of: index)?.clusterHealth(at: clock(of: index).boot)
+    fileprivate func health(on index: Int) -> Roster? {
+        node(of: index)?.roster(at: clock(of: index).boot)
     }
 
     fileprivate var serverIDs: Set<NodeID> {

@@ -12,11 +12,11 @@ extension ClusterExecutor {
         let generation = (try? HostRecord(in: paths.directory))?.cluster.generation
         let (reports, continuation) = AsyncStream<HostReport>.makeStream()
         let executor = ClusterExecutor(settings: settings) { continuation.yield($0) }
-        executor.execute(.setAside(generation: generation ?? 0, reason: "this machine is a copy"))
+        executor.execute(.setAside(generation: generation ?? 0, .order("this machine is a copy")))
         defer { executor.shutDown() }
         for await report in reports {
             if report == .dataSetAside { return }
-            if case .failed(let reason) = report { throw HostFailure(reason) }
+            if case .failed(let reason) = report { throw HostFailure(reason.text) }
         }
         throw HostFailure("interrupted")
     }

@@ -61,9 +61,7 @@ package final class ClusterExecutor: Sendable {
     /// - Parameter report: forwards a report to the control loop. Called from other threads.
     package init(settings: Settings, report: @escaping @Sendable (HostReport) -> Void) {
         let directory = settings.directory
-        let mailbox = CommandMailbox { letter in
-            DatastorePause.substitute(for: letter, in: directory, report: report)
-        }
+        let mailbox = CommandMailbox()
         self.mailbox = mailbox
         self.directory = directory
         self.report = report
@@ -74,7 +72,7 @@ package final class ClusterExecutor: Sendable {
                 outcome in
                 if case .exited(let reason) = outcome {
                     // A member also exits when it leaves. The node warns if an outage follows.
-                    settings.inform("the datastore stopped: \(reason)")
+                    settings.inform("the datastore stopped: \(reason.text)")
                 }
                 rollback.note(outcome)
                 report(outcome)
@@ -127,9 +125,6 @@ final class CommandMailbox: Sendable {
         }
     }
 
-    /// A message to process instead of the original, and a callback to run afterward.
-    typealias Substitute = (letter: MailboxMessage, afterwards: @Sendable () -> Void)
-
     private enum Entry: Sendable {
         case letter(MailboxMessage)
         /// A job that the queue runs itself, in order.
@@ -154,10 +149,8 @@ final class CommandMailbox: Sendable {
     /// Readable while an urgent message is queued. Running commands poll it.
     let interrupt: Int32
     private let end: Int32
-    private let substitute: @Sendable (MailboxMessage) -> Substitute?
 
-    init(substitute: @escaping @Sendable (MailboxMessage) -> Substitute? = { _ in nil }) {
-        self.substitute = substitute
+    init() {
         arrivals = eventfd(0, Int32(EFD_CLOEXEC) | Int32(EFD_SEMAPHORE))
         interrupt = eventfd(0, Int32(EFD_CLOEXEC) | Int32(EFD_NONBLOCK))
         end = eventfd(0, Int32(EFD_CLOEXEC))
@@ -171,17 +164,17 @@ final class CommandMailbox: Sendable {
     }
 
     func post(_ letter: MailboxMessage) {
-        post(Entry.letter(letter), isNext: false)
+        post(Entry.letter(letter))
     }
 
     func post(_ job: @escaping @Sendable () -> Void) {
-        post(Entry.job(job), isNext: false)
+        post(Entry.job(job))
     }
 
-    private func post(_ entry: Entry, isNext: Bool) {
+    private func post(_ entry: Entry) {
         let isOpen = state.withLock { state in
             guard !state.hasEnded else { return false }
-            state.entries.insert(entry, at: isNext ? 0 : state.entries.count)
+            state.entries.append(entry)
             return true
         }
         guard isOpen else { return }
@@ -202,10 +195,7 @@ final class CommandMailbox: Sendable {
             if !urgentLeft { _ = eventfd_read(interrupt, &count) }
             switch entry {
             case .job(let job): job()
-            case .letter(let letter):
-                guard let substitute = substitute(letter) else { return letter }
-                post(Entry.job(substitute.afterwards), isNext: true)
-                return substitute.letter
+            case .letter(let letter): return letter
             }
         }
     }

@@ -123,7 +123,7 @@ struct HostRecord: Equatable {
             let address = ClusterRecordFile.address(in: fields),
             let memberID = fields["member"].flatMap({ UInt64($0, radix: 16) }),
             !endpoints.contains(nil)
-        else { throw HostFailure(DatastoreFault.damagedRecordText) }
+        else { throw HostFailure("the cluster record on disk is damaged", fault: .damagedRecord) }
         self.phase = phase
         cluster = ClusterIdentity(generation: generation, caHash: authority)
         self.node = NodeID(node)

@@ -45,6 +45,7 @@ extension APIRoutes {
         RemoveMachine.self,
         RequestLease.self,
         RestoreCluster.self,
+        ReviewChange.self,
         RestoreMesh.self,
         ResumeDatastore.self,
         RevokeMembership.self,

@@ -28,7 +28,7 @@ package final class DatastoreGate: HostCommandExecutor {
         guard case .inspect = command, let reason = obstacle.withLock({ $0 }) else {
             return executor.execute(command)
         }
-        report(.failed(reason: reason))
+        report(.failed(reason: FailureCause(reason)))
     }
 
     package func yieldLeadership() async { await executor.yieldLeadership() }

@@ -212,6 +212,8 @@ extension Node {
         case .pathAnswer:
             membership.receivePathAnswer(frame.requestID, from: sender, &context)
             reachability.tunnelResponded(sender, to: frame.requestID, &context)
+        case .pong where frame.requestID == RollCall.pingID:
+            cluster.receiveRollCallResponse(from: sender, &context)
         case .pong: membership.receivePong(frame.requestID, from: sender, &context)
         }
     }

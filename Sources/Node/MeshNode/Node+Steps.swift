@@ -146,6 +146,7 @@ extension Node {
         { $0.cluster.runFoundingTimers(&$0.context) },
         { $0.cluster.runLeaseTimers(&$0.context) },
         { $0.cluster.runDatastoreTimers(&$0.context) },
+        { $0.runRollCall() },
         { $0.runMaintenanceTimers() },
         { $0.membership.runPathMTUTimers(&$0.context) },
         { $0.membership.runSegmentationTimers(&$0.context) },

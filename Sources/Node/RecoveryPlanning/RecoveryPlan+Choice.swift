@@ -25,6 +25,7 @@ extension RecoveryPlan {
         let kept = try Self.history(selection, state)
         let others = ([duties.cluster] + duties.rivals).filter { $0 != kept }
         summary = "kept the history \(kept.name)"
+        histories = Set(([kept] + others).map(\.name))
         guard !others.isEmpty || !duties.needsSupersession else { return }
         steps =
             ["keep \(Self.describe(kept, state))"]
@@ -40,9 +41,10 @@ extension RecoveryPlan {
                 fix: "replace both with a later cluster; `edgevpn-swift doctor` shows the command")
         }
         // An earlier statement may list a part of the kept history, whose server then rejoined it.
-        let spared = [kept.historyID] + state.members.map { kept.copyID(on: $0.id) }
+        let spared = state.members.flatMap { kept.names(on: $0.id) }
         supersede(
-            others.map { $0.id == kept.id ? $0.historyID : $0.id }, by: kept.id, .choice,
+            others.flatMap { $0.id == kept.id ? $0.listing(besides: [kept]) : [$0.id] },
+            by: kept.id, .choice,
             sparing: spared, state)
         try continueFencingNumbers(of: kept, over: others, state)
         endAdmissions(ofFoundersOf: others.filter { $0.id != kept.id }, keeping: kept, state)
@@ -73,7 +75,9 @@ extension RecoveryPlan {
             "last write \(MaintenanceReport.words($0)) ago"
         }
         let parts = [
-            origin, history.whereabouts(state.label),
+            origin,
+            history.branch.map { _ in "branched where a server returned from a disk image" },
+            history.whereabouts(state.label),
             history.revision.map { "revision \($0)" } ?? "revision unknown", age,
         ]
         return "\(history.name): " + parts.compactMap(\.self).joined(separator: "; ")

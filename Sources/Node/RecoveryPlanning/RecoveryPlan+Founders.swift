@@ -248,7 +248,9 @@ extension RecoveryPlan {
     ) {
         let duties = state.duties
         var listed: [BootstrapID] = []
-        for history in [duties.cluster] + duties.rivals where !history.onlineServers.isEmpty {
+        let known = [duties.cluster] + duties.rivals
+        for history in known where !history.onlineServers.isEmpty {
+            histories.insert(history.name)
             let servers = history.onlineServers
             risks.append(
                 AdminRisk(
@@ -271,7 +273,7 @@ extension RecoveryPlan {
             let hasEarlier = servers.contains {
                 state.member($0).map { $0.release < .keepsHistories } == true
             }
-            listed.append(hasEarlier ? history.id : history.historyID)
+            listed += hasEarlier ? [history.id] : history.listing(besides: known)
         }
         supersede(listed, by: successor, .order, state)
     }

@@ -8,6 +8,7 @@ extension RecoveryPlan {
         from snapshot: String?, without excluded: [String], _ state: RecoveryState
     ) {
         let own = state.duties.cluster
+        histories = [own.name]
         let others = own.onlineServers.filter { server in
             server != state.node && !excluded.contains(where: state.names(of: server).contains)
         }
@@ -28,7 +29,7 @@ extension RecoveryPlan {
             risks.append(
                 AdminRisk(
                     own.hasQuorum ? .confirmation : .none,
-                    "this machine has no quorum, and the writes that only the other servers have are lost",
+                    "this machine has no quorum, and the restore fails if another server has later writes",
                     fix: own.hasQuorum
                         ? "they have a quorum; to repair only this machine, run `edgevpn-swift cluster rejoin`"
                         : "run the command on the server that has the latest intact data"))

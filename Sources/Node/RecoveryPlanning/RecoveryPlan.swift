@@ -38,6 +38,10 @@ package struct RecoveryPlan: Sendable {
     package internal(set) var contactsSurvivors: Bool = false
     /// The generation that this machine begins as the founder.
     package internal(set) var ownGeneration: UInt32?
+    /// The IDs of the histories that the plan keeps or replaces.
+    var histories: Set<String> = []
+    /// The decision on which the plan builds.
+    private var supersession: Supersession?
     /// The result, for the operator.
     package internal(set) var summary: String = ""
 
@@ -46,6 +50,7 @@ package struct RecoveryPlan: Sendable {
 
     package init(_ intent: RecoveryIntent, _ state: RecoveryState) throws(RecoveryRefusal) {
         owner = state.log.state.owner
+        supersession = state.duties.supersession
         switch intent {
         case .rebuild(let backup): try planRebuild(from: backup, state)
         case .rebuildFromSnapshot(let path): try planRebuild(fromSnapshot: path, state)
@@ -56,6 +61,12 @@ package struct RecoveryPlan: Sendable {
             planRestore(from: snapshot, without: excluded, state)
         case .appoint: try planVoters(state)
         }
+    }
+
+    /// Whether no other command has decided about the plan's histories, or replaced one of them.
+    func isStillTrue(in state: RecoveryState) -> Bool {
+        let known = ([state.duties.cluster] + state.duties.rivals).map(\.name)
+        return state.duties.supersession == supersession && histories.isSubset(of: known)
     }
 
     package func orders(signedWith key: SigningKey, meshID: [UInt8]) -> [FoundingOrder] {

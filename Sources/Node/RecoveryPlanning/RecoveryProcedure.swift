@@ -4,9 +4,8 @@ import MeshBase
 /// The order of a recovery's steps. The command line and the simulator both carry them out.
 package struct RecoveryProcedure: Sendable {
     package enum Step: Sendable {
-        /// Ping these machines at once, wait for at most ``pingTimeout``, and pass each response to
-        /// ``noteResponse(of:)``.
-        case ping([NodeID])
+        /// Refresh the node's roster, including these machines.
+        case refresh([NodeID])
         /// Check the owner key and the new data, and change nothing. A dry run ends here.
         case verify
         /// Get the operator's consent for the plan.
@@ -33,23 +32,20 @@ package struct RecoveryProcedure: Sendable {
 
     private enum Item: Sendable {
         case step(Step)
-        case ping(attempt: Int)
+        case refresh
         case plan
         case planAgain
+        case confirm
         case checkVoters
     }
-
-    package static let pingTimeout: Duration = .seconds(2)
-    /// A ping can be lost, or may first need a path and a handshake.
-    private static let pingAttempts: Int = 4
 
     package private(set) var plan: RecoveryPlan
     private let intent: RecoveryIntent
     /// The machines that the node had forgotten before the recovery.
     private let forgotten: Set<NodeID>
     private var items: [Item] = []
-    /// The machines that have responded since the previous plan.
-    private var responders: Set<NodeID> = []
+    /// The machines that the plan relied on before the last refresh.
+    private var expected: Set<NodeID> = []
 
     package init(_ intent: RecoveryIntent, _ state: RecoveryState) throws(RecoveryRefusal) {
         self.intent = intent
@@ -57,14 +53,12 @@ package struct RecoveryProcedure: Sendable {
         plan = try RecoveryPlan(intent, state)
         if case .restoreInPlace(_, let without) = intent {
             // The restore itself waits for a response from each server that it does not exclude.
-            items = [.step(.verify), .step(.approve), .step(.loadData)]
+            items = [.step(.verify), .step(.approve), .confirm, .step(.loadData)]
             if !without.isEmpty { items.append(.checkVoters) }
         } else if !plan.orders.isEmpty {
-            items = [.ping(attempt: 1), .plan]
+            items = [.refresh, .plan]
         }
     }
-
-    package mutating func noteResponse(of machine: NodeID) { responders.insert(machine) }
 
     /// - Parameter state: the node's state after the previous step.
     /// - Returns: `nil` when the recovery is complete.
@@ -72,17 +66,18 @@ package struct RecoveryProcedure: Sendable {
         guard !items.isEmpty else { return nil }
         switch items.removeFirst() {
         case .step(let step): return step
-        case .ping(let attempt):
-            let machines = unconfirmedMachines(state)
-            guard !machines.isEmpty else { return try next(state) }
-            if attempt < Self.pingAttempts { items.insert(.ping(attempt: attempt + 1), at: 0) }
-            return .ping(machines)
+        case .refresh:
+            expected = onlineMachines(state)
+            return .refresh(expected.sorted())
+        case .confirm:
+            guard plan.isStillTrue(in: state) else { throw .outdated }
+            return try next(state)
         case .plan:
             try planWithResponders(state)
             items = [.step(.approve)]
             items +=
                 plan.contactsSurvivors
-                ? [.step(.contactSurvivors), .ping(attempt: 1), .planAgain] : orderSteps
+                ? [.step(.contactSurvivors), .refresh, .planAgain] : orderSteps
             return .verify
         case .planAgain:
             let approved = plan.risks
@@ -94,22 +89,18 @@ package struct RecoveryProcedure: Sendable {
         }
     }
 
-    /// The machines that the plan relies on, and that have not responded yet. A node that is cut off
-    /// lists its peers as online for a minute or more, so its liveness table is no evidence.
-    private func unconfirmedMachines(_ state: RecoveryState) -> [NodeID] {
+    /// The machines that the plan relies on.
+    private func onlineMachines(_ state: RecoveryState) -> Set<NodeID> {
         let duties = state.duties
-        var machines = Set(duties.onlineServers)
-        for history in [duties.cluster] + duties.rivals {
-            machines.formUnion(history.onlineServers)
-        }
-        if case .reset(let founder?, _) = intent { machines.insert(founder) }
-        return machines.subtracting(responders + [state.node]).sorted()
+        var machines =
+            ([duties.cluster] + duties.rivals).flatMap(\.onlineServers) + duties.onlineServers
+        if case .reset(let founder?, _) = intent { machines.append(founder) }
+        return Set(machines).filter { state.member($0)?.isOnline != false }
     }
 
     private mutating func planWithResponders(_ state: RecoveryState) throws(RecoveryRefusal) {
-        let unresponsive = unconfirmedMachines(state)
-        responders = []
-        plan = try RecoveryPlan(intent, state.marking(offline: Set(unresponsive)))
+        plan = try RecoveryPlan(intent, state)
+        let unresponsive = expected.subtracting(onlineMachines(state)).sorted()
         guard !unresponsive.isEmpty else { return }
         plan.risks.append(
             AdminRisk(
@@ -119,12 +110,12 @@ package struct RecoveryProcedure: Sendable {
     }
 
     private var orderSteps: [Item] {
-        var steps: [Step] = [.loadData, .submitOrders]
-        if case .rebuild = intent { steps.insert(.replaceSponsors, at: 0) }
-        if !plan.revoked.isEmpty { steps.append(.revoke(plan.revoked)) }
+        var items: [Item] = [.step(.loadData), .confirm, .step(.submitOrders)]
+        if case .rebuild = intent { items.insert(.step(.replaceSponsors), at: 0) }
+        if !plan.revoked.isEmpty { items.append(.step(.revoke(plan.revoked))) }
         if let generation = plan.ownGeneration {
-            steps.append(.awaitCluster(generation: generation))
+            items.append(.step(.awaitCluster(generation: generation)))
         }
-        return steps.map(Item.step)
+        return items
     }
 }

@@ -9,7 +9,7 @@ package struct RecoveryState: Sendable {
     package struct Member: Sendable {
         package let id: NodeID
         package let hostname: String?
-        package fileprivate(set) var isOnline: Bool
+        package let isOnline: Bool
         package let release: ProtocolRelease
         /// The role in the datastore now, and the highest that the machine has ever had.
         package var role: DatastoreRole?
@@ -50,8 +50,7 @@ package struct RecoveryState: Sendable {
         let members = report.members.map { found in
             var member = Member(
                 id: found.id, hostname: names[found.id],
-                isOnline: node.members[found.id].map { [.alive, .suspect].contains($0.state) }
-                    ?? true,
+                isOnline: node.isOnline(found.id),
                 release: found.release)
             if view.agents.contains(where: { $0.node == found.id }) { member.role = .agent }
             if view.members.contains(where: { $0.node == found.id }) { member.role = .server }
@@ -62,20 +61,6 @@ package struct RecoveryState: Sendable {
         self.init(
             node: node.configuration.identity.node, duties: node.dutyReport(at: now),
             members: members, log: node.adminLog, revoked: Set(report.revoked.map(\.id)))
-    }
-
-    /// The state that the node reaches once it has noticed that `machines` are gone.
-    func marking(offline machines: Set<NodeID>) -> RecoveryState {
-        var (duties, members) = (duties, members)
-        duties.cluster = duties.cluster.marking(offline: machines)
-        duties.rivals = duties.rivals.map { $0.marking(offline: machines) }
-        duties.onlineServers.removeAll(where: machines.contains)
-        duties.possibleServers.removeAll(where: machines.contains)
-        for index in members.indices where machines.contains(members[index].id) {
-            members[index].isOnline = false
-        }
-        return RecoveryState(
-            node: node, duties: duties, members: members, log: log, revoked: revoked)
     }
 
     func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }
@@ -94,17 +79,6 @@ package struct RecoveryState: Sendable {
 
     static func label(_ id: NodeID, hostname: String?) -> String {
         hostname.map { "\($0.printable) (\(id.short))" } ?? id.short
-    }
-}
-
-extension KnownCluster {
-    /// A report of a quorum can predate the loss, so it holds only if most servers remain.
-    fileprivate func marking(offline machines: Set<NodeID>) -> KnownCluster {
-        guard onlineServers.contains(where: machines.contains) else { return self }
-        var result = self
-        result.onlineServers.removeAll(where: machines.contains)
-        result.hasQuorum = hasQuorum && result.onlineServers.count * 2 > servers.count
-        return result
     }
 }
 
@@ -150,8 +124,8 @@ package enum HistorySelection: Sendable {
     case founder(NodeID)
 }
 
-/// Why a recovery cannot work. Nothing has changed.
-package struct RecoveryRefusal: Error, Hashable, Sendable {
+/// Why a command cannot work. Nothing has changed.
+package struct RecoveryRefusal: Error, Codable, Hashable, Sendable {
     package let text: String
     package let fix: String
 
@@ -159,4 +133,8 @@ package struct RecoveryRefusal: Error, Hashable, Sendable {
         self.text = text
         self.fix = fix
     }
+
+    static let outdated: RecoveryRefusal = RecoveryRefusal(
+        "the cluster has changed since the plan was shown, and nothing was changed",
+        fix: "run the command again")
 }

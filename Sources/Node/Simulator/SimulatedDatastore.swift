@@ -17,8 +17,13 @@ package struct SimulatedDatastores {
         var leader: UInt64?
         /// The history that the operator wants, to which ``members`` and ``agents`` belong.
         var mark: RestoreMark = .original
+        var branch: Int = 0
         /// The members of each other history. Those admit and remove no machine.
-        var branches: [RestoreMark: [DatastoreMember]] = [:]
+        var branches: [SimulatedHistories.History: [DatastoreMember]] = [:]
+
+        func wanted(_ identity: ClusterIdentity) -> SimulatedHistories.History {
+            SimulatedHistories.History(cluster: identity, mark: mark, branch: branch)
+        }
     }
 
     /// Grants are padded to this size with filler that represents their secrets.
@@ -27,11 +32,11 @@ package struct SimulatedDatastores {
     var rejectsLeaderMoves: Bool = false
     /// A version of K3s that fails to start.
     var brokenVersion: String?
-    private(set) var clusters: [ClusterIdentity: Cluster] = [:]
+    var clusters: [ClusterIdentity: Cluster] = [:]
     /// Every node that has bootstrapped a datastore or been admitted to one.
     private(set) var known: Set<NodeID> = []
     /// The invariants that host commands have violated.
-    private(set) var violations: [String] = []
+    var violations: [String] = []
 
     var histories: SimulatedHistories = SimulatedHistories()
     /// Whether the operator wants the present history to outlast the recovery that is under way.
@@ -39,11 +44,11 @@ package struct SimulatedDatastores {
     /// See ``Simulation/cutOff(_:)``.
     var cutOff: NodeID?
     /// A removed server that is cut off can still restore its data.
-    private var removedMembers: [DatastoreMember] = []
-    private var restores: Int = 0
+    var removedMembers: [DatastoreMember] = []
+    var restores: Int = 0
     /// Counts the operations that may lose writes.
     var losses: Int { restores + appointedGenerations.count }
-    private var installations: [NodeID: Installation] = [:]
+    private(set) var installations: [NodeID: Installation] = [:]
 
     subscript(node: NodeID) -> Installation {
         get { installations[node] ?? Installation() }
@@ -55,7 +60,7 @@ package struct SimulatedDatastores {
     /// The generations of the rebuilds that the operator has only tried out.
     private var drills: Set<UInt32> = []
     /// Whether an order has been signed out of the reach of a cluster that may be running.
-    private var hasUninformedOrder: Bool = false
+    var hasUninformedOrder: Bool = false
     /// The lost clusters whose survivors the reinstalled voters cannot meet. To those voters the
     /// mesh looks new, so no protocol can keep them from bootstrapping again.
     var unreachable: Set<ClusterIdentity> = []
@@ -130,6 +135,9 @@ package struct SimulatedDatastores {
         case .probe where isRemoved(node, from: data):
             isRunning = false
             return .exited(reason: "removed from the cluster")
+        case .probe where self[node].isDamaged && self[node].probesUntilDamageIsFound == 0:
+            (isRunning, self[node].pause) = (false, .damaged)
+            return .exited(reason: "the data differs")
         case .inspect:
             return .inspected(data)
         case .found(let identity, let generation, _, let source):
@@ -167,6 +175,7 @@ package struct SimulatedDatastores {
                 violations.append("\(node.short) stops being an agent, although no server can join")
             }
             (self[node].pause, self[node].hasOutdatedToken) = (nil, false)
+            (self[node].isDamaged, self[node].isStartRecorded) = (false, false)
             data = .none
             isRunning = false
             return .dataSetAside
@@ -181,9 +190,8 @@ package struct SimulatedDatastores {
         case .startAgent(let delivery):
             return start(delivery, as: .agent, data: &data, isRunning: &isRunning)
         case .restartExisting:
-            if let failure = self[node].pause ?? (isRemoved(node, from: data) ? .removed : nil) {
-                return .startFailed(failure, reason: "paused or removed")
-            }
+            if let report = reportInsteadOfStart(of: node, data) { return report }
+            self[node].isStartRecorded = false
             if self[node].version == brokenVersion {
                 return .startFailed(.transient, reason: "this version exits")
             }
@@ -194,7 +202,11 @@ package struct SimulatedDatastores {
             guard case .observed(var found) = report else { return report }
             self[node].servers = found.members.filter(\.isStarted).compactMap(\.ipv4)
             found.rejectsServerToken = self[node].hasOutdatedToken
-            if case .server(let cluster) = data { found.leader = leader(of: cluster)?.ipv4 }
+            if self[node].isDamaged { self[node].probesUntilDamageIsFound -= 1 }
+            if case .server(let cluster) = data {
+                found.leader = leader(of: cluster)?.ipv4
+                found.differingServers = found.members.filter(isDamaged).compactMap(\.ipv4)
+            }
             return .observed(found)
         case .evict(let memberID):
             for cluster in clusters.keys {
@@ -205,7 +217,11 @@ package struct SimulatedDatastores {
             for (cluster, found) in clusters where data == .server(cluster) {
                 let removed = found.members.filter { leaver.isMember(named: $0.name, at: $0.ipv4) }
                 removedMembers += removed
-                for member in removed { histories.noteRemoval(ofMember: member.id) }
+                if !removed.isEmpty, !removed.contains(where: isDamaged),
+                    found.members.contains(where: isDamaged)
+                {
+                    violations.append("\(node.short) removes an intact server beside a damaged one")
+                }
                 clusters[cluster]?.members.removeAll {
                     leaver.isMember(named: $0.name, at: $0.ipv4)
                 }
@@ -238,60 +254,6 @@ package struct SimulatedDatastores {
         else { return .unobservable(reason: "no quorum") }
         (self[node].servers, found.isHealthy) = (voters, false)
         return .observed(found)
-    }
-
-    /// Begins a history whose only server is `node`, if that has reset its data.
-    mutating func commitReset(of identity: ClusterIdentity, on node: NodeID) {
-        guard self[node].isReset, var cluster = clusters[identity],
-            let checkpoint = self[node].checkpoint
-        else { return }
-        self[node].isReset = false
-        restores += 1
-        let mark = RestoreMark(number: checkpoint.number, restorer: node)
-        let known = cluster.members + cluster.branches.values.flatMap { $0 } + removedMembers
-        let members = Array(known.filter { $0.id == node.bytes.prefix64 }.prefix(1))
-        if isDrill {
-            cluster.branches[mark] = members
-        } else {
-            cluster.branches[cluster.mark] = cluster.members
-            (cluster.mark, cluster.members) = (mark, members)
-        }
-        clusters[identity] = cluster
-        histories.restore(on: node, as: mark)
-        if !checkpoint.excluded.isEmpty { hasUninformedOrder = true }
-    }
-
-    private mutating func giveUpData(of node: NodeID) {
-        let lost = histories.giveUp(copyOn: node)
-        guard lost > 0 else { return }
-        violations.append(
-            "\(node.short) gives up \(lost) acknowledged writes that no command has named")
-    }
-
-    func hasWantedHistory(_ node: NodeID) -> Bool {
-        histories.copies[node].map { !isSuperseded($0.history.cluster) && !isOutdated(node) }
-            ?? true
-    }
-
-    /// `nil` unless a restore separates the data on `node` from the history that the operator wants.
-    func membersOfOtherHistory(of node: NodeID) -> [DatastoreMember]? {
-        histories.copies[node].flatMap { clusters[$0.history.cluster]?.branches[$0.history.mark] }
-    }
-
-    func rejectsServers(_ cluster: ClusterIdentity) -> Bool {
-        installations.contains { node, installation in
-            installation.hasOutdatedToken
-                && clusters[cluster]?.members.contains { $0.id == node.bytes.prefix64 } == true
-        }
-    }
-
-    func isOutdated(_ node: NodeID) -> Bool { membersOfOtherHistory(of: node) != nil }
-
-    private func isRemoved(_ node: NodeID, from data: LocalDatastore) -> Bool {
-        guard case .server(let cluster) = data, !isOutdated(node), cutOff != node else {
-            return false
-        }
-        return clusters[cluster]?.members.contains { $0.id == node.bytes.prefix64 } == false
     }
 
     private func member(_ identity: HostIdentity, isStarted: Bool = true) -> DatastoreMember {
@@ -388,10 +350,9 @@ package struct SimulatedDatastores {
             clusters[delivery.cluster]?.members[index] = started
             clusters[delivery.cluster]?.agents.removeAll { $0.node == identity.node }
             data = .server(delivery.cluster)
-            let mark = clusters[delivery.cluster]?.mark ?? .original
-            histories.add(
-                identity.node, to: SimulatedHistories.History(cluster: delivery.cluster, mark: mark)
-            )
+            if let wanted = clusters[delivery.cluster]?.wanted(delivery.cluster) {
+                histories.add(identity.node, to: wanted)
+            }
         case .agent:
             let agent = ClusterAgent(name: identity.name, node: identity.node)
             if clusters[delivery.cluster]?.agents.contains(where: { $0.node == agent.node })

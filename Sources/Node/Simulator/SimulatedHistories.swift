@@ -9,16 +9,28 @@ struct SimulatedHistories {
     struct History: Hashable {
         let cluster: ClusterIdentity
         var mark: RestoreMark = .original
+        /// Not 0 if servers have begun it by returning from disk images.
+        var branch: Int = 0
     }
 
     /// A server's data. The writes of a history are numbered, and a copy has a prefix of them.
     struct Copy {
         let history: History
         var length: UInt64
+        var starts: [LocalHistory.Start] = []
+
+        /// What the host stores about it.
+        var stored: LocalHistory {
+            var stored = LocalHistory(mark: history.mark)
+            (stored.starts, stored.revision) = (starts, length)
+            return stored
+        }
     }
 
     private(set) var copies: [NodeID: Copy] = [:]
-    private var lengths: [History: UInt64] = [:]
+    /// Each history with all of its writes.
+    private var tips: [History: Copy] = [:]
+    private var startCount: UInt64 = 0
     /// For a restored history, the copy from which it began.
     private var origins: [History: Copy] = [:]
     private var namedHistories: Set<History> = []
@@ -26,23 +38,43 @@ struct SimulatedHistories {
 
     /// A founder begins `history`, or a new server copies it.
     mutating func add(_ server: NodeID, to history: History) {
-        lengths[history] = lengths[history] ?? 1
-        copies[server] = Copy(history: history, length: lengths[history] ?? 1)
+        tips[history] = tips[history] ?? Copy(history: history, length: 1)
+        copies[server] = tips[history]
     }
 
     mutating func restore(on server: NodeID, as mark: RestoreMark) {
         guard let origin = copies[server] else { return }
         let history = History(cluster: origin.history.cluster, mark: mark)
-        (origins[history], lengths[history]) = (origin, origin.length)
+        begin(history, from: origin)
         add(server, to: history)
         namedCopies.remove(server)
     }
 
+    mutating func begin(_ history: History, from origin: Copy) {
+        origins[history] = origin
+        tips[history] = Copy(history: history, length: origin.length, starts: origin.starts)
+    }
+
+    /// Puts the data of a disk image on a server, as a part of `history`.
+    mutating func put(_ copy: Copy, on server: NodeID, in history: History) {
+        copies[server] = Copy(history: history, length: copy.length, starts: copy.starts)
+        namedCopies.remove(server)
+    }
+
     /// - Parameter servers: a quorum of one history.
-    mutating func acknowledgeWrite(on servers: [NodeID]) {
-        guard let history = servers.first.flatMap({ copies[$0]?.history }) else { return }
-        lengths[history, default: 0] += 1
-        for server in servers { copies[server]?.length = lengths[history] ?? 0 }
+    mutating func acknowledgeWrite(on servers: [NodeID], isStart: Bool) {
+        guard let history = servers.first.flatMap({ copies[$0]?.history }), var tip = tips[history]
+        else { return }
+        tip.length += 1
+        if isStart {
+            startCount += 1
+            tip.starts =
+                tip.starts.suffix(LocalHistory.startLimit - 1) + [
+                    LocalHistory.Start(id: startCount, revision: tip.length)
+                ]
+        }
+        tips[history] = tip
+        for server in servers { copies[server] = tip }
     }
 
     /// An operator's command has shown this history, and discards it.
@@ -50,17 +82,6 @@ struct SimulatedHistories {
 
     /// The same for the data of one server.
     mutating func name(copyOn server: NodeID) { namedCopies.insert(server) }
-
-    /// The cluster has removed a server. If other disks have all of its writes, their loss is not its
-    /// fault.
-    mutating func noteRemoval(ofMember id: UInt64) {
-        guard let (server, copy) = copies.first(where: { $0.key.bytes.prefix64 == id }) else {
-            return
-        }
-        var rest = self
-        rest.loseDisk(of: server)
-        if rest.storedLength(of: copy.history) >= copy.length { name(copyOn: server) }
-    }
 
     func isNamed(_ server: NodeID) -> Bool {
         namedCopies.contains(server)

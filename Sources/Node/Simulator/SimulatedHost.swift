@@ -54,7 +54,7 @@ struct SimulatedHost {
 
     /// Returns the report for a failed command, or `nil` if the command cannot fail.
     static func failure(of command: HostCommand) -> HostReport? {
-        let reason = "simulated failure"
+        let reason: FailureCause = "simulated failure"
         switch command {
         case .found(_, let generation, _, _):
             return .foundingFailed(generation: generation, reason: reason)
@@ -142,8 +142,7 @@ extension Simulation {
             }
         }
         if command.isProbe, let report = probeApart(node) {
-            write(after: report, on: node)
-            return report
+            return write(after: report, on: node)
         }
         switch command {
         case .probe where lacksQuorum(on: machine):
@@ -160,10 +159,9 @@ extension Simulation {
         let report = datastores.execute(
             command, of: node, data: &machine.disk.datastore, isRunning: &machine.host.isRunning,
             random: &random)
-        write(after: report, on: node)
         if machine.host.isRunning != wasRunning {
             tell("\(machine.name) datastore \(wasRunning ? "stops" : "runs")")
         }
-        return report
+        return write(after: report, on: node)
     }
 }

@@ -8,8 +8,11 @@ extension SimulatedDatastores {
         /// The servers' addresses at the last probe.
         var servers: [IPAddress] = []
         var checkpoint: RestoreCheckpoint?
-        /// How a start fails while a restore keeps the datastore stopped.
-        var pause: StartFailure?
+        var pause: PauseKind?
+        var isStartRecorded: Bool = false
+        /// Whether the data has wrong values. The other servers find that before this one does.
+        var isDamaged: Bool = false
+        var probesUntilDamageIsFound: Int = 0
         /// Whether a reset waits for its commit.
         var isReset: Bool = false
         /// Whether the server has run since before a rotation of the server token.

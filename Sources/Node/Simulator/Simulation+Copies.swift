@@ -6,7 +6,7 @@ import PathDiscovery
 extension Simulation {
     /// A machine's disk at one instant.
     package struct DiskImage {
-        fileprivate let disk: SimulatedDisk
+        let disk: SimulatedDisk
     }
 
     package func takeImage(of index: Int) -> DiskImage { DiskImage(disk: machines[index].disk) }

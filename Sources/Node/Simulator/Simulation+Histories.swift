@@ -47,11 +47,15 @@ extension Simulation {
     }
 
     /// A client writes whenever a probe finds a server healthy.
-    func write(after report: HostReport?, on node: NodeID) {
-        guard case .observed(let found) = report, found.isHealthy,
+    func write(after report: HostReport?, on node: NodeID) -> HostReport? {
+        guard case .observed(var found) = report, found.isHealthy,
             let servers = quorum(of: node, among: found.members)
-        else { return }
-        datastores.histories.acknowledgeWrite(on: servers)
+        else { return report }
+        datastores.histories.acknowledgeWrite(
+            on: servers, isStart: !datastores[node].isStartRecorded)
+        datastores[node].isStartRecorded = true
+        found.lastStart = datastores.histories.copies[node]?.starts.last?.id
+        return .observed(found)
     }
 
     /// The running members that have the same history as `node`, if they are a majority.
@@ -67,9 +71,13 @@ extension Simulation {
 
     /// The histories on any disk that `known` describes.
     func histories(matching known: KnownCluster) -> Set<SimulatedHistories.History> {
-        Set(datastores.histories.copies.values.map(\.history)).filter { history in
-            history.cluster.generation == known.id.generation && history.mark == known.mark
-                && datastores.clusters[history.cluster]?.founder == known.founder
+        let copies = datastores.histories.copies.filter { server, copy in
+            copy.history.cluster.generation == known.id.generation
+                && copy.history.mark == known.mark
+                && datastores.clusters[copy.history.cluster]?.founder == known.founder
+                && known.servers.contains(server)
+                && (known.branch == nil || copy.starts.contains { $0.id == known.branch })
         }
+        return Set(copies.values.map(\.history))
     }
 }

@@ -113,11 +113,7 @@ extension Simulation {
             found.cluster = cluster
             found.servers = datastores[node].servers
             found.checkpoint = datastores[node].checkpoint
-            found.history = datastores.histories.copies[node].map { copy in
-                var history = LocalHistory(mark: copy.history.mark)
-                history.revision = copy.length
-                return history
-            }
+            found.history = datastores.histories.copies[node]?.stored
             for (owner, request) in requests {
                 let proof = ClusterRestoreRequest.proof(
                     cluster: request.cluster, number: request.number, restorer: owner,
@@ -140,12 +136,12 @@ extension Simulation {
                     cluster: cluster, number: number, restorer: restorer, secret: secret))
         case .save(let checkpoint): datastores[node].checkpoint = checkpoint
         case .hold(let reason):
-            datastores[node].pause = .inProgress
+            datastores[node].pause = .held
             stopDatastore(of: machine, reason: reason)
         case .discard(let reason):
-            datastores[node].pause = .removed
+            datastores[node].pause = .outdated
             stopDatastore(of: machine, reason: reason)
-        case .resume: datastores[node].pause = nil
+        case .resume: if datastores[node].pause != .damaged { datastores[node].pause = nil }
         case .readLog:
             return .log(
                 datastores.histories.copies[node].map {
@@ -193,7 +189,7 @@ extension Simulation {
     func stopDatastore(of machine: SimulatedMachine, reason: String) {
         order(.stop(reason: reason), on: machine)
         machine.host.isRunning = false
-        step(machine, .host(.exited(reason: reason)))
+        step(machine, .host(.exited(reason: FailureCause(reason))))
     }
 
     /// No server that the restore waited for may accept writes during the reset. The command has

@@ -1,9 +1,9 @@
 import MeshBase
 
 /// A consequence of a command that the operator may not expect.
-package struct AdminRisk: Encodable, Hashable, Sendable {
+package struct AdminRisk: Codable, Hashable, Sendable {
     /// What the command needs in order to continue.
-    package enum Consent: String, Encodable, Sendable {
+    package enum Consent: String, Codable, CaseIterable, Sendable {
         case none
         /// A typed confirmation, or `--yes`.
         case confirmation

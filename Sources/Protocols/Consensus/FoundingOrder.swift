@@ -118,8 +118,8 @@ extension Founding {
             return choice.generation == record.generation
                 ? nil : "the choice is for another generation"
         case .supersession(let statement):
-            return statement == supersession || statement.outranks(supersession)
-                ? nil : "the owner key has signed a later decision"
+            return statement == supersession || statement.number > supersession?.number ?? 0
+                ? nil : "the owner key has signed another decision since this one was planned"
         }
     }
 

@@ -6,6 +6,7 @@ import LinuxIO
 import Membership
 import MeshBase
 import Operations
+import RecoveryPlanning
 import ProcessSupport
 
 /// An admin key and a node's view of the mesh. Every command in Commands/ takes these steps:
@@ -100,21 +101,30 @@ package struct AdminSession {
     ) async throws -> AdminOutcome {
         let (entries, now) = (request.command.entries, SystemClock.wall())
         let after = mesh.applying(entries, withdrawing: request.withdrawal)
-        let plan = request.plan(from: mesh, to: after, at: now)
+        var plan = request.plan(from: mesh, to: after, at: now)
         let checkpoint = dueCheckpoint(before: entries)
         if plan.newOwner == nil, plan.keys.removed.isEmpty {
             try requireRoom(for: entries, after: checkpoint)
         }
         let leaving = request.forgotten.union(plan.machines.filter(\.isExcluded).map(\.id))
         let handover = try await voterHandover(excluding: leaving)
-        let leaseRisk = await leaseRisk(excluding: leaving)
-        let risks =
+        var risks =
             request.risks(of: plan, from: mesh, to: after, checkpoint: checkpoint)
-            + [handover?.risk, leaseRisk].compactMap(\.self)
-        guard !prompt.isDryRun else { return AdminOutcome(dryRunOf: plan, risks: risks) }
-        let wasAsked = try prompt.approve(plan.lines, risks: risks, question: request.question)
-        if wasAsked { try await requireUnchanged(plan, request, at: now) }
-
+            + [handover?.risk].compactMap(\.self)
+        let revocation = AdminChange.revoke(Set(try leaving.map { try nodeID($0, "member") }))
+        var procedure = AdminProcedure(request.change ?? (leaving.isEmpty ? nil : revocation))
+        while let step = try planned({ try procedure.next() }) {
+            switch step {
+            case .review(let change): procedure.note(try await client.review(ReviewChange(change)))
+            case .approve(let review):
+                plan.quorum = review.quorum
+                risks += request.risks(in: review)
+                guard !prompt.isDryRun else { return AdminOutcome(dryRunOf: plan, risks: risks) }
+                let wasAsked = try prompt.approve(
+                    plan.lines, risks: risks, question: request.question)
+                if wasAsked { try await requireUnchanged(plan, request, at: now) }
+            }
+        }
         if let plan = handover?.endorsement { try await client.submit(plan, signedWith: key) }
         if let checkpoint {
             // The command may be an urgent revocation, which must not depend on this.
@@ -129,6 +139,7 @@ package struct AdminSession {
                 request.summary, entries: entries.map { "\($0.hash)" },
                 trust: try await settle(within: wait))
             outcome.plan = request.plan(from: mesh, to: after.with(stored), at: now)
+            outcome.plan?.quorum = plan.quorum
         }
         outcome.risks = risks
         return outcome
@@ -155,6 +166,7 @@ package struct AdminSession {
         let latest = try await MeshState(client.trust(), client.ask(ShowAdminLog(isBrief: true)))
         let after = latest.applying(request.command.entries, withdrawing: request.withdrawal)
         var current = request.plan(from: latest, to: after, at: now)
+        current.quorum = plan.quorum
         if let count = plan.scaling?.after {
             current.scaling = try await client.planScaling(to: count).plan
         }

@@ -1,6 +1,7 @@
 import ClusterHost
 import ClusterPlan
 import Cryptography
+import FoundationEssentials
 import Glibc
 import MeshBase
 import Prerequisites
@@ -76,8 +77,52 @@ import Testing
             status.firstMatch(of: /"RaftIndex" : (\d+)/).flatMap { UInt64($0.1) })
         try executor.pause(DatastorePause(.held, reason: "restoring"))
         let log = WriteAheadLog(dataDirectory: executor.directory + "/etcd")
-        #expect(log.end == LogPosition(committed: index, last: index))
+        #expect(log.end?.committed == index && log.end?.last == index)
         #expect(WriteAheadLog(dataDirectory: executor.directory).end == nil)
+    }
+
+    @Test(
+        "A restore keeps a write that the log does not mark as committed, and skips the earlier revisions"
+    )
+    func uncommittedWrite() throws {
+        let mesh = try bootstrap(firstHost: 119)
+        let executor = mesh.members[0].executor
+        #expect(mesh.etcdctl(as: 0, at: 0, ["put", "first", "kept"]).0 == 0)
+        let database = URL(filePath: executor.directory + "/etcd/member/snap/db")
+        try executor.pause(DatastorePause(.held, reason: "copying"))
+        let earlier = try Data(contentsOf: database)
+        executor.resume()
+        try #require(
+            mesh.run { _ in mesh.etcdctl(as: 0, at: 0, ["put", "last", "acknowledged"]).0 == 0 })
+        try executor.pause(DatastorePause(.held, reason: "restoring"))
+        // A follower that loses power has the entry, but neither its commit index nor its effect.
+        try earlier.write(to: database)
+        try truncateLog(in: executor.directory + "/etcd", after: "acknowledged")
+
+        let restore = EtcdRestore(directory: executor.directory)
+        try restore.reset(to: nil, number: 1)
+        try restore.commit()
+        executor.resume()
+        try #require(mesh.run { _ in (try? restore.checkReadiness()) != nil })
+        #expect(mesh.etcdctl(as: 0, at: 0, ["get", "last"]).1.contains("acknowledged"))
+        #expect(mesh.etcdctl(as: 0, at: 0, ["get", "last", "--rev=1000"]).1.contains("compacted"))
+    }
+
+    /// Zeroes the records that follow the one with `text`. Each begins with a word of its size and padding.
+    private func truncateLog(in data: String, after text: String) throws {
+        let name = try #require(
+            try FileManager.default.contentsOfDirectory(atPath: data + "/member/wal").first {
+                $0.hasSuffix(".wal")
+            })
+        let file = URL(filePath: "\(data)/member/wal/\(name)")
+        var bytes = try Data(contentsOf: file)
+        let target = try #require(bytes.firstRange(of: Data(text.utf8))).lowerBound
+        var end = 0
+        while end < target {
+            end += 8 + Int(bytes[end]) + Int(bytes[end + 1]) << 8 + Int(bytes[end + 7] & 7)
+        }
+        bytes.resetBytes(in: end..<end + 4_096)
+        try bytes.write(to: file)
     }
 
     /// The node crashes after the data was replaced, and the snapshot's drive is gone at the next boot.

@@ -42,7 +42,7 @@ import Testing
             Issue.record("it did not wait for its hook")
             return
         }
-        #expect(reason.contains("bootstrap.before.server: not yet"), "\(reason)")
+        #expect(reason.text.contains("bootstrap.before.server: not yet"), "\(reason)")
         #expect(etcdProcess(in: settings.directory) == nil)
 
         let log = scratch.path + "/calls"
@@ -99,7 +99,7 @@ import Testing
             Issue.record("it did not wait for its hook")
             return
         }
-        #expect(reason.contains("bootstrap.before.agent: not yet"), "\(reason)")
+        #expect(reason.text.contains("bootstrap.before.agent: not yet"), "\(reason)")
         #expect(joiner.ask(.inspect) == .inspected(.none))
 
         joiner.hook("before.agent", "echo before >>\(joiner.log)")

@@ -57,7 +57,7 @@ struct HostFindingTests {
         machine.daemon.resume(.held)
         _ = machine.box.takeAll()
         let (reason, path) = (DatastorePause.requested.reason, machine.scratch.path)
-        #expect(machine.ask(.restartExisting()) == .startFailed(.inProgress, reason: reason))
+        #expect(machine.ask(.restartExisting()) == .paused(.requested, reason: reason))
         let k3s = K3sSettings(
             dataDirectory: path + "/data", configDirectory: path + "/etc", interface: "")
         let verdict = UnitGate.verdict(directory: path + "/cluster", k3s: k3s, role: .server)

@@ -131,7 +131,7 @@ import Testing
         let machine = Machine(phase: "server")
         let root = machine.scratch.path
         write(root + "/etc/router.conflist", "")
-        _ = machine.perform(.setAside(generation: 1))
+        _ = machine.perform(.setAside(generation: 1, .order("a test")))
         #expect(
             directoryEntries(root + "/data") == [
                 "etcd.fenced-g1", "images", "kubelet.conf.fenced-g1", "pki.fenced-g1",

@@ -183,7 +183,7 @@ import Testing
     }
 
     /// K3s writes a tombstone when its member is removed, and keeps running.
-    @Test("A server whose etcd member was removed stops and must rejoin")
+    @Test("A server whose etcd member has a tombstone stops, and keeps its data without a proof")
     func removedServerStopsAndRejoins() throws {
         let machine = Machine()
         guard case .founded(let cluster, _) = machine.found() else {
@@ -199,10 +199,10 @@ import Testing
         write(machine.scratch.path + "/data/server/db/etcd/tombstone", "")
         #expect(
             machine.ask(.probe()) == .exited(reason: "this member was removed from the cluster"))
-        let again = machine.ask(.restartExisting())
-        #expect(
-            again == .startFailed(.removed, reason: "this member was removed from the cluster"))
-        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
+        // No other server confirms the removal, and K3s would discard the data for the tombstone.
+        #expect(machine.ask(.restartExisting()) == .running(cluster, .server))
+        #expect(access(machine.scratch.path + "/data/server/db/etcd/tombstone", F_OK) != 0)
+        #expect(machine.ask(.setAside(generation: 1, .order("a test"))) == .dataSetAside)
         #expect(access(machine.scratch.path + "/data/server", F_OK) != 0)
     }
 
@@ -252,7 +252,7 @@ import Testing
         let data = machine.scratch.path + "/data"
         if afterCrash { run(["/bin/mv", data + "/agent", data + "/agent.fencing"]) }
 
-        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
+        #expect(machine.ask(.setAside(generation: 1, .order("a test"))) == .dataSetAside)
         for name in kept { #expect(machine.text("data/" + name) == name) }
         for (directory, name) in moved {
             #expect(!machine.has("data/\(directory)/\(name)"))
@@ -274,7 +274,7 @@ import Testing
         machine.put("etc/config.yaml", "data-dir: \(machine.scratch.path)/elsewhere\n")
         #expect(machine.ask(.inspect) == .inspected(.foreign(caHash: .zero)))
         #expect("\(String(describing: machine.found()))".contains("foundingFailed"))
-        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
+        #expect(machine.ask(.setAside(generation: 1, .order("a test"))) == .dataSetAside)
         #expect(machine.has(file) && !machine.has("etc/config.yaml.d") && !machine.has("calls"))
     }
 
@@ -287,7 +287,9 @@ import Testing
         #expect(
             machine.found()
                 == .foundingFailed(
-                    generation: 1, reason: "k3s exited: panic: tocommit(14) is out of range"))
+                    generation: 1,
+                    reason: FailureCause(
+                        "k3s exited: panic: tocommit(14) is out of range", fault: .damagedData)))
         machine.put("crash", "out of disk\n")
         #expect(
             machine.found() == .foundingFailed(generation: 1, reason: "k3s exited: out of disk"))
@@ -344,7 +346,7 @@ import Testing
         #expect(report.contains("`disable`") && report.contains("zzz.yaml"), "\(report)")
         let late = "etc/config.yaml.d/zz-edgevpn-agent.yaml"
         #expect(machine.text(late).contains("\nflannel-backend: []\n"))
-        #expect(machine.ask(.setAside(generation: 1)) == .dataSetAside)
+        #expect(machine.ask(.setAside(generation: 1, .order("a test"))) == .dataSetAside)
         #expect(!machine.has(late), "the machine may become a server")
     }
 

@@ -196,7 +196,7 @@ import Testing
         let lost = try #require(
             mesh.view(0).members.first { $0.node == testNode(3) })
         mesh.members[2].executor.execute(.stop(reason: "the disk breaks"))
-        mesh.members[2].executor.execute(.setAside(generation: 1))
+        mesh.members[2].executor.execute(.setAside(generation: 1, .order("a test")))
         #expect(mesh.run { _ in access(mesh.path(2, "record"), F_OK) != 0 })
         mesh.crash(2)
         #expect(mesh.run { isComplete($0, servers: 3, agents: 0) }, "\(mesh.stateDescription)")

@@ -204,21 +204,24 @@ struct RemovalProofTests {
                 == "postponed the join of n3-444444: GET /api/v1/nodes: database space exceeded")
     }
 
-    @Test("Moving data aside logs the new location and the reason")
+    @Test(
+        "Moving data aside needs an order or the host's own proof, and logs the location and the reason"
+    )
     func dataIsMovedWithALogLine() {
         let server = Server()
-        #expect(server.ask(.setAside(generation: 1, reason: "the reason")) == .dataSetAside)
+        #expect(server.ask(.setAside(generation: 1, .proof("a guess"))) != .dataSetAside)
+        #expect(server.ask(.setAside(generation: 1, .order("the reason"))) == .dataSetAside)
         #expect(server.log.text.contains(server.scratch.path + "/cluster.fenced-g1"))
         #expect(server.log.text.hasSuffix(": the reason"))
     }
 
-    @Test("A raft panic proves a rollback only if the current failure printed it")
+    @Test("A rolled-back server keeps its data while no other server shows that it has the writes")
     func rollback() {
         let panic = "tocommit(11) is out of range [lastIndex(10)]. Was the raft log corrupted?"
         let server = Server()
         write(server.scratch.path + "/cluster/k3s.log", "yesterday \(panic)\n")
         for _ in 0..<2 { #expect(server.start(printing: "address already in use") == .transient) }
         #expect(server.start(printing: "today \(panic)\nshutting down") == .transient)
-        #expect(server.start(printing: "not reached") == .dataLost)
+        #expect(server.start(printing: "still failing") == .transient)
     }
 }

@@ -292,7 +292,7 @@ struct RestoreHostTests {
         try executor.pause(DatastorePause(.held, reason: "n2 restores"))
         #expect(box.takeAll() == [.exited(reason: "n2 restores")])
         executor.execute(.restartExisting())
-        #expect(box.next() == .startFailed(.inProgress, reason: "n2 restores"))
+        #expect(box.next() == .paused(.held, reason: "n2 restores"))
         try executor.pause(DatastorePause(.outdated, reason: "n2 restored"))
         _ = box.takeAll()
         executor.execute(.restartExisting())

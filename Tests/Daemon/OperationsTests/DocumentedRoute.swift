@@ -172,6 +172,10 @@ extension DocumentedRoute {
                 PlanDeparture.self, "planDeparture",
                 "Show what removing a machine from the cluster would change",
                 "Changes nothing. Omit `machine` for the plan of a leave."),
+            Self(
+                ReviewChange.self, "reviewChange",
+                "Show whether an admin command may change the cluster now",
+                "Pings the servers first, and changes nothing."),
             Self(LeaveCluster.self, "leaveCluster", "Start removing this machine from the cluster"),
             Self(
                 RejoinCluster.self, "rejoinCluster",

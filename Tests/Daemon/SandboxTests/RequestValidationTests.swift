@@ -161,9 +161,10 @@ struct RequestValidationTests {
         let note = RestoreCheckpoint(
             number: 1, restorer: NodeID(.zero), stage: .held, snapshot: path)
         let requests: [DatastoreRequest] = [
-            .checkRestore(snapshot: path, allowsForeign: false), .reset(snapshot: path, number: 1),
-            .remember(note), .checkUpgrade(path: path, hash: nil),
-            .upgrade(path: path, hash: .zero),
+            .maintain(.checkSnapshot(path, allowsForeign: false)),
+            .maintain(.reset(snapshot: path, number: 1)), .maintain(.save(note)),
+            .maintain(.checkBinary(path: path, hash: nil)),
+            .maintain(.install(path: path, hash: .zero)),
         ]
         for request in requests { #expect(request.isValid == isAccepted) }
     }

@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    @Test("A server whose stored value has changed is reported, and a rejoin repairs it")
+    @Test("A server whose stored value has changed stops serving it, and rejoins by itself")
     func divergentDataIsReported() async throws {
         try await withServers { cluster, address in
             let node = cluster.nodes[0]
@@ -122,16 +122,12 @@ import Testing
             )
             .write(to: file)
             try await cluster.start([node])
-            try await eventually("doctor reports it", within: .seconds(180), every: .seconds(2)) {
-                try findingCodes(in: await node.ask(["doctor", "--json"]).output)
-                    .contains("etcd-data-differs")
+            try await eventually("the data is renamed", within: .seconds(180), every: .seconds(1)) {
+                node.log.contains(/backup location.*differs from that of most servers/)
             }
-            let backup = ["backup", "save", node.directory + "/damaged.backup"]
-            for command in [["restore", "--yes"], ["snapshot", "save"], backup] {
-                let refusal = try await node.ask(["cluster"] + command)
-                #expect(refusal.status != 0 && refusal.output.contains("is damaged"), "\(refusal)")
-            }
-            #expect(try await node.ask(["cluster", "rejoin"]).status == 0)
+            try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
+            let listing = try await node.ask(["doctor", "--verbose"]).output
+            #expect(listing.contains("fenced-g1") && listing.contains("last write"), "\(listing)")
             #expect(
                 try await node.etcdctl(["get", "k"], at: [address]).output.contains("value-one"))
         }

@@ -27,6 +27,8 @@ import Testing
             for node in nodes { try await node.waitForFinding("alarm") }
             let rejoin = try await nodes[1].ask(["cluster", "rejoin", "--yes"])
             #expect(rejoin.status == 3 && rejoin.output.contains("two histories"), "\(rejoin)")
+            let leave = try await nodes[1].ask(["cluster", "leave", "--yes"])
+            #expect(leave.status == 3 && leave.output.contains("two histories"), "\(leave)")
             let founder = try #require(try await nodes[0].status()?.cluster.founder)
             let ambiguous = try await nodes[0].ask(["cluster", "keep", founder] + key)
             #expect(ambiguous.status == 3 && ambiguous.output.contains("several histories"))
@@ -34,6 +36,46 @@ import Testing
             try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(180))
             let later = try await nodes[2].etcdctl(["get", "later"], at: [addresses[2]])
             #expect(later.output.contains("value of"), "\(later.output)")
+        }
+    }
+
+    @Test("A founder that returns from an old disk image does not replace the later servers")
+    func oldImage() async throws {
+        try await withClusterLab(
+            count: 3, policy: ["--nodes", "1"]
+        ) { cluster in
+            let (nodes, founder) = (cluster.nodes, cluster.nodes[0])
+            let image = founder.directory + "/image"
+            try await cluster.start([founder])
+            try await founder.succeed(["wait-for", "cluster", "--timeout", "60"])
+            try await founder.host.run(["cp", "-a", "--sparse=always", founder.state, image])
+            try await cluster.start(Array(nodes[1...]))
+            try await cluster.settle(nodes, servers: 1, agents: 2, within: .seconds(120))
+            try await founder.succeed([
+                "cluster", "scale", "--servers", "3", "--yes", "--admin-key", cluster.adminKey,
+            ])
+            try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(120))
+            let address = try #require(try await nodes[1].status()?.node.ipv4)
+            try await eventually("a later write") {
+                try await nodes[1].canUse([address], key: "later")
+            }
+            for node in nodes {
+                node.killAllProcesses()
+                try await node.daemon?.end(within: waitLimit)
+            }
+            try await founder.host.run(["rm", "-r", founder.state])
+            try await founder.host.run(["mv", image, founder.state])
+
+            try await cluster.start([founder])
+            try await founder.succeed(["wait-for", "cluster", "--timeout", "60"])
+            try await cluster.start([nodes[1]])
+            try await founder.waitForFinding("other-history")
+            try await cluster.start([nodes[2]])
+            try await eventually("the later write is served", within: .seconds(90)) {
+                try await nodes[1].etcdctl(["get", "later"], at: [address]).output.contains(
+                    "value of")
+            }
+            #expect(!nodes.contains { $0.log.contains("backup location") })
         }
     }
 

@@ -50,9 +50,11 @@ import Testing
                 !FileManager.default.fileExists(atPath: agent.dropIn)
             }
             #expect(!FileManager.default.fileExists(atPath: subnetFile))
-            let routes = try await agent.host.ip("route") + agent.host.ip("-6 route")
-            for network in ["10.42.", "10.53.", "fd00:42:", "fd00:53:"] {
-                #expect(!routes.contains(network), "\(routes)")
+            try await eventually("the pod routes are gone") {
+                let routes = try await agent.host.ip("route") + agent.host.ip("-6 route")
+                return !["10.42.", "10.53.", "fd00:42:", "fd00:53:"].contains {
+                    routes.contains($0)
+                }
             }
 
             let rejoined = try await agent.ask(["cluster", "rejoin"])

@@ -37,7 +37,7 @@ struct ClusterChangesTests {
             world.run(until: world.now + .milliseconds(5))
         }
         let (node, now) = (try #require(world.node(of: 3)), world.clock(of: 3).boot)
-        try #require(node.clusterHealth(at: now).findings.map(\.code) == ["starting"])
+        try #require(node.roster(at: now).findings.map(\.code) == ["starting"])
         let log = (0..<60).flatMap { observer.observe(node, at: now + .seconds($0)) }
         #expect(log.allSatisfy { $0.level == .notice }, "\(log)")
     }
@@ -55,7 +55,7 @@ struct ClusterChangesTests {
 
         let (node, now) = (try #require(world.node(of: 0)), world.clock(of: 0).boot)
         var view = node.status(at: now).cluster
-        let absence = try #require(node.clusterHealth(at: now).findings.first)
+        let absence = try #require(node.roster(at: now).findings.first)
         view.findings = [Diagnostic(code, .problem, "it fails", about: absence.machine)]
         let firstWarning = (0...90).first { second in
             observers[0].observe(view, names: [:], at: now + .seconds(second)).contains {

@@ -34,7 +34,8 @@ struct RecoveryPlanTests {
 
     private var state: RecoveryState {
         var survivor = RecoveryState.Member(
-            id: keeper, hostname: "keeper", isOnline: true, release: keeperRelease)
+            id: keeper, hostname: "keeper", isOnline: !offline.contains(keeper),
+            release: keeperRelease)
         survivor.role = .agent
         survivor.credential = .token
         var members = [
@@ -49,16 +50,28 @@ struct RecoveryPlanTests {
         try RecoveryPlan(intent, state)
     }
 
-    /// Runs a whole procedure, in which `responds` decides the result of each ping.
+    /// Runs a whole procedure, in which `responds` decides the result of each refresh.
     private func submittedPlan(_ intent: RecoveryIntent, responds: (NodeID) -> Bool)
         throws(RecoveryRefusal) -> RecoveryPlan
     {
+        var world = self
         var procedure = try RecoveryProcedure(intent, state)
-        while let step = try procedure.next(state) {
-            guard case .ping(let machines) = step else { continue }
-            for machine in machines where responds(machine) { procedure.noteResponse(of: machine) }
+        while let step = try procedure.next(world.state) {
+            guard case .refresh(let machines) = step else { continue }
+            for machine in machines where machine != new && !responds(machine) {
+                world.markOffline(machine)
+            }
         }
         return procedure.plan
+    }
+
+    private mutating func markOffline(_ machine: NodeID) {
+        offline.append(machine)
+        duties.possibleServers.removeAll { $0 == machine }
+        duties.onlineServers.removeAll { $0 == machine }
+        duties.cluster.onlineServers.removeAll { $0 == machine }
+        duties.cluster.hasQuorum =
+            Majority(duties.cluster.onlineServers.count, of: duties.cluster.servers.count).isMet
     }
 
     /// A history with a quorum on one server.
@@ -106,7 +119,7 @@ struct RecoveryPlanTests {
         #expect(replaced(by: try plan(backup())) == [production.id])
         keeperRelease = .current
         let aware = try plan(backup())
-        #expect(replaced(by: aware) == [production.historyID])
+        #expect(replaced(by: aware) == [production.historyID()])
         #expect(aware.risks.map(\.requires) == [.confirmation])
         for order in aware.orders(signedWith: root, meshID: meshID) {
             #expect(try FoundingOrder(decoding: order.encoded) == order)
@@ -138,23 +151,43 @@ struct RecoveryPlanTests {
             #expect(replaced(by: alone) == [production.copyID(on: new)], "\(intent)")
             #expect(alone.risks.contains { $0.text.contains("do not respond") })
             let majority = try submittedPlan(intent) { $0 == keeper }
-            #expect(replaced(by: majority) == [production.historyID], "\(intent)")
+            #expect(replaced(by: majority) == [production.historyID()], "\(intent)")
         }
     }
 
-    @Test("A lost ping is repeated, and a response counts only for the plan that follows it")
-    mutating func repeatedPings() throws {
+    @Test(
+        "`cluster keep` fails if a history is gone, or another decision is signed, while it asks",
+        arguments: [false, true])
+    mutating func lateConfirmation(isDecided: Bool) throws {
         duties.cluster = running(production, on: keeper)
-        func replacedIDs(ifResponding attempts: Set<Int>) throws -> [BootstrapID] {
-            var attempt = 0
-            let plan = try submittedPlan(backup()) { _ in
-                attempt += 1
-                return attempts.contains(attempt)
-            }
-            return replaced(by: plan)
+        duties.rivals = [drill(on: new)]
+        duties.needsSupersession = true
+        var procedure = try RecoveryProcedure(.keep(.id(drill(on: new).name)), state)
+        while let step = try procedure.next(state) { if case .approve = step { break } }
+        if isDecided {
+            duties.supersession = Supersession(
+                .choice, number: 1, successor: production.id, replaced: [], meshID: meshID
+            ) { root.sign($0).bytes }
+        } else {
+            duties.rivals = []
         }
-        #expect(try replacedIDs(ifResponding: [2, 4]) == [production.historyID])
-        #expect(try replacedIDs(ifResponding: [1]).isEmpty)
+        let latest = state
+        #expect(throws: RecoveryRefusal.self) {
+            while let step = try procedure.next(latest) {
+                if case .submitOrders = step { Issue.record("the orders are submitted") }
+            }
+        }
+    }
+
+    @Test("A rebuild that sees only an old image does not list the servers that went on without it")
+    mutating func ordersNameTheirStarts() throws {
+        var (image, later) = (running(production, on: keeper), running(production, on: old))
+        (image.starts, image.lastStarts) = ([1, 7], [keeper: 7])
+        (later.starts, later.lastStarts) = ([1, 2], [old: 2])
+        duties.cluster = image
+        let listed = Set(replaced(by: try plan(backup())))
+        #expect(!listed.isDisjoint(with: image.names(on: keeper)))
+        #expect(listed.isDisjoint(with: later.names(on: old)))
     }
 
     @Test("A reset refuses a founder that does not respond")
@@ -268,7 +301,7 @@ struct RecoveryPlanTests {
         #expect(
             choice.orders == [
                 .supersession(
-                    .choice, number: 1, successor: production.id, replaced: [stale.historyID])
+                    .choice, number: 1, successor: production.id, replaced: [stale.historyID()])
             ])
         #expect(
             choice.steps.contains {
@@ -312,7 +345,6 @@ struct RecoveryPlanTests {
         var steps: [String] = []
         while let step = try procedure.next(state) {
             if case .contactSurvivors = step { duties.cluster = running(production, on: keeper) }
-            if case .ping = step { procedure.noteResponse(of: keeper) }
             if case .approveRisks(let risks) = step {
                 #expect(risks.map(\.requires) == [.confirmation])
             }
@@ -320,7 +352,8 @@ struct RecoveryPlanTests {
         }
         #expect(
             steps == [
-                "verify", "approve", "contactSurvivors", "ping", "approveRisks", "replaceSponsors",
+                "refresh", "verify", "approve", "contactSurvivors", "refresh", "approveRisks",
+                "replaceSponsors",
                 "loadData",
                 "submitOrders", "awaitCluster",
             ])

@@ -47,7 +47,7 @@ struct AdoptionTests {
         "A foreign K3s gets the advice to adopt it only until a cluster is adopted",
         arguments: [false, true])
     func advice(isAdopted: Bool) throws {
-        var state = ClusterHealthState(node: NodeID(.zero))
+        var state = Roster(node: NodeID(.zero))
         state.isAdopted = isAdopted
         state.machines[state.node] = .init(
             name: "shop",

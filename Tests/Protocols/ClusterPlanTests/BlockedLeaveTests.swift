@@ -16,7 +16,7 @@ struct BlockedLeaveTests {
         return mesh
     }
 
-    private func leave(_ index: Int, in mesh: inout SimulatedMesh) -> ClusterLeaveError? {
+    private func leave(_ index: Int, in mesh: inout SimulatedMesh) -> Obstacle? {
         LeavingTests().leave(&mesh, index)
     }
 
@@ -49,7 +49,9 @@ struct BlockedLeaveTests {
         #expect((problem == nil) == isAccepted)
         if isAccepted { return expectToRetire(0, in: &mesh) }
         #expect(mesh.facts == facts && mesh.view(0) == view)
-        #expect(problem?.fix.contains("start or reconnect n") == true, "\(problem?.fix ?? "")")
+        #expect(
+            problem?.remedy.text.contains("start or reconnect n") == true,
+            "\(problem?.remedy.text ?? "")")
     }
 
     @Test(
@@ -62,7 +64,7 @@ struct BlockedLeaveTests {
         let problem = try #require(rejection)
         #expect(
             problem.text.hasPrefix("the remaining servers would have no quorum, because server n2"))
-        #expect(problem.fix.contains("cluster remove \(mesh.name(2))"))
+        #expect(problem.remedy.text.contains("cluster remove \(mesh.name(2))"))
         if let server {
             #expect(LeavingTests().remove(&mesh, "n2", at: server) == nil)
             mesh.run(for: .seconds(30)) { $0.view(server).members.count == 2 }

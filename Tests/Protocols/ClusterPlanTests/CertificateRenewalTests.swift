@@ -1,13 +1,19 @@
 import ClusterPlan
+import Cryptography
 import MeshBase
 import Testing
 
 private let day: UInt64 = 86_400
 
+private func node(_ number: Int) -> NodeID {
+    NodeID(Bytes32(word0: UInt64(number), word1: 0, word2: 0, word3: 0))
+}
+
 /// One machine whose K3s stops for two minutes at each restart.
 private struct Machine {
     var renewal = CertificateRenewal()
-    var conditions = CertificateRenewal.Conditions(wallTime: 1_800_000_000)
+    var conditions = CertificateRenewal.Conditions(
+        wallTime: 1_800_000_000, roster: Roster(node: node(9)))
     /// The expiry of the files, which the published report can lag behind.
     var expiry: UInt64
     var renews = true
@@ -18,8 +24,15 @@ private struct Machine {
 
     init(daysLeft: UInt64, role: DatastoreRole = .server, servers: [Bool] = [true, true, true]) {
         expiry = conditions.wallTime + daysLeft * day
-        (conditions.expiry, conditions.role) = (expiry, role)
-        for (index, isReady) in servers.enumerated() { conditions.servers["n\(index)"] = isReady }
+        conditions.expiry = expiry
+        conditions.roster.machines[node(9)] = Roster.Machine(name: "own", role: role)
+        for (index, isReady) in servers.enumerated() { addServer(index, isReady: isReady) }
+    }
+
+    mutating func addServer(_ index: Int, isReady: Bool) {
+        conditions.roster.machines[node(index)] = Roster.Machine(
+            name: "n\(index)", role: .server, isReady: isReady)
+        conditions.roster.members.append(Roster.Member(name: "n\(index)", node: node(index)))
     }
 
     /// - Returns: the number of restarts so far.
@@ -36,7 +49,7 @@ private struct Machine {
 
     private mutating func step() {
         var current = conditions
-        if now < returnsAt { current.role = nil }
+        if now < returnsAt { current.roster.machines[node(9)]?.isReady = false }
         let holdsLease = isLeaseFree && renewal.leaseSession != nil
         var actions: [MaintenanceAction] = []
         renewal.advance(current, holdsLease: holdsLease, random: 299, at: now, into: &actions)
@@ -86,7 +99,10 @@ private struct Machine {
         #expect(restarts(Machine(daysLeft: 9, servers: [])) == 0)
         #expect(restarts(Machine(daysLeft: 9, role: .agent, servers: [true, true, false])) == 1)
         #expect(restarts(Machine(daysLeft: 9, role: .agent, servers: [true, false, false])) == 0)
-        #expect(restarts(Machine(daysLeft: 9)) { $0.conditions.role = nil } == 0)
+        #expect(
+            restarts(Machine(daysLeft: 9)) {
+                $0.conditions.roster.machines[node(9)]?.isReady = false
+            } == 0)
     }
 
     @Test("In the last week, a server that stays down no longer delays the others")
@@ -106,9 +122,10 @@ private struct Machine {
     func waitsForMoves() {
         var machine = Machine(daysLeft: 9)
         #expect(machine.run(seconds: 1_500) == 0)
-        machine.conditions.leaving = [NodeID(.zero)]
+        machine.conditions.roster.machines[node(8)] = Roster.Machine(name: "agent", role: .agent)
+        machine.conditions.roster.machines[node(8)]?.isLeaving = true
         #expect(machine.run(seconds: 1_500) == 0)
-        machine.conditions.servers["extra"] = true
+        machine.addServer(3, isReady: true)
         #expect(machine.run(seconds: 1_500) == 0)
         #expect(machine.run(seconds: 3_600) == 1)
     }

@@ -281,7 +281,7 @@ struct CoordinatorTests {
     func endedAlarmIsNotReported() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         func isReported(_ mesh: SimulatedMesh) -> Bool {
-            mesh.nodes[0].coordinator.evidence(at: mesh.now).machines[mesh.node(1)]?.standing?
+            mesh.nodes[0].coordinator.roster(at: mesh.now).machines[mesh.node(1)]?.standing?
                 .obstacle == .alarm
         }
         mesh.certify(FoundingSummary(phase: .alarm, generation: 1), owner: 0)

@@ -16,7 +16,7 @@ struct EtcdAlarmTests {
     @Test("A server reports an alarm as an outage with a remedy", arguments: EtcdAlarm.allCases)
     func outage(alarm: EtcdAlarm) throws {
         let node = NodeID(.zero)
-        var health = ClusterHealthState(node: node)
+        var health = Roster(node: node)
         health.machines[node] = .init(name: "n1", role: .server)
         health.members = [.init(name: "n1-000000", node: node)]
         health.etcdAlarm = alarm

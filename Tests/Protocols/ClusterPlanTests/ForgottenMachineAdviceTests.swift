@@ -9,7 +9,7 @@ struct ForgottenMachineAdviceTests {
         arguments: [DatastoreRole.server, .agent])
     func waitsForRemoval(role: DatastoreRole) throws {
         let nodes = (1...4).map { NodeID(Bytes32(word0: $0 << 56, word1: 0, word2: 0, word3: 9)) }
-        var state = ClusterHealthState(node: nodes[0])
+        var state = Roster(node: nodes[0])
         for (index, node) in nodes.enumerated() {
             let name = EtcdPlan.memberName(hostname: "n\(index)", node: node)
             state.machines[node] = .init(name: "n\(index)", role: index < 3 ? .server : .agent)

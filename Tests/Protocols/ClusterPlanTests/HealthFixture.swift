@@ -5,7 +5,7 @@ import MeshBase
 protocol HealthFixture {}
 
 extension HealthFixture {
-    typealias Machine = ClusterHealthState.Machine
+    typealias Machine = Roster.Machine
 
     static func node(_ index: Int) -> NodeID {
         NodeID(Bytes32(word0: UInt64(index) << 56, word1: 0, word2: 0, word3: 9))
@@ -16,8 +16,8 @@ extension HealthFixture {
     }
 
     /// n1 to n3 are servers, n4 and n5 are agents, and n1 is the local node.
-    static func healthy() -> ClusterHealthState {
-        var evidence = ClusterHealthState(node: node(1))
+    static func healthy() -> Roster {
+        var evidence = Roster(node: node(1))
         for index in 1...5 {
             evidence.machines[node(index)] = Machine(
                 name: "n\(index)", role: index <= 3 ? .server : .agent)
@@ -25,5 +25,12 @@ extension HealthFixture {
         evidence.members = (1...3).map { .init(name: memberName($0), node: node($0)) }
         evidence.agents = (4...5).map { ClusterAgent(name: memberName($0), node: node($0)) }
         return evidence
+    }
+}
+
+extension Roster {
+    /// Records an error of etcd, as the host classifies it.
+    mutating func fail(with output: String) {
+        (detail, fault) = (output, DatastoreFault(output: output))
     }
 }

@@ -6,13 +6,13 @@ import Testing
 struct HealthSituationTests: HealthFixture {
     struct Situation: Sendable, CustomTestStringConvertible {
         var testDescription: String
-        var change: @Sendable (inout ClusterHealthState) -> Void
+        var change: @Sendable (inout Roster) -> Void
         /// Level, code and machine name, most severe first.
         var findings: [String]
 
         init(
             _ title: String, _ findings: [String],
-            _ change: @escaping @Sendable (inout ClusterHealthState) -> Void
+            _ change: @escaping @Sendable (inout Roster) -> Void
         ) {
             testDescription = title
             self.findings = findings

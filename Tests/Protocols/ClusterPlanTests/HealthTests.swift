@@ -19,7 +19,9 @@ struct HealthTests: HealthFixture {
         var evidence = Self.healthy()
         evidence.machines[Self.node(1)]?.isReady = false
         evidence.condition = .failing
-        evidence.detail = DatastoreFault.damagedRecordText
+        (evidence.detail, evidence.fault) = (
+            "the cluster record on disk is damaged", .damagedRecord
+        )
         evidence.othersHaveQuorum = hasQuorum
         #expect(evidence.findings.first?.remedy.text.contains("cluster rejoin") == hasQuorum)
     }
@@ -115,16 +117,17 @@ struct HealthTests: HealthFixture {
         #expect(!advice.contains("doctor") && !advice.contains("may still be starting"))
     }
 
-    private static func allServersFailing(_ detail: String) -> ClusterHealthState {
+    private static func allServersFailing(_ detail: String) -> Roster {
         var evidence = healthy()
         for index in 1...3 { evidence.machines[node(index)]?.isReady = false }
-        (evidence.detail, evidence.isRestorable) = (detail, true)
+        evidence.fail(with: detail)
+        evidence.isRestorable = true
         return evidence
     }
 
     @Test("A snapshot is advised only if the data is damaged and no server works")
     func damagedServers() {
-        func advisesSnapshot(_ evidence: ClusterHealthState) -> Bool {
+        func advisesSnapshot(_ evidence: Roster) -> Bool {
             evidence.findings.contains { $0.remedy.text.contains("cluster restore SNAPSHOT") }
         }
         var evidence = Self.allServersFailing("etcd exited: panic: freepages: failed")
@@ -160,7 +163,7 @@ struct HealthTests: HealthFixture {
         var evidence = Self.healthy()
         evidence.machines[evidence.node]?.isReady = false
         (evidence.isCrashLooping, evidence.othersHaveQuorum) = (true, true)
-        evidence.detail = "etcd exited: \(message)"
+        evidence.fail(with: "etcd exited: \(message)")
         #expect(evidence.findings.map(\.lastResort) == [nil])
     }
 
@@ -188,9 +191,9 @@ struct HealthTests: HealthFixture {
         (evidence.isCrashLooping, evidence.othersHaveQuorum) = (true, true)
         evidence.datastore = "etcd"
         func advice() -> String { evidence.findings.map(\.remedy.text).joined() }
-        evidence.detail = "etcd exited: invalid database"
+        evidence.fail(with: "etcd exited: invalid database")
         #expect(advice().contains("cluster rejoin"))
-        evidence.detail = "etcd exited: \(message)"
+        evidence.fail(with: "etcd exited: \(message)")
         #expect(advice().contains("install the cluster's version of etcd"))
         #expect(!advice().contains("cluster rejoin"))
     }
@@ -278,6 +281,7 @@ struct HealthTests: HealthFixture {
         #expect(evidence.findings.map(\.lastResort) == [.clusterRejoin])
         evidence.isOutageLong = false
         evidence.detail = "the CA certificate, the client certificate or its key is not valid"
+        evidence.fault = .credentials
         #expect(evidence.findings.map(\.lastResort) == [.clusterRejoin])
     }
 

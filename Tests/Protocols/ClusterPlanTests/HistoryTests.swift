@@ -20,7 +20,8 @@ private func node(_ number: UInt64) -> NodeID {
         request = ClusterRestoreRequest(
             cluster: cluster, number: 1, phase: .restored, members: [node(3), node(2)], proof: .zero
         )
-        request.origin = ClusterRestoreRequest.Origin(parent: .original, excluded: [node(2)])
+        request.origin = ClusterRestoreRequest.Origin(
+            parent: LocalHistory(mark: .original), excluded: [node(2)])
         request.origin?.branchIndex = 40
         inspection.cluster = cluster
         inspection.history = LocalHistory(mark: .original)
@@ -99,7 +100,8 @@ private func node(_ number: UInt64) -> NodeID {
     mutating func doesNotStop(isExcluded: Bool) {
         request.phase = .stop
         if !isExcluded {
-            request.origin = .init(parent: RestoreMark(number: 1, restorer: node(3)), excluded: [])
+            request.origin = .init(
+                parent: LocalHistory(mark: RestoreMark(number: 1, restorer: node(3))), excluded: [])
         }
         #expect(run(logs: []).isEmpty)
     }
@@ -107,7 +109,7 @@ private func node(_ number: UInt64) -> NodeID {
     @Test("It follows the owner's choice of either history", arguments: [false, true])
     mutating func choice(keepsOwn: Bool) {
         let discarded = keepsOwn ? restored : .original
-        view.isDiscarded = { $0 == discarded }
+        view.isDiscarded = { $0.mark == discarded }
         if keepsOwn { view.histories = [:] }
         #expect(run(logs: [keepsOwn ? 40 : 41]) == (keepsOwn ? ["resume"] : ["resume", "discard"]))
     }
@@ -118,14 +120,14 @@ private func node(_ number: UInt64) -> NodeID {
         arguments: [false, true])
     mutating func unknownHistory(isChoiceEarlier: Bool) {
         inspection.history = nil
-        view.isDiscarded = { isChoiceEarlier && $0 == .original }
+        view.isDiscarded = { isChoiceEarlier && $0.mark == .original }
         #expect(run(logs: [41]) == ["resume"])
         view = Self.view(at: .zero + .seconds(30))
         view.histories = [node(1): restored]
-        view.isDiscarded = { isChoiceEarlier && $0 == .original }
+        view.isDiscarded = { isChoiceEarlier && $0.mark == .original }
         #expect(run(logs: []).isEmpty && coordinator.watch.isKept)
 
-        view.isDiscarded = { $0 == .original }
+        view.isDiscarded = { $0.mark == .original }
         coordinator.historiesChanged()
         #expect(run(logs: []) == (isChoiceEarlier ? [] : ["discard"]))
     }

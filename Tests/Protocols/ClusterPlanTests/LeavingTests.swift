@@ -6,10 +6,10 @@ import Testing
 /// Leaving, removal and foreign datastores.
 @Suite("Leaving the cluster")
 struct LeavingTests {
-    func leave(_ mesh: inout SimulatedMesh, _ index: Int) -> ClusterLeaveError? {
-        var problem: ClusterLeaveError?
+    func leave(_ mesh: inout SimulatedMesh, _ index: Int) -> Obstacle? {
+        var problem: Obstacle?
         mesh.apply(index) { coordinator, now, random, actions in
-            do throws(ClusterLeaveError) {
+            do throws(Obstacle) {
                 try coordinator.leave(at: now, random: &random, into: &actions)
             } catch {
                 problem = error
@@ -58,7 +58,7 @@ struct LeavingTests {
     func remove(
         _ mesh: inout SimulatedMesh, _ name: String, at server: Int
     ) -> ClusterRemoveError? {
-        var problem: ClusterRemoveError? = .notServing
+        var problem: ClusterRemoveError? = .blocked(.notServing)
         mesh.apply(server) { coordinator, now, random, actions in
             do throws(ClusterRemoveError) {
                 _ = try coordinator.remove(
@@ -82,11 +82,14 @@ struct LeavingTests {
             mesh.run(for: .seconds(600)) {
                 $0.isComplete(servers: 3, agents: 1) && $0.nodes[1].coordinator.isReadyServer
             })
-        #expect(remove(&mesh, "n2", at: 1) == .alive(mesh.name(2)))
+        #expect(
+            remove(&mesh, "n2", at: 1)
+                == .blocked(.stillReachable(Remedy.Machine(mesh.node(2), name: "n2"), first: .stop))
+        )
         #expect(remove(&mesh, "n1", at: 1) == .itself)
         #expect(remove(&mesh, "n3", at: 1) == .unknown)
         #expect(remove(&mesh, "", at: 1) == .unknown)
-        #expect(remove(&mesh, "n0", at: 4) == .notServing)
+        #expect(remove(&mesh, "n0", at: 4) == .blocked(.notServing))
 
         for index in [2, 4] { mesh.crash(index, withProcess: true) }
         mesh.restart(3)

@@ -6,7 +6,7 @@ import Testing
 @Suite("Sites and server placement") struct PlacementTests {
     /// Machines whose site is the first letter of their name. All sites use the same private subnet.
     private struct Layout {
-        var state: ClusterHealthState = ClusterHealthState(node: id("a1"))
+        var state: Roster = Roster(node: id("a1"))
 
         init(servers: [String], agents: [String] = []) {
             for name in servers + agents {

@@ -144,7 +144,7 @@ struct ReadinessTests {
         var mesh = SimulatedMesh.threeServers()
         for index in 1...2 { mesh.crash(index, withProcess: true) }
         let steps = { (mesh: SimulatedMesh) in
-            mesh.nodes[0].coordinator.evidence(
+            mesh.nodes[0].coordinator.roster(
                 presence: [mesh.node(1): .stopped, mesh.node(2): .stopped], at: mesh.now
             ).findings.compactMap(\.lastResort)
         }

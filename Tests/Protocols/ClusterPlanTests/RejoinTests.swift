@@ -11,10 +11,10 @@ struct RejoinTests {
         mesh.restart(index)
     }
 
-    func rejoin(_ index: Int, in mesh: inout SimulatedMesh) -> ClusterRejoinError? {
-        var problem: ClusterRejoinError?
+    func rejoin(_ index: Int, in mesh: inout SimulatedMesh) -> Obstacle? {
+        var problem: Obstacle?
         mesh.apply(index) { coordinator, now, random, actions in
-            do throws(ClusterRejoinError) {
+            do throws(Obstacle) {
                 try coordinator.rejoin(at: now, random: &random, into: &actions)
             } catch {
                 problem = error
@@ -43,7 +43,7 @@ struct RejoinTests {
         mesh.crash(1, withProcess: true)
         restart(2, with: .dataLost, in: &mesh)
         #expect(!mesh.run(for: .seconds(600)) { !$0.hosts[2].setAside.isEmpty })
-        #expect(rejoin(2, in: &mesh) == .noQuorum)
+        #expect(rejoin(2, in: &mesh) == .othersLackQuorum)
         #expect(!mesh.findings(2).contains { $0.remedy.text.contains("cluster rejoin") })
         mesh.restart(1)
         #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) }, "\(mesh.stateDescription)")
@@ -63,7 +63,7 @@ struct RejoinTests {
                     random: &random, into: &actions)
             }
         }
-        let evidence = mesh.nodes[1].coordinator.evidence(presence: [:], at: mesh.now)
+        let evidence = mesh.nodes[1].coordinator.roster(presence: [:], at: mesh.now)
         #expect(evidence.maintainer == (wasComplete ? nil : restorer))
     }
 
@@ -98,7 +98,7 @@ struct RejoinTests {
         mesh.run(for: .seconds(30)) { _ in false }
         restart(0, with: .dataLost, in: &mesh)
         #expect(!mesh.run(for: .seconds(600)) { !$0.hosts[0].setAside.isEmpty })
-        #expect(rejoin(0, in: &mesh) == .noQuorum)
+        #expect(rejoin(0, in: &mesh) == .indispensable)
         #expect(mesh.findings(0).compactMap(\.lastResort) == [.clusterRestoreSnapshot(nil)])
     }
 

@@ -123,7 +123,9 @@ struct RenameTests {
         mesh.crash(2, withProcess: true)
         rename(&mesh, [2: "shed", 3: "attic"])
         let leaving = LeavingTests()
-        #expect(leaving.remove(&mesh, mesh.name(3), at: 1) == .alive(mesh.name(3)))
+        #expect(
+            leaving.remove(&mesh, mesh.name(3), at: 1)?.text.hasSuffix("is still reachable") == true
+        )
         #expect(leaving.remove(&mesh, "n2", at: 1) == .unknown)
         #expect(leaving.remove(&mesh, "shed", at: 1) == nil)
         #expect(

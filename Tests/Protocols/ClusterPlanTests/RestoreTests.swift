@@ -19,13 +19,15 @@ private let cluster = ClusterIdentity(
             proof: .zero)
     }
 
-    @Test("A restore does not wait for a server that was admitted but has no data")
-    func serverWithoutData() {
+    @Test(
+        "A restore does not wait for a listed server that has no data yet, or has left",
+        arguments: [ClusterView.Phase.joining, .none])
+    func serverWithoutData(phase: ClusterView.Phase) {
         let configuration = ClusterConfiguration(
             kind: .etcd, role: .server, node: node(2), staticPublicKey: StaticPublicKey(.zero),
             serverLimit: 3, hostname: "n2", zone: "mesh.internal")
         var joining = ClusterCoordinator(configuration: configuration).view
-        joining.phase = .joining
+        joining.phase = phase
         var view = MaintenanceView(node: node(2), cluster: joining, at: .zero)
         view.entries[RestoreKey.order] = [node(1): order(5, .stop).encoded]
 
@@ -78,7 +80,8 @@ private let cluster = ClusterIdentity(
         inspection.cluster = cluster
         var coordinator = RestoreCoordinator()
         var actions: [MaintenanceAction] = []
-        try coordinator.submit(RestoreCommand(snapshot: nil, without: names, allowsForeign: false))
+        try coordinator.submit(
+            RestoreCommand(snapshot: nil, without: names, allowsForeign: false), random: 0)
         for _ in 0..<20 {
             coordinator.advance(view, into: &actions)
             coordinator.finishTask(.inspected(inspection), into: &actions)

@@ -10,7 +10,7 @@ struct RetryTests {
         mesh.hosts[1].isBroken = true
         mesh.foundByNode0()
         let isBackingOff = mesh.run(for: .seconds(1_800)) {
-            $0.nodes[1].coordinator.evidence(at: $0.now).retryDelay ?? .zero > .seconds(200)
+            $0.nodes[1].coordinator.roster(at: $0.now).retryDelay ?? .zero > .seconds(200)
         }
         try #require(isBackingOff, "\(mesh.stateDescription)")
         let finding = try #require(

@@ -9,10 +9,10 @@ import Testing
 
     /// A healthy cluster that scales to `count`. A machine's site is the first letter of its name.
     private func cluster(servers: [String], agents: [String] = [], scalingTo count: Int)
-        -> ClusterHealthState
+        -> Roster
     {
         let target = ServerTarget(version: 1, servers: count)
-        var state = ClusterHealthState(node: id(servers[0]))
+        var state = Roster(node: id(servers[0]))
         state.serverLimit = count
         state.serverTarget = target
         state.isScaling = true
@@ -29,7 +29,7 @@ import Testing
         return state
     }
 
-    private func names(_ state: ClusterHealthState) -> [String] {
+    private func names(_ state: Roster) -> [String] {
         state.roleChanges(toReach: state.serverLimit).map { state.hostname($0.node) }
     }
 
@@ -54,8 +54,8 @@ import Testing
         state.siteFacts[id("c1")]?.isUnsuitable = true
         #expect(names(state) == ["c1", "b1"])
         state.siteFacts[id("a1")]?.preference = .server
-        #expect(state.refusal(toReach: 3) == nil)
-        #expect(state.refusal(toReach: 1) == .fixedServers([machine("a1"), machine("b2")]))
+        #expect(state.obstacle(to: .scale(to: 3)) == nil)
+        #expect(state.obstacle(to: .scale(to: 1)) == .fixedServers([machine("a1"), machine("b2")]))
     }
 
     @Test("No server is demoted until all servers, the lease voters and the last change are ready")
@@ -63,8 +63,8 @@ import Testing
         let healthy = cluster(servers: ["a1", "a2", "a3"], agents: ["a4"], scalingTo: 1)
         #expect(healthy.scalingStep == .change(RoleChange(id("a3"), to: .agent)))
         func expect(
-            _ obstacle: ScalingObstacle, remedy: Remedy? = nil,
-            after change: (inout ClusterHealthState) -> Void
+            _ obstacle: Obstacle, remedy: Remedy? = nil,
+            after change: (inout Roster) -> Void
         ) {
             var state = healthy
             change(&state)

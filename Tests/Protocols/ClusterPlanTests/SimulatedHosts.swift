@@ -289,7 +289,11 @@ extension SimulatedMesh {
             return .running(cluster, .agent)
         case .server(let cluster):
             if let damage = hosts[index].damage {
-                return .startFailed(damage, reason: hosts[index].damageReason)
+                return .startFailed(
+                    damage,
+                    reason: FailureCause(
+                        hosts[index].damageReason,
+                        fault: DatastoreFault(output: hosts[index].damageReason)))
             }
             let id = hosts[index].memberID
             guard let position = store.members.firstIndex(where: { $0.id == id }) else {

@@ -376,7 +376,7 @@ struct SimulatedMesh {
 
     func findings(_ index: Int) -> [Diagnostic] {
         let unheard = nodes[index].unheard.map { (node($0), MachinePresence.unheard) }
-        var evidence = nodes[index].coordinator.evidence(
+        var evidence = nodes[index].coordinator.roster(
             presence: Dictionary(uniqueKeysWithValues: unheard), at: now)
         evidence.isRestorable = true
         return evidence.findings

@@ -66,7 +66,7 @@ struct SuccessionTests {
         #expect(LeavingTests().leave(&mesh, 2) == nil)
         mesh.run(for: .seconds(600)) { _ in false }
         #expect(mesh.store.members.count == 2 && mesh.view(3).role == .agent)
-        let findings = mesh.nodes[0].coordinator.evidence(at: mesh.now).findings
+        let findings = mesh.nodes[0].coordinator.roster(at: mesh.now).findings
         #expect(findings.map(\.text) == ["the cluster has only 2 of 3 servers"])
         #expect(findings.first?.remedy.steps.first?.action == .addMachines(1))
     }
@@ -78,7 +78,7 @@ struct SuccessionTests {
         mesh.foundByNode0()
         let stuck = { (mesh: SimulatedMesh) in
             [0, 1].allSatisfy { observer in
-                mesh.nodes[observer].coordinator.evidence(at: mesh.now).findings.contains {
+                mesh.nodes[observer].coordinator.roster(at: mesh.now).findings.contains {
                     $0.text.hasPrefix("n2 cannot join") && $0.text.contains("failed to start")
                 }
             }
@@ -89,7 +89,7 @@ struct SuccessionTests {
         let isHealthy = mesh.run(for: .seconds(600)) { mesh in
             mesh.view(2).role == .agent
                 && (0...2).allSatisfy { observer in
-                    !mesh.nodes[observer].coordinator.evidence(at: mesh.now).findings
+                    !mesh.nodes[observer].coordinator.roster(at: mesh.now).findings
                         .contains { $0.level > .note }
                 }
         }

@@ -26,7 +26,9 @@ import Testing
         let answer = ClusterUpgradeResponse(number: number, phase: phase, state: state, text: "why")
         return UpgradeRun.View(
             answers: Dictionary(uniqueKeysWithValues: numbers.map { (node($0), answer) }),
-            ready: Set(ready.map(node)), holdsLease: holdsLease)
+            obstacle: (1...3).first { !ready.contains($0) }.map {
+                .notReady([Remedy.Machine(node($0), name: "n\($0)")])
+            }, holdsLease: holdsLease)
     }
 
     @Test("Servers are upgraded first, one at a time")

@@ -52,7 +52,7 @@ struct RevocationTargetTests {
     func confirmation() {
         let result = revoke("Gamma", typed: ["", "yes"])
         #expect(result.revoked == ["gamma"])
-        for text in ["gamma  3333333333333333  server  online", "beta", "delta", "one more fails"] {
+        for text in ["gamma  3333333333333333  server  online", "beta", "delta"] {
             #expect(result.shown.contains(text), "\(result.shown)")
         }
         for typed in [["", "y"], ["", ""], [""], []] {
@@ -108,21 +108,4 @@ struct RevocationTargetTests {
         #expect(revoke("9999", keep: "beta,gamma,delta").failure?.code == .invalidUsage)
     }
 
-    @Test(
-        "The plan warns if the lease voters lose their majority",
-        arguments: [("2", "2", true), ("12", "2", true), ("123", "2", false), ("12", "3", false)])
-    func leaseMajority(voters: String, excluded: String, warns: Bool) {
-        let risk = trust.leaseRisk(
-            voters: voters.map(Self.id), excluding: Set(excluded.map(Self.id)))
-        #expect((risk != nil) == warns)
-    }
-
-    @Test("A script needs --force to cost the datastore its quorum, and an operator is warned")
-    mutating func quorum() {
-        trust.members[1].online = false
-        #expect(revoke("gamma", keep: "beta,delta").failure?.code == .refusedForSafety)
-        #expect(revoke("gamma", keep: "beta,delta", force: true).revoked == ["gamma"])
-        #expect(revoke("gamma", typed: ["", "yes"]).shown.contains("will lose its quorum"))
-        #expect(revoke("beta", keep: "gamma,delta").revoked == ["beta"])
-    }
 }

@@ -10,12 +10,6 @@ package struct DatastoreAccess: Sendable {
     /// Returns what ``DatastoreServer/respond(to:)`` does.
     package typealias Transport = @Sendable (DatastoreRequest) throws(HostFailure) -> Data
 
-    /// A file that can replace the K3s binary.
-    package struct UpgradeFile: Codable, Sendable {
-        package var version: K3sVersion
-        package var hash: Bytes32
-    }
-
     private let transport: Transport
 
     package init(transport: @escaping Transport) {
@@ -48,7 +42,7 @@ package struct DatastoreAccess: Sendable {
 
     /// Starts or ends the operator's pause. A pause returns once the datastore has exited.
     package func setPaused(_ isPaused: Bool) throws(HostFailure) {
-        try send(isPaused ? .pause(.requested) : .resume(.requested))
+        try send(.setPaused(isPaused))
     }
 
     package func yieldLeadership() async {
@@ -133,63 +127,12 @@ package struct DatastoreAccess: Sendable {
     /// Runs a step of a restore or an upgrade on a thread of its own.
     package func perform(_ task: MaintenanceTask) async -> MaintenanceResult {
         do {
-            return try await runBlocking { () throws(HostFailure) in try result(of: task) }
+            return try await runBlocking { () throws(HostFailure) -> MaintenanceResult in
+                try query(.maintain(task))
+            }
         } catch {
             return .failed(error.description)
         }
     }
 
-    private func result(of task: MaintenanceTask) throws(HostFailure) -> MaintenanceResult {
-        switch task {
-        case .inspect(let requests): return .inspected(inspect(requests))
-        case .checkSnapshot(let snapshot, let allowsForeign):
-            try send(.checkRestore(snapshot: snapshot, allowsForeign: allowsForeign))
-        case .checkStopped(let address):
-            if try query(.serves(address)) { return .failed("the datastore runs at \(address)") }
-        case .proveRestore(let cluster, let number, let restorer):
-            return .proof(try query(.restoreProof(cluster, number: number, restorer: restorer)))
-        case .save(let checkpoint): try send(.remember(checkpoint))
-        case .hold(let reason): try send(.pause(DatastorePause(.held, reason: reason)))
-        case .discard(let reason): try send(.pause(DatastorePause(.outdated, reason: reason)))
-        case .resume: try send(.resume(.held))
-        case .readLog: return .log(try? query(.logPosition))
-        case .reset(let snapshot, let number): try send(.reset(snapshot: snapshot, number: number))
-        case .commit: try send(.commit)
-        case .checkReady: try send(.checkReadiness)
-        case .checkBinary(let path, let hash):
-            let file: UpgradeFile = try query(.checkUpgrade(path: path, hash: hash))
-            return .binary(file.version, hash: file.hash)
-        case .readInstalledVersion: return .version(try query(.installedVersion))
-        case .proveUpgrade(let request, let owner):
-            let proof: Bytes32? = try? query(
-                .upgradeProof(
-                    number: request.number, hash: request.hash, path: request.path, owner: owner))
-            guard let proof else { return .servers(try query(.servers)) }
-            return .proof(proof)
-        case .saveUpgradeSnapshot:
-            let saved: StoredSnapshot = try query(.saveUpgradeSnapshot)
-            return .snapshot(path: saved.path)
-        case .install(let path, let hash):
-            return .version(try query(.upgrade(path: path, hash: hash)))
-        case .revert(let version): try send(.revertUpgrade(to: version))
-        case .restart(let reason): try send(.restart(reason: reason))
-        case .readKubelet: return .kubelet(try query(.kubeletStatus))
-        case .readReport: return .report(try query(.maintenanceReport))
-        }
-        return .done
-    }
-
-    private func inspect(_ requests: [NodeID: ClusterRestoreRequest]) -> RestoreInspection {
-        var found = RestoreInspection()
-        found.cluster = try? query(.cluster)
-        found.servers = (try? query(.servers)) ?? []
-        found.checkpoint = try? query(.checkpoint)
-        found.history = try? query(.history)
-        for (owner, request) in requests {
-            let proof: Bytes32? = try? query(
-                .restoreProof(request.cluster, number: request.number, restorer: owner))
-            if proof == request.proof { found.authentic.insert(owner) }
-        }
-        return found
-    }
 }

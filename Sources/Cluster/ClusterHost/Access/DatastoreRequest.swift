@@ -8,12 +8,13 @@ import NetAddress
 /// In the sandbox, these cross from the network process to root, so no case selects a command, a
 /// configuration or a file to write.
 package enum DatastoreRequest: Codable, Sendable {
+    /// A command of the coordinator, whose report follows later.
     case execute(HostCommand)
+    /// A step of a restore or an upgrade.
+    case maintain(MaintenanceTask)
     case yieldLeadership
     case shutDown
-    case pause(DatastorePause)
-    case resume(DatastorePause.Kind)
-    case restart(reason: String)
+    case setPaused(Bool)
 
     case takeSnapshot
     case saveSnapshot
@@ -26,17 +27,6 @@ package enum DatastoreRequest: Codable, Sendable {
     case issueCertificate([UInt8], for: KubernetesUser)
 
     case cluster
-    case servers
-    case checkReadiness
-    case serves(IPAddress)
-    case checkpoint
-    case history
-    case logPosition
-    case remember(RestoreCheckpoint)
-    case restoreProof(ClusterIdentity, number: UInt32, restorer: NodeID)
-    case checkRestore(snapshot: String?, allowsForeign: Bool)
-    case reset(snapshot: String?, number: UInt32)
-    case commit
 
     case appendBackupSection(fileKey: [UInt8])
     case prepareSeed(SeedSource, keeps: Bool)
@@ -44,38 +34,22 @@ package enum DatastoreRequest: Codable, Sendable {
     case listNewerData(RebuildOrigin)
     case planAdoption
 
-    case installedVersion
-    case saveUpgradeSnapshot
-    case kubeletStatus
-    case upgradeProof(number: UInt64, hash: Bytes32, path: String, owner: NodeID)
-    case checkUpgrade(path: String, hash: Bytes32?)
-    case upgrade(path: String, hash: Bytes32)
-    case revertUpgrade(to: K3sVersion)
-
     /// Whether every text is safe where it ends up: in a configuration file, a certificate, a
     /// `key=value` line or an argument list.
     package var isValid: Bool {
         switch self {
         case .execute(let command): command.isValid
+        case .maintain(let task): task.isValid
         case .updateCertificate(_, _, let name): isSafeName(name)
         case .issueCertificate(let request, let user): request.count <= 4_096 && user.isValid
-        case .remember(let note):
-            isSafeArgument(note.snapshot) && note.excluded.allSatisfy(isSafeName)
-        case .checkRestore(let path, _), .reset(let path, _): isSafeArgument(path ?? "")
-        case .upgradeProof(_, _, let path, _), .checkUpgrade(let path, _), .upgrade(let path, _):
-            isSafeArgument(path)
         case .appendBackupSection(let key): key.count == SecretBytes.count
         case .prepareSeed(.backup(let path, let key), _):
             isSafeArgument(path) && key.count == SecretBytes.count
         case .prepareSeed(.snapshot(let path, let secrets), _):
             isSafeArgument(path) && isSafeArgument(secrets ?? "")
         case .yieldLeadership, .saveSnapshot, .listSnapshots, .listPreviousData, .planAdoption: true
-        case .rebuildOrigin, .listNewerData, .listProblems, .saveUpgradeSnapshot: true
-        case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
-            .etcdClientAccess, .cluster, .servers, .checkReadiness, .serves, .checkpoint,
-            .history, .logPosition,
-            .restoreProof,
-            .commit, .installedVersion, .kubeletStatus, .revertUpgrade:
+        case .rebuildOrigin, .listNewerData, .listProblems: true
+        case .shutDown, .setPaused, .takeSnapshot, .maintenanceReport, .etcdClientAccess, .cluster:
             true
         }
     }
@@ -83,9 +57,26 @@ package enum DatastoreRequest: Codable, Sendable {
     /// Whether a snapshot, a backup or a new history would get this server's present data.
     var copiesPresentData: Bool {
         switch self {
-        case .takeSnapshot, .saveSnapshot, .saveUpgradeSnapshot, .appendBackupSection: true
-        case .checkRestore(let snapshot, _): snapshot == nil
+        case .takeSnapshot, .saveSnapshot, .maintain(.saveUpgradeSnapshot), .appendBackupSection:
+            true
+        case .maintain(.checkSnapshot(let snapshot, _)): snapshot == nil
         default: false
+        }
+    }
+}
+
+extension MaintenanceTask {
+    fileprivate var isValid: Bool {
+        switch self {
+        case .save(let note): isSafeArgument(note.snapshot) && note.excluded.allSatisfy(isSafeName)
+        case .checkSnapshot(let path, _), .reset(let path, _): isSafeArgument(path ?? "")
+        case .checkBinary(let path, _), .install(let path, _): isSafeArgument(path)
+        case .proveUpgrade(let request, _): isSafeArgument(request.path)
+        case .inspect, .checkStopped, .proveRestore, .hold, .discard, .resume, .readLog, .commit,
+            .checkReady,
+            .readInstalledVersion, .saveUpgradeSnapshot, .revert, .restart, .readKubelet,
+            .readReport:
+            true
         }
     }
 }

@@ -39,7 +39,7 @@ package struct DatastoreServer: Sendable {
             if case .execute(.admit(let join)) = request {
                 executor.report(join.refused(.badRequest))
             } else if case .execute = request {
-                executor.report(.failed(reason: reason))
+                executor.report(.failed(reason: FailureCause(reason)))
             }
             throw HostFailure(reason)
         }
@@ -60,9 +60,9 @@ package struct DatastoreServer: Sendable {
         case .execute(let command): executor.execute(command)
         case .yieldLeadership: executor.yieldLeadership()
         case .shutDown: executor.shutDown()
-        case .pause(let pause): try executor.pause(pause)
-        case .resume(let kind): executor.resume(kind)
-        case .restart(let reason): executor.restart(reason: reason)
+        case .maintain(let task): return try result(of: task, maintenance)
+        case .setPaused(true): try executor.pause(.requested)
+        case .setPaused(false): resumeWithPresentData()
         case .takeSnapshot: if k3s == nil { try store?.saveIfDue(at: UInt64(clamping: time(nil))) }
         case .saveSnapshot: return try snapshotStore().saveManual(at: UInt64(clamping: time(nil)))
         case .listSnapshots: return maintenance.snapshots
@@ -78,29 +78,6 @@ package struct DatastoreServer: Sendable {
             return try KubernetesClient(kubeconfig: adminKubeconfig, interrupt: -1).issue(
                 request, for: user)
         case .cluster: return try restorable().cluster
-        case .servers: return try restorable().servers
-        case .checkReadiness: try restorable().checkReadiness()
-        case .serves(let address): return try restorable().serves(address)
-        case .checkpoint: return try restorable().note
-        case .history: return HistoryFile(in: directory)?.history
-        case .logPosition:
-            return WriteAheadLog(dataDirectory: try snapshotStore().etcd.dataDirectory).end
-        case .remember(let note): try restorable().remember(note)
-        case .restoreProof(let cluster, let number, let restorer):
-            return try restorable().proof(cluster, number: number, restorer: restorer)
-        case .checkRestore(let snapshot, let allowsForeign):
-            try withSnapshot(snapshot, for: "restore") { path throws(HostFailure) in
-                try restorable().check(snapshot: path, allowsForeign: allowsForeign)
-            }
-        case .reset(let snapshot, let number):
-            try withSnapshot(snapshot, for: "restore") { path throws(HostFailure) in
-                try restorable().reset(to: path, number: number)
-            }
-        case .commit:
-            try restorable().beginHistory()
-            try restorable().commit()
-            // The other servers can rejoin only once this one runs.
-            executor.resume(.requested)
         case .appendBackupSection(let key):
             try restorable().appendBackupSection(
                 fileKey: SecretBytes(copying: key), etcd: snapshotStore().etcd)
@@ -109,29 +86,77 @@ package struct DatastoreServer: Sendable {
         case .listNewerData(let origin):
             return origin.newerData(in: renamedDataDirectories, beside: directory)
         case .planAdoption: return try K3sTakeover(k3s: k3sSettings(), directory: directory).plan()
-        case .installedVersion: return try upgrade().installed()
-        case .saveUpgradeSnapshot:
-            return try snapshotStore().saveBeforeUpgrade(
-                from: try upgrade().installed(), at: UInt64(clamping: time(nil)))
-        case .kubeletStatus: return try upgrade().kubeletStatus()
-        case .upgradeProof(let number, let hash, let path, let owner):
-            let order = ClusterUpgradeRequest(number: number, phase: .check, hash: hash, path: path)
-            return try K3sRestore(k3s: k3sSettings(), directory: directory)
-                .proof(of: order, owner: owner)
-        case .checkUpgrade(let path, let hash):
-            let found = try upgrade().check(path, expecting: hash)
-            return DatastoreAccess.UpgradeFile(version: found.version, hash: found.hash)
-        case .upgrade(let path, let hash): return try upgrade().replace(with: path, hash: hash)
-        case .revertUpgrade(let version): try upgrade().revert(to: version)
         }
         return true
     }
 
+    private func result(of task: MaintenanceTask, _ maintenance: DatastoreMaintenance)
+        throws(HostFailure) -> MaintenanceResult
+    {
+        switch task {
+        case .inspect(let requests): return .inspected(try restorable().inspect(requests))
+        case .checkSnapshot(let snapshot, let allowsForeign):
+            try withSnapshot(snapshot, for: "restore") { path throws(HostFailure) in
+                try restorable().check(snapshot: path, allowsForeign: allowsForeign)
+            }
+        case .checkStopped(let address):
+            if try restorable().serves(address) {
+                return .failed("the datastore runs at \(address)")
+            }
+        case .proveRestore(let cluster, let number, let restorer):
+            return .proof(try restorable().proof(cluster, number: number, restorer: restorer))
+        case .save(let checkpoint): try restorable().remember(checkpoint)
+        case .hold(let reason): try executor.pause(DatastorePause(.held, reason: reason))
+        case .discard(let reason): try executor.pause(DatastorePause(.outdated, reason: reason))
+        case .resume: executor.resume(.held)
+        case .readLog:
+            return .log(store.flatMap { WriteAheadLog(dataDirectory: $0.etcd.dataDirectory).end })
+        case .reset(let snapshot, let number):
+            try withSnapshot(snapshot, for: "restore") { path throws(HostFailure) in
+                try restorable().reset(to: path, number: number)
+            }
+        case .commit:
+            try restorable().beginHistory()
+            try restorable().commit()
+            // The other servers can rejoin only once this one runs.
+            resumeWithPresentData()
+        case .checkReady: try restorable().checkReadiness()
+        case .checkBinary(let path, let hash):
+            let found = try upgrade().check(path, expecting: hash)
+            return .binary(found.version, hash: found.hash)
+        case .readInstalledVersion: return .version(try upgrade().installed())
+        case .proveUpgrade(let request, let owner):
+            let restore = K3sRestore(k3s: try k3sSettings(), directory: executor.directory)
+            return (try? restore.proof(of: request, owner: owner)).map { .proof($0) }
+                ?? .servers(restore.servers)
+        case .saveUpgradeSnapshot:
+            let saved = try snapshotStore().saveBeforeUpgrade(
+                from: try upgrade().installed(), at: UInt64(clamping: time(nil)))
+            return .snapshot(path: saved.path)
+        case .install(let path, let hash):
+            return .version(try upgrade().replace(with: path, hash: hash))
+        case .revert(let version): try upgrade().revert(to: version)
+        case .restart(let reason): executor.restart(reason: reason)
+        case .readKubelet: return .kubelet(try upgrade().kubeletStatus())
+        case .readReport:
+            return maintenance.report().map { .report($0) }
+                ?? .failed("this machine has not joined the cluster")
+        }
+        return .done
+    }
+
+    private func resumeWithPresentData() {
+        executor.resume(.requested)
+        executor.resume(.damaged)
+    }
+
     /// A copy of damaged data would later replace that of the intact servers.
     private func requireIntactData() throws(HostFailure) {
-        guard executor.problems.contains(where: { $0.has(.etcdData) }) else { return }
+        guard executor.problems.contains(where: { $0.has(.etcdData) && $0.level > .note }) else {
+            return
+        }
         throw HostFailure(
-            "the etcd data on this machine is damaged; use another server, or if none remains, restart this node first"
+            "the etcd data on this machine is damaged; use another server, or if none remains, run `edgevpn-swift cluster resume` first"
         )
     }
 
@@ -155,14 +180,13 @@ package struct DatastoreServer: Sendable {
         }
     }
 
-    /// Only what is on a nearly full disk.
     private var previousData: [PreviousData] {
         let directory = executor.directory
         // A restore in progress may still go back to the data that it has renamed.
         guard [nil, .requested].contains(DatastorePause(in: directory)?.kind) else { return [] }
         // An adoption reads the data that it has renamed until the cluster runs.
         let phase = (try? HostRecord(in: directory))?.phase
-        return PreviousData.all(in: renamedDataDirectories.filter(isLowOnSpace)).filter {
+        return PreviousData.all(in: renamedDataDirectories).filter {
             phase == .server || phase == .agent || !$0.path.contains(K3sTakeover.suffix)
         }
     }

@@ -207,11 +207,27 @@ package final class EtcdClient {
     // MARK: - Single keys
 
     /// Reads the member's own copy, which needs no quorum.
-    func value(of key: String, at endpoint: IPAddress, limit: Duration) throws(HostFailure)
-        -> String?
+    ///
+    /// - Returns: also the revision of the key, which is 0 if it is missing, and that of etcd.
+    func entry(_ key: String, at endpoint: IPAddress) throws(HostFailure) -> (
+        value: String?, modifiedAt: UInt64, revision: UInt64
+    ) {
+        let response = try require(
+            "KV/Range", [1: .text(key), 7: .integer(1)], [endpoint], limit: .seconds(2))
+        let pair = response.messages(2).first
+        return (pair?.text(5), pair?.integer(3) ?? 0, response.messages(1).first?.integer(3) ?? 0)
+    }
+
+    /// - Returns: `false` if the key has another revision.
+    func put(_ key: String, _ value: String, ifModifiedAt revision: UInt64, at endpoint: IPAddress)
+        throws(HostFailure) -> Bool
     {
-        try require("KV/Range", [1: .text(key), 7: .integer(1)], [endpoint], limit: limit)
-            .messages(2).first?.text(5)
+        let isUnchanged: ProtobufMessage = [2: .integer(2), 3: .text(key), 6: .integer(revision)]
+        let pair: ProtobufMessage = [1: .text(key), 2: .text(value)]
+        let operation: ProtobufMessage = [2: .bytes(pair.encoded)]
+        return try require(
+            "KV/Txn", [1: .bytes(isUnchanged.encoded), 2: .bytes(operation.encoded)], [endpoint]
+        ).integer(2) != 0
     }
 
     func put(_ key: String, _ value: String, at endpoints: [IPAddress]) throws(HostFailure) {

@@ -20,7 +20,9 @@ struct TLSCredentials {
             identity: identity.map { (PEM.decode($0.certificate, label: "CERTIFICATE"), key) },
             applicationProtocol: applicationProtocol)
         guard let context else {
-            throw HostFailure("the CA certificate, the client certificate or its key is not valid")
+            throw HostFailure(
+                "the CA certificate, the client certificate or its key is not valid",
+                fault: .credentials)
         }
         return context
     }

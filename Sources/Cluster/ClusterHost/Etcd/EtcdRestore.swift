@@ -85,6 +85,7 @@ package struct EtcdRestore: DatastoreRestore {
         try makeDirectories(data.parentPath)
         try inWorkspace { workspace throws(HostFailure) in
             try load(snapshot, in: workspace, record, number: 0)
+            try skipRevisions(in: workspace, record)
             removeTree(data)
             try move(workspace.data + etcd.replacedPart, to: data)
         }
@@ -102,6 +103,7 @@ package struct EtcdRestore: DatastoreRestore {
             } else {
                 try loadCurrentData(in: workspace, record, number: number)
             }
+            try skipRevisions(in: workspace, record)
             try replaceData(from: workspace, suffix: ".before-restore-\(number)")
         }
     }
@@ -159,6 +161,17 @@ package struct EtcdRestore: DatastoreRestore {
         try workspace.query(["del", "--prefix", EtcdPlan.agentPrefix])
     }
 
+    private func skipRevisions(in workspace: EtcdWorkspace, _ record: HostRecord)
+        throws(HostFailure)
+    {
+        let database = EtcdDatabase(dataDirectory: workspace.data)
+        if try database.skipRevisions(record, in: directory) { return }
+        try workspace.query(["compaction", "--physical", "1"])
+        guard try database.skipRevisions(record, in: directory) else {
+            throw HostFailure("the restored database has no compacted revision")
+        }
+    }
+
     /// The database file alone lacks what is only in the write-ahead log, so etcd replays a copy.
     private func loadCurrentData(
         in workspace: EtcdWorkspace, _ record: HostRecord, number: UInt32
@@ -168,6 +181,7 @@ package struct EtcdRestore: DatastoreRestore {
         }
         try makeDirectory(workspace.data)
         try copyRecursively(etcd.dataDirectory + "/member", to: workspace.data)
+        try WriteAheadLog(dataDirectory: workspace.data).commitAll()
         try workspace.query(["snapshot", "save", "current.db"], dropsOtherMembers: true)
         removeTree(workspace.data)
         try workspace.restore("current.db", as: record, number: number)

@@ -11,7 +11,6 @@ struct EtcdWorkspace: Sendable {
     private let etcdctl: String
     /// `etcdutl` where it is installed: 3.5 introduced it, and 3.6 removed the command from `etcdctl`.
     private let restoreProgram: String
-    var restoreOptions: [String] = []
 
     /// Milliseconds; enough for etcd's largest default database, 2 GiB, on an SD card.
     private static let limit = 900_000
@@ -52,7 +51,7 @@ struct EtcdWorkspace: Sendable {
             "--initial-cluster-token=\(member.cluster.caHash)-g\(member.cluster.generation)-restore-\(number)",
         ]
         try require(
-            run(command + restoreOptions, log: "restore.log"), log: "restore.log",
+            run(command, log: "restore.log"), log: "restore.log",
             "snapshot restore")
     }
 
@@ -83,6 +82,8 @@ struct EtcdWorkspace: Sendable {
             close(exited)
         }
         guard stop >= 0, exited >= 0 else { throw HostFailure("eventfd: \(errnoText(errno))") }
+        // The etcd of an earlier query was killed, and has left its sockets.
+        for name in ["client:0", "peer:0"] { removeFile("\(directory)/\(name)") }
         let url = EtcdWorkspace.clientURL
         let server: [String] = [
             etcd, "--data-dir=data", "--logger=zap", "--listen-client-urls=\(url)",

@@ -12,15 +12,20 @@ extension FindingCode {
         "etcd-compaction-failed", .cluster, .problem, text: "cannot free space in etcd",
         remedy: Remedy(
             retrying: "free disk space on every server, or delete objects from the datastore"))
-    /// This server's etcd has other keys or values than most servers.
+    /// This server's etcd has other keys or values than most servers, so it stops and rejoins. A note
+    /// remains until you delete the renamed data.
     static let etcdData = Self(
-        "etcd-data-differs", .cluster, .problem, text: "the etcd data on this machine is damaged",
-        remedy: Remedy(.run(.clusterRejoin, on: .thisMachine)), after: repeatedFailure)
+        "etcd-data-differs", .cluster, .problem, .note,
+        text: "the etcd data on this machine is damaged",
+        remedy: Remedy(.run(.clusterRejoin, on: .thisMachine), "if it does not rejoin by itself"),
+        after: repeatedFailure)
     /// Another server's etcd has other keys or values than most servers.
     static let etcdDataElsewhere = Self(
         "etcd-data-differs-elsewhere", .cluster, .problem,
         text: "the etcd data on another server is damaged, so no server can join",
-        remedy: Remedy(.run(.clusterRejoin, on: .described("that server"))), after: repeatedFailure)
+        remedy: Remedy(
+            .run(.clusterRejoin, on: .described("that server")), "if it does not rejoin by itself"),
+        after: repeatedFailure)
     /// The servers have different keys or values, and no majority agrees.
     static let etcdDataUndecided = Self(
         "etcd-data-undecided", .cluster, .problem,

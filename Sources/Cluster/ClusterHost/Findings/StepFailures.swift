@@ -74,8 +74,40 @@ extension ClusterExecutor {
                 .afterHook, cause: String($0.prefix { !$0.isNewline }),
                 remedy: FindingCode.afterHook.remedy.then(.shell("rm \(file.shellQuoted)")))
         }
-        let isPaused = DatastorePause(in: directory)?.kind == .requested
-        return (isPaused ? [Diagnostic(.datastorePaused)] : failures.problems)
-            + [hook].compactMap(\.self)
+        let current: [Diagnostic] =
+            switch DatastorePause(in: directory)?.kind {
+            case .requested: [Diagnostic(.datastorePaused)]
+            case .damaged:
+                [
+                    Diagnostic(.etcdData, cause: "its hash differs from that of most servers")
+                        .confirmed
+                ]
+            case .held, .outdated, nil: failures.problems
+            }
+        return current + [hook].compactMap(\.self) + replacedDamage
+    }
+
+    /// A disk that has changed a value once may do so again.
+    private var replacedDamage: [Diagnostic] {
+        let parent = directory.parentPath
+        return directoryEntries(parent).sorted().map { "\(parent)/\($0)" }
+            .filter { $0 != directory && DatastorePause(in: $0)?.kind == .damaged }
+            .map { path in
+                Diagnostic(
+                    .etcdData, .note,
+                    "the etcd data on this machine was damaged, and has been replaced",
+                    remedy: Remedy(.manual("check the disk and the memory")).then(
+                        .shell("rm -r \(path.shellQuoted)"))
+                ).confirmed
+            }
+    }
+}
+
+extension Diagnostic {
+    /// The finding of a stored verdict, which has had its repeated checks.
+    fileprivate var confirmed: Diagnostic {
+        var finding = self
+        finding.streak = Streak(checks: .max)
+        return finding
     }
 }

@@ -3,22 +3,32 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// Keeps the ``HistoryKey`` in etcd and the ``HistoryFile`` in step, and compares them with those of
-/// other servers.
+/// Keeps the ``HistoryKey`` and the ``StartsKey`` in etcd and the ``HistoryFile`` in step.
 extension DatastoreHost {
-    private static let readLimit: Duration = .seconds(2)
 
     /// Call while this server has a quorum.
-    func recordHistory(_ record: HostRecord, revision: UInt64) throws(HostFailure) {
+    func recordHistory(_ record: HostRecord) throws(HostFailure) -> LocalHistory? {
+        guard let etcd = driver.etcd else { return nil }
+        let address = etcd.clientAddress(record.address)
         let stored = HistoryFile(in: paths.directory)
         var history = stored?.history ?? LocalHistory(mark: .original)
         history.mark = try shareHistory(history.mark, record)
-        if history.revision != revision {
-            history.revision = revision
+        var key = try StartsKey(in: etcd, at: address)
+        // A client may have deleted all keys, and a full etcd rejects the write.
+        if !isStartRecorded || key.starts.isEmpty,
+            (try? key.addStart(in: etcd, at: address)) == true
+        {
+            isStartRecorded = true
+            key = try StartsKey(in: etcd, at: address)
+        }
+        let ownWrites = key.starts.count { $0.revision > history.revision }
+        if key.revision != history.revision + UInt64(ownWrites) {
             history.lastWriteUnixSeconds = UInt64(clamping: SystemClock.wall().seconds)
         }
+        (history.starts, history.revision) = (key.starts, key.revision)
         let file = HistoryFile(history: history)
         if file != stored { try file.store(in: paths.directory) }
+        return history
     }
 
     /// Writes `mark` to etcd, unless that has a later one.
@@ -37,36 +47,24 @@ extension DatastoreHost {
         return key.mark
     }
 
-    /// - Returns: `nil` if the etcd at `address` does not respond.
-    func isOwnHistory(at address: IPAddress, _ record: HostRecord) -> Bool? {
-        guard let etcd = driver.etcd, etcd.servesMesh else { return nil }
-        let stored: HistoryKey?
-        do throws(HostFailure) { stored = try storedHistory(in: etcd, at: address) } catch {
+    /// - Returns: `nil` if the etcd at `address` does not respond, or belongs to another cluster.
+    func history(at address: IPAddress, _ record: HostRecord) -> LocalHistory? {
+        guard let etcd = driver.etcd, etcd.servesMesh,
+            let starts = try? StartsKey(in: etcd, at: address)
+        else { return nil }
+        let key: HistoryKey?
+        do throws(HostFailure) { key = try storedHistory(in: etcd, at: address) } catch {
             return nil
         }
-        let mark = HistoryFile(in: paths.directory)?.history.mark
-        let own = HistoryKey(cluster: record.cluster, mark: mark ?? .original)
-        // Servers before 0.6.0 write no key.
-        return stored.map { $0 == own } ?? (mark == nil || own.isImplied)
-    }
-
-    /// The result is stored, because the other server may be gone when its effects are noticed.
-    func hasMetOtherHistory(_ record: HostRecord, servers: [IPAddress]) -> Bool {
-        let stored = HistoryFile(in: paths.directory)
-        guard stored?.hasMetRival != true else { return true }
-        let others = Set(servers + record.endpoints).subtracting([record.address])
-        guard record.phase == .server,
-            others.contains(where: { isOwnHistory(at: $0, record) == false })
-        else { return false }
-        var file = stored ?? HistoryFile(history: LocalHistory(mark: .original))
-        file.hasMetRival = true
-        attend(to: .clusterRecord) { () throws(HostFailure) in try file.store(in: paths.directory) }
-        return true
+        guard key?.cluster ?? record.cluster == record.cluster else { return nil }
+        var history = LocalHistory(mark: key?.mark ?? .original)
+        (history.starts, history.revision) = (starts.starts, starts.revision)
+        return history
     }
 
     private func storedHistory(in etcd: LocalEtcd, at address: IPAddress) throws(HostFailure)
         -> HistoryKey?
     {
-        HistoryKey(try etcd.client.value(of: HistoryKey.name, at: address, limit: Self.readLimit))
+        HistoryKey(try etcd.client.entry(HistoryKey.name, at: address).value)
     }
 }

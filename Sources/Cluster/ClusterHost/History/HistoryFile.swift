@@ -4,8 +4,6 @@ import MeshBase
 /// `state-dir/cluster/history`, as `key=value` lines. It moves aside with the data that it describes.
 struct HistoryFile: Equatable {
     var history: LocalHistory
-    /// Whether a server of another history has responded since this one last had a quorum.
-    var hasMetRival: Bool = false
 
     private static func path(in directory: String) -> String { directory + "/history" }
 
@@ -20,7 +18,7 @@ struct HistoryFile: Equatable {
         history = LocalHistory(mark: RestoreMark(number: number, restorer: NodeID(restorer)))
         history.revision = fields["revision"].flatMap { UInt64($0) } ?? 0
         history.lastWriteUnixSeconds = fields["written"].flatMap { UInt64($0) } ?? 0
-        hasMetRival = fields["rival"] == "yes"
+        history.starts = StartsKey.starts(in: fields["starts"] ?? "")
     }
 
     func store(in directory: String) throws(HostFailure) {
@@ -29,7 +27,7 @@ struct HistoryFile: Equatable {
             restorer=\(history.mark.restorer)
             revision=\(history.revision)
             written=\(history.lastWriteUnixSeconds)
-            rival=\(hasMetRival ? "yes" : "no")
+            starts=\(StartsKey.text(of: history.starts))
 
             """
         try writeFile(Self.path(in: directory), Array(text.utf8))

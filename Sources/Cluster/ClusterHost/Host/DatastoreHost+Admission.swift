@@ -96,6 +96,9 @@ extension DatastoreHost {
         for node in nodes {
             try driver.releaseJoinLock(from: node.name)
             if node.isVoter, let address = node.ipv4 {
+                if identity.ipv4 == address, answers(address, port: EtcdPlan.clientPort) {
+                    try requireConsistentData(record, except: address)
+                }
                 driver.etcd?.moveLeadership(from: address, settings)
             }
             // A machine that is leaving still runs its pods, and a StatefulSet must not run one twice.

@@ -35,7 +35,7 @@ extension DatastoreHost {
         }
         // New members and slow followers get their data from the leader.
         if failures.has(.etcdData) || failures.has(.etcdDataElsewhere) {
-            for damaged in damagedServers { etcd.moveLeadership(from: damaged, settings) }
+            for damaged in differingServers { etcd.moveLeadership(from: damaged, settings) }
         }
         guard status.isFull else {
             failures.clear { $0 == .etcdSpace }
@@ -69,13 +69,27 @@ extension DatastoreHost {
         }
     }
 
-    /// A new server would copy one side of a mismatch, and give that side the majority.
-    func requireConsistentData(_ record: HostRecord) throws(HostFailure) {
+    /// Keeps clients from reading wrong values. The next start finds the pause, and rejoins.
+    func stopDamagedDatastore() {
+        attend(to: .clusterRecord) { () throws(HostFailure) in
+            try DatastorePause.damaged.store(in: paths.directory)
+        }
+        end(because: FailureCause(DatastorePause.damaged.reason, fault: .differentData))
+    }
+
+    /// A new server would copy one side of a mismatch, and a removal could leave only that side.
+    ///
+    /// - Parameter leaving: a server whose data may differ.
+    func requireConsistentData(_ record: HostRecord, except leaving: IPAddress? = nil)
+        throws(HostFailure)
+    {
         guard let etcd = driver.etcd, etcd.servesMesh else { return }
         if !etcdConsistency.hasRecentMismatch(at: bootTime) {
             checkConsistency(of: etcd, own: record.address)
         }
-        guard etcdConsistency.hasRecentMismatch(at: bootTime) else { return }
+        guard etcdConsistency.hasRecentMismatch(at: bootTime), differingServers != [leaving] else {
+            return
+        }
         throw HostFailure("the servers have different data")
     }
 
@@ -83,7 +97,8 @@ extension DatastoreHost {
         let (verdict, differing) = (try? compareData(in: etcd, own: own)) ?? (.unknown, [])
         etcdConsistency.note(verdict, at: bootTime)
         guard verdict != .unknown else { return }
-        damagedServers = verdict == .divergent ? [own] : verdict == .othersDiverge ? differing : []
+        differingServers =
+            verdict == .divergent ? [own] : verdict == .undecided ? [own] + differing : differing
         let addresses = differing.map(\.description).joined(separator: ", ")
         attend(to: .etcdData) { () throws(HostFailure) in
             guard verdict == .divergent else { return }

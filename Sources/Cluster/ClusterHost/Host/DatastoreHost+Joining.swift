@@ -9,7 +9,7 @@ extension DatastoreHost {
         do throws(HostFailure) {
             try hooks.before(role)
         } catch {
-            return report(.startFailed(.transient, reason: error.description))
+            return report(.startFailed(.transient, reason: error.cause))
         }
         do throws(HostFailure) {
             guard try !driver.holdsData(), !isForeign else {
@@ -18,7 +18,7 @@ extension DatastoreHost {
             try makeDirectory(paths.directory)
             try store(try driver.accept(delivery, role: role, key: settings.privateKey))
         } catch {
-            return report(.startFailed(.badGrant, reason: error.description))
+            return report(.startFailed(.badGrant, reason: error.cause))
         }
         isAfterHookDue = true
         restartExisting(servers: [])
@@ -31,7 +31,7 @@ extension DatastoreHost {
         do throws(HostFailure) {
             try resume(try loadRecord(), servers: servers)
         } catch {
-            report(.startFailed(.transient, reason: error.description))
+            report(.startFailed(.transient, reason: error.cause))
         }
     }
 
@@ -39,17 +39,16 @@ extension DatastoreHost {
         guard record.phase != .founding else {
             throw HostFailure("the bootstrap of this datastore is not certified")
         }
-        if record.phase == .server, let removal = confirmedRemoval(record, servers: servers) {
-            service.stop()
-            return report(.startFailed(.removed, reason: removal))
+        if record.phase == .server, driver.removal(record) != nil {
+            if isRemoved(record, by: servers) { return report(proven(.removed, Self.removal)) }
+            // Another history may have caused it, and K3s would discard the data at its start.
+            driver.forgetRemoval()
         }
         if record.phase == .server, let loss = try driver.memberLossReason(record) {
-            service.stop()
-            return report(.startFailed(.dataLost, reason: loss))
+            return report(proven(.dataLost, FailureCause(loss)))
         }
         if record.phase == .agent, let loss = driver.agentLossReason(record) {
-            service.stop()
-            return report(.startFailed(.removed, reason: loss))
+            return report(proven(.removed, FailureCause(loss)))
         }
         guard !driver.hasProcess(record.role) else {
             return try run(record, isNew: record.phase == .joining, servers: servers)
@@ -94,11 +93,11 @@ extension DatastoreHost {
             } catch {
                 if !isMember, !error.isPermanent, isStillStarting(record) {
                     let reason = "\(driver.name) is still starting (\(error.description))"
-                    return report(.startFailed(.inProgress, reason: reason))
+                    return report(.startFailed(.inProgress, reason: FailureCause(reason)))
                 }
                 // A member may be waiting for other servers, but a joiner must become ready.
                 guard isMember, service.isRunning, !mailbox.isInterrupted(within: 0),
-                    !isUnlisted(record, by: servers)
+                    !isRemoved(record, by: servers)
                 else { throw error }
             }
             var settled = record
@@ -120,17 +119,17 @@ extension DatastoreHost {
             if !isMember, !isInterrupted { service.stop() }
             var informed = record
             informed.endpoints = servers + record.endpoints.filter { !servers.contains($0) }
-            if isUnlisted(record, by: servers)
-                || driver.wasRemoved(informed) && !hasMetOtherHistory(record, servers: servers)
+            // A machine that has not finished its join has no data of its own.
+            if record.phase == .server
+                ? isRemoved(record, by: servers) : driver.wasRemoved(informed)
             {
-                service.stop()
-                return report(.startFailed(.removed, reason: Self.removalMessage))
+                return report(proven(.removed, Self.removal))
             }
             guard hasTimedOut, driver.mayHoldStaleGrant(record) else { throw error }
             try driver.discardJoin()
             // Without a record, the machine requests admission again.
             removeFile(paths.record)
-            report(.startFailed(.badGrant, reason: error.description))
+            report(.startFailed(.badGrant, reason: error.cause))
         }
     }
 

@@ -17,21 +17,22 @@ extension DatastoreHost {
         do throws(HostFailure) {
             stored = try loadRecord()
         } catch {
-            return report(.unobservable(reason: error.description))
+            return report(.unobservable(reason: error.cause))
         }
         var record = stored
         if !driver.hasProcess(record.role) {
             record.addEndpoints(servers)
         } else if !service.isRunning {
             isExpectedToRun = false
-            return report(.exited(reason: exitMessage))
+            return report(.exited(reason: exitFailure.cause))
         }
         maintainHost(record)
         attend(to: .logRotation, service.rotateLog)
         // The next start detects the removal and rejoins.
-        if let loss = reportedRemoval(record, servers: servers) { return end(because: loss) }
+        if let loss = driver.removal(record) { return end(because: FailureCause(loss)) }
         let status = etcdStatus(record)
         let etcd = maintainEtcd(record, status: status)
+        if failures.has(.etcdData) { return stopDamagedDatastore() }
         let alarm = status?.alarm?.explained(by: etcdConsistency.lastVerdict)
 
         let nodes: [DatastoreNode]
@@ -42,8 +43,9 @@ extension DatastoreHost {
             if let reason = restartReason(stored, etcd: etcd, servers: servers) {
                 return end(because: reason)
             }
-            let reason = etcd == .full ? "etcd has reached its quota" : error.description
-            return reportOutage(stored, reason: alarm?.finding.summary ?? reason)
+            let reason = etcd == .full ? "etcd has reached its quota" : error.cause
+            return reportOutage(
+                stored, reason: alarm.map { FailureCause($0.finding.summary) } ?? reason)
         }
 
         attend(to: .podNetwork) { () throws(HostFailure) in
@@ -66,7 +68,7 @@ extension DatastoreHost {
             throw HostFailure("the Node \(own.objectName) is NotReady")
         }
         // An admission repeats this, and is postponed if it fails.
-        if let status { try? recordHistory(record, revision: status.revision) }
+        let history = status == nil ? nil : try? recordHistory(record)
         prepareNextStart(record, stored: stored, among: nodes, servers: servers)
 
         lastNodes = nodes.filter(\.isRegistered)
@@ -74,6 +76,8 @@ extension DatastoreHost {
         observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
         observation.isFull = etcd == .full
         observation.alarm = alarm
+        observation.lastStart = history?.starts.last?.id
+        observation.differingServers = differingServers
         if let leader = status?.leader {
             observation.leader = nodes.first { $0.isServer && $0.memberID ?? $0.id == leader }?.ipv4
         }
@@ -120,21 +124,21 @@ extension DatastoreHost {
     /// Returns why only a restart can make an unhealthy datastore work again, or `nil`. After a
     /// removal, the next start confirms it and rejoins.
     private func restartReason(_ record: HostRecord, etcd: EtcdCondition, servers: [IPAddress])
-        -> String?
+        -> FailureCause?
     {
         if etcd == .hanging {
             let reason = "etcd stopped responding, so it is being restarted"
             log(reason)
-            return reason
+            return FailureCause(reason)
         }
-        if isUnlisted(record, by: servers) { return Self.removalMessage }
+        if isRemoved(record, by: servers) { return Self.removal }
         guard record.role == .agent else { return nil }
-        if let loss = driver.agentLossReason(record) { return loss }
+        if let loss = driver.agentLossReason(record) { return FailureCause(loss) }
         return driver.hasMissedServerChange(to: servers)
             ? "this agent is restarting to find the cluster's new servers" : nil
     }
 
-    private func reportOutage(_ record: HostRecord, reason: String) {
+    private func reportOutage(_ record: HostRecord, reason: FailureCause) {
         followCARotation(record, servers: record.endpoints)
         guard let members = recordNewVoters(record) else {
             return report(.unobservable(reason: reason))

@@ -155,7 +155,7 @@ extension DatastoreHost {
                 service.extend(to: renewed)
                 deadline = renewed
             }
-            guard service.isRunning else { throw HostFailure(exitMessage) }
+            guard service.isRunning else { throw exitFailure }
             guard bootTime < deadline else {
                 throw HostFailure("\(driver.name) is not ready: \(explain(problem))")
             }

@@ -22,14 +22,21 @@ final class DatastoreHost {
     /// When this node last started the service.
     var startedAt: BootInstant? {
         didSet {
+            hasProof = false
+            isStartRecorded = false
             etcdRepairs.noteStart()
             etcdConsistency = EtcdConsistencyCheck()
-            failures.clear { $0 == .nodeReadiness }
+            differingServers = []
+            failures.clear { $0 == .nodeReadiness || $0 == .etcdData }
         }
     }
+    /// Whether the stopped datastore's data is known to have no write that the cluster lacks.
+    var hasProof: Bool = false
+    /// Whether etcd's list of starts has the present one.
+    var isStartRecorded: Bool = false
     var etcdConsistency: EtcdConsistencyCheck = EtcdConsistencyCheck()
-    /// The servers whose data differed from a majority's at the last comparison.
-    var damagedServers: [IPAddress] = []
+    /// The servers whose data no majority had at the last comparison.
+    var differingServers: [IPAddress] = []
     var etcdRepairs: EtcdRepairSchedule = EtcdRepairSchedule()
     /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false
@@ -84,18 +91,18 @@ final class DatastoreHost {
                     try found(identity, generation: generation, from: source, deadline: deadline)
                 } catch {
                     service.stop()
-                    report(.foundingFailed(generation: generation, reason: error.description))
+                    report(.foundingFailed(generation: generation, reason: error.cause))
                 }
             case .extendDeadline(let deadline): service.extend(to: deadline)
             case .release(let cluster): release(cluster)
             case .stop: stopDatastore()
-            case .setAside(let generation, let reason):
+            case .setAside(let generation, let grounds):
                 if fileExists(leftMarker), case .foreign = try inspect() {
                     throw HostFailure(
                         "this machine now has another datastore; stop it and move its data elsewhere"
                     )
                 }
-                try moveDataAside(generation: generation, reason: reason)
+                try setDataAside(generation: generation, on: grounds)
                 removeFile(leftMarker)
                 report(.dataSetAside)
             case .adopt(let isFounder):
@@ -113,19 +120,18 @@ final class DatastoreHost {
             case .startJoined(let delivery): join(delivery, .server)
             case .startAgent(let delivery): join(delivery, .agent)
             case .restartExisting(let servers):
-                guard rollback.isProven(by: recentOutput) else {
-                    attend(to: .logRotation, service.rotateLog)
-                    return restartExisting(servers: servers)
+                if let outcome = reportInsteadOfStart(rollback, servers: servers) {
+                    return report(outcome)
                 }
-                stopDatastore()
-                report(.startFailed(.dataLost, reason: RollbackDetector.reason))
+                attend(to: .logRotation, service.rotateLog)
+                restartExisting(servers: servers)
             case .probe(let servers, let site, let isSiteExplicit):
                 // Some datastores restart their etcd themselves and never exit.
                 guard rollback.isProven(by: recentOutput) else {
                     return probe(servers: servers, site: site, isSiteExplicit: isSiteExplicit)
                 }
                 stopDatastore()
-                report(.exited(reason: RollbackDetector.reason))
+                report(.exited(reason: FailureCause(RollbackDetector.reason)))
             case .evict(let memberID):
                 evict(memberID)
                 report(.evicted(memberID: memberID))
@@ -141,11 +147,12 @@ final class DatastoreHost {
                 isExpectedToRun = false
                 // Write the marker first, so that a machine that crashes here does not rejoin.
                 try writeFile(leftMarker, Array("generation \(generation)\n".utf8))
-                try moveDataAside(generation: generation, reason: "an operator ran `cluster leave`")
+                try setDataAside(
+                    generation: generation, on: .order("an operator ran `cluster leave`"))
                 report(.retired)
             }
         } catch {
-            report(.failed(reason: error.description))
+            report(.failed(reason: error.cause))
         }
     }
 
@@ -165,12 +172,12 @@ final class DatastoreHost {
             if service.isRunning { try service.release() }
             runAfterHook(.server, isFounder: true)
         } catch {
-            end(because: error.description)
+            end(because: error.cause)
         }
     }
 
     /// Stops the datastore and reports that as an exit.
-    func end(because reason: String) {
+    func end(because reason: FailureCause) {
         isExpectedToRun = false
         service.stop()
         report(.exited(reason: reason))
@@ -182,31 +189,7 @@ final class DatastoreHost {
         service.forget()
         guard isExpectedToRun else { return }
         isExpectedToRun = false
-        report(.exited(reason: exitMessage))
-    }
-
-    /// Stops the datastore, renames its data, and logs the new location.
-    private func moveDataAside(generation: UInt32, reason: String) throws(HostFailure) {
-        stopDatastore()
-        failures.clear { _ in true }
-        let parent = paths.directory.parentPath
-        let before = Set(directoryEntries(parent))
-        if !isForeign {
-            let record = try? loadRecord()
-            for problem in driver.stopWorkloads(record) {
-                log("cleaning up after pods: \(problem)")
-            }
-            try driver.setDataAside(record, generation: generation)
-        }
-        try moveAside(paths.directory, suffix: ".fenced-g\(generation)")
-        guard
-            let name = directoryEntries(parent).first(where: {
-                !before.contains($0) && $0.contains(".fenced-g")
-            })
-        else { return }
-        settings.inform(
-            "moved this machine's \(driver.name) data to a backup location (\(parent)/\(name), "
-                + "and anything else named *fenced-g\(generation)*): \(reason)")
+        report(.exited(reason: exitFailure.cause))
     }
 
     // MARK: - Helpers
@@ -238,11 +221,13 @@ final class DatastoreHost {
 
     var bootTime: BootInstant { SystemClock.boot() }
 
-    /// The message for a service that has exited.
-    var exitMessage: String { "\(driver.name) exited: \(service.exitCause(logFile: paths.log))" }
+    /// For a service that has exited.
+    var exitFailure: HostFailure {
+        HostFailure("\(driver.name) exited: \(service.exitCause(logFile: paths.log))")
+    }
 
     /// The last lines that the datastore's etcd wrote, with their timestamps.
-    private func recentOutput() -> String {
+    func recentOutput() -> String {
         (try? loadRecord()).flatMap(driver.etcdOutput) ?? readLogLines(paths.log)
     }
 
@@ -268,7 +253,7 @@ final class DatastoreHost {
 
     /// Stops the datastore, even one from an earlier run of the daemon that has not been adopted
     /// yet.
-    private func stopDatastore() {
+    func stopDatastore() {
         isExpectedToRun = false
         if fileExists(paths.record) { _ = service.adopt(unit: unitName) }
         service.stop()

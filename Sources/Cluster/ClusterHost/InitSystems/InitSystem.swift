@@ -8,8 +8,15 @@ package struct HostFailure: Error, CustomStringConvertible {
     package let description: String
     /// Whether repeating the step cannot help.
     let isPermanent: Bool
+    private let fault: DatastoreFault?
 
-    package init(_ description: String, isPermanent: Bool = false) {
+    /// For a report to the coordinator.
+    var cause: FailureCause {
+        FailureCause(description, fault: fault ?? DatastoreFault(output: description))
+    }
+
+    package init(_ description: String, isPermanent: Bool = false, fault: DatastoreFault? = nil) {
+        self.fault = fault
         self.description = description
         self.isPermanent = isPermanent
     }

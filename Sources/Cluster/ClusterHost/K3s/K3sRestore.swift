@@ -118,7 +118,10 @@ package struct K3sRestore: DatastoreRestore {
             try writeFile(known, Array(names.utf8))
         }
         do throws(HostFailure) {
-            if snapshot == nil { try keepCopy(number) }
+            if snapshot == nil {
+                try keepCopy(number)
+                try WriteAheadLog(dataDirectory: database).commitAll()
+            }
             try runReset(snapshot)
         } catch {
             try restorePreviousData()
@@ -170,10 +173,17 @@ package struct K3sRestore: DatastoreRestore {
         // (`Reset` in pkg/etcd/etcd.go).
         let isDone =
             output.contains("restart without --cluster-reset") && fileExists(k3s.writeAheadLog)
-        guard !result.succeeded || !isDone else { return }
+        guard !result.succeeded || !isDone else { return try skipRevisions(of: snapshot) }
         let last = output.split(separator: "\n").last.map { String($0.prefix(300)) }
         let cause = result.succeeded ? "it exited before the reset was complete" : last
         throw HostFailure("k3s --cluster-reset: \(cause ?? result.problem)")
+    }
+
+    /// The API server compacts every five minutes, so only the snapshot of a newer cluster keeps its revision.
+    private func skipRevisions(of snapshot: String?) throws(HostFailure) {
+        guard snapshot != nil else { return }
+        try EtcdDatabase(dataDirectory: database).skipRevisions(
+            try HostRecord(in: directory), in: directory)
     }
 
     /// Makes etcd take a Raft snapshot during the reset, so that joining servers receive the database

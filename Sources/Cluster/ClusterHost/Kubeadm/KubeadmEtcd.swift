@@ -58,12 +58,10 @@ struct KubeadmEtcd: EtcdInstallation {
     {
         let image = if let image { image } else { try installedImage() }
         try Containerd.withFiles(ofImage: image) { root throws(HostFailure) in
-            var workspace = try EtcdWorkspace(directory: directory) { name in
+            let workspace = try EtcdWorkspace(directory: directory) { name in
                 ChildCommand.find(name, in: ChildProcess.searchPath.map { root + $0 })
                     ?? locateProgram(name)
             }
-            // Kubelets and controllers would keep their caches if the revision went back.
-            workspace.restoreOptions = ["--bump-revision=1000000000", "--mark-compacted"]
             try body(workspace)
         }
     }

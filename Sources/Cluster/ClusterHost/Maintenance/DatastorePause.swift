@@ -2,49 +2,46 @@ import ClusterPlan
 import Dispatch
 import MeshBase
 
-/// A marker file that keeps the datastore from starting with its current data: an operator has paused
-/// it, or `cluster restore` is in progress or has superseded that data. The file is in the cluster
-/// directory, so it is moved away together with the data.
-package struct DatastorePause: Codable, Hashable, Sendable {
-    package enum Kind: String, Codable, Sendable {
-        /// Paused until the restore succeeds or fails.
-        case held
-        /// Paused permanently. The machine must rejoin.
-        case outdated
-        /// Paused until `cluster resume`, or until a restore succeeds.
-        case requested
-    }
-
-    package var kind: Kind
+/// A marker file that keeps the datastore from starting with its current data:
+/// see ``PauseKind``. The file is in the cluster directory, so it is moved away together with the data.
+package struct DatastorePause: Hashable, Sendable {
+    package var kind: PauseKind
     /// A human-readable reason.
     package var reason: String
 
-    package init(_ kind: Kind, reason: String) {
+    package init(_ kind: PauseKind, reason: String) {
         self.kind = kind
         self.reason = reason
     }
 
     package static let requested: DatastorePause = DatastorePause(
         .requested,
-        reason: "\(DatastoreFault.pauseText); to start it, run `edgevpn-swift cluster resume`")
+        reason: "an operator paused the datastore; to start it, run `edgevpn-swift cluster resume`")
+    static let damaged: DatastorePause = DatastorePause(
+        .damaged, reason: "the etcd data on this machine differs from that of most servers")
 
-    /// The operator's pause has its own file, so that it outlasts a restore that fails.
-    private static func path(_ kind: Kind, in directory: String) -> String {
-        directory + (kind == .requested ? "/paused-by-operator" : "/paused")
+    /// The pauses that outlast a restore which fails have their own files.
+    private static func path(_ kind: PauseKind, in directory: String) -> String {
+        switch kind {
+        case .held, .outdated: directory + "/paused"
+        case .requested: directory + "/paused-by-operator"
+        case .damaged: directory + "/paused-as-damaged"
+        }
     }
 
     /// - Parameter directory: `state-dir/cluster`.
     package init?(in directory: String) {
         let path = Self.path(.held, in: directory)
         guard fileExists(path) else {
-            guard fileExists(Self.path(.requested, in: directory)), !Self.isStale(in: directory)
-            else { return nil }
-            self = .requested
+            let isRequested =
+                fileExists(Self.path(.requested, in: directory)) && !Self.isStale(in: directory)
+            guard isRequested || fileExists(Self.path(.damaged, in: directory)) else { return nil }
+            self = isRequested ? .requested : .damaged
             return
         }
         // Fail closed: an unreadable file still blocks the start.
         let lines = ((try? readText(path)) ?? "").split(separator: "\n", maxSplits: 1)
-        kind = lines.first.flatMap { Kind(rawValue: String($0)) } ?? .held
+        kind = lines.first.flatMap { PauseKind(rawValue: String($0)) } ?? .held
         reason = lines.count > 1 ? lines[1].filter { $0 != "\n" } : "the datastore is paused"
     }
 
@@ -58,7 +55,7 @@ package struct DatastorePause: Codable, Hashable, Sendable {
     /// datastore gets a void permit, and the pause lasts only as long as that file.
     fileprivate static func tieToPermit(in directory: String) throws(HostFailure) {
         try StartPermit(directory: directory).issue(until: .zero)
-        let text = "\(Kind.requested.rawValue)\n\(requested.reason)\n\(permitMark)\n"
+        let text = "\(PauseKind.requested.rawValue)\n\(requested.reason)\n\(permitMark)\n"
         try writeFile(path(.requested, in: directory), Array(text.utf8))
     }
 
@@ -69,24 +66,14 @@ package struct DatastorePause: Codable, Hashable, Sendable {
             && !fileExists(StartPermit(directory: directory).path)
     }
 
-    static func remove(_ kind: Kind, from directory: String) {
+    static func remove(_ kind: PauseKind, from directory: String) {
         removeFile(path(kind, in: directory))
     }
 
-    /// While paused, replaces a start command with one that stops any process left by an earlier
-    /// run of the daemon, and reports the reason to the coordinator.
-    static func substitute(
-        for letter: CommandMailbox.MailboxMessage, in directory: String,
-        report: @escaping @Sendable (HostReport) -> Void
-    ) -> CommandMailbox.Substitute? {
-        guard case .command(.restartExisting) = letter else { return nil }
+    /// The pause that applies to the next start. Deletes one that is stale.
+    static func current(in directory: String) -> DatastorePause? {
         if isStale(in: directory) { remove(.requested, from: directory) }
-        guard let pause = DatastorePause(in: directory) else { return nil }
-        let failure: StartFailure = pause.kind == .outdated ? .removed : .inProgress
-        return (
-            .command(.stop(reason: pause.reason)),
-            { report(.startFailed(failure, reason: pause.reason)) }
-        )
+        return DatastorePause(in: directory)
     }
 }
 
@@ -103,7 +90,6 @@ extension ClusterExecutor {
         }
         try pause.store(in: directory)
         if pause.kind == .requested { yieldLeadership() }
-        // The coordinator then attempts a restart, which fails with the reason for the pause.
         stop(reason: pause.reason)
         // Without the tie, as on a full disk, the pause still holds.
         if pause.kind == .requested, DatastorePause(in: directory)?.kind == .requested {
@@ -112,7 +98,7 @@ extension ClusterExecutor {
     }
 
     /// Ends a pause. Unless there is another, the datastore starts again with its current data.
-    package func resume(_ kind: DatastorePause.Kind = .held) {
+    package func resume(_ kind: PauseKind = .held) {
         DatastorePause.remove(kind, from: directory)
     }
 
@@ -122,6 +108,6 @@ extension ClusterExecutor {
         let drained = DispatchSemaphore(value: 0)
         post { drained.signal() }
         drained.wait()
-        report(.exited(reason: reason))
+        report(.exited(reason: FailureCause(reason)))
     }
 }

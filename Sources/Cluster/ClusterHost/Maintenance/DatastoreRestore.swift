@@ -79,6 +79,22 @@ extension DatastoreRestore {
     /// The addresses of the servers when the datastore was last observed.
     package var servers: [IPAddress] { (try? HostRecord(in: directory))?.endpoints ?? [] }
 
+    /// Reads the stored state, and verifies the proofs of other servers' requests.
+    func inspect(_ requests: [NodeID: ClusterRestoreRequest]) -> RestoreInspection {
+        var found = RestoreInspection()
+        found.cluster = cluster
+        found.servers = servers
+        found.checkpoint = note
+        found.history = HistoryFile(in: directory)?.history
+        for (owner, request) in requests
+        where (try? proof(request.cluster, number: request.number, restorer: owner))
+            == request.proof
+        {
+            found.authentic.insert(owner)
+        }
+        return found
+    }
+
     /// Proves to the other servers that an order comes from a server.
     package func proof(
         _ cluster: ClusterIdentity, number: UInt32, restorer: NodeID

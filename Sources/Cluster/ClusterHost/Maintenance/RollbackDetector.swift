@@ -24,15 +24,18 @@ final class RollbackDetector: Sendable {
     func note(_ report: HostReport) {
         state.withLock { state in
             switch report {
-            case .startFailed(.dataLost, _), .dataSetAside: state = State()
+            case .dataSetAside: state = State()
             case .observed: if state.isFailing { state = State() }
             case .startFailed(_, let reason), .unobservable(let reason), .exited(let reason):
                 state.isFailing = true
-                if !DatastoreLog.rollbackLines(in: reason).isEmpty { state.wasReported = true }
+                if !DatastoreLog.rollbackLines(in: reason.text).isEmpty { state.wasReported = true }
             default: break
             }
         }
     }
+
+    /// Lets the next start try the data again.
+    func reset() { state.withLock { $0 = State() } }
 
     func isProven(by output: () -> String) -> Bool {
         let current = state.withLock { $0 }

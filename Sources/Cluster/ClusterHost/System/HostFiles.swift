@@ -157,6 +157,17 @@ package func moveAside(_ path: String, suffix: String) throws(HostFailure) -> St
     return target
 }
 
+/// Replaces bytes within a file, and flushes it.
+func overwriteFile(_ path: String, at offset: Int, with bytes: [UInt8]) throws(HostFailure) {
+    let descriptor = open(path, O_WRONLY | O_CLOEXEC)
+    defer { if descriptor >= 0 { close(descriptor) } }
+    guard descriptor >= 0, pwrite(descriptor, bytes, bytes.count, offset) == bytes.count,
+        fsync(descriptor) == 0
+    else {
+        throw HostFailure("write \(path): \(errnoText(errno))")
+    }
+}
+
 /// Returns `path`, plus a number if that name is taken.
 func unusedPath(_ path: String) -> String {
     var target = path

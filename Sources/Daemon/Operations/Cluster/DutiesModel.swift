@@ -118,6 +118,11 @@ package struct KnownClusterModel: Codable, Hashable, Sendable {
     package var restoreNumber: UInt32?
     /// The node ID of the server on which that restore ran.
     package var restorer: String?
+    /// In hexadecimal digits: the start that tells it from another history of the same restore, its latest
+    /// starts, and by node ID the last one of each server. Nodes before 0.7.0 omit them.
+    package var branch: String?
+    package var starts: [String]?
+    package var lastStarts: [String: String]?
     /// The node IDs of the machines that have its data.
     package var servers: [String]?
     package var onlineServers: [String]?
@@ -138,6 +143,10 @@ package struct KnownClusterModel: Codable, Hashable, Sendable {
             restoreNumber = cluster.mark.number
             restorer = cluster.mark.restorer.description
         }
+        branch = cluster.branch.map { String($0, radix: 16) }
+        starts = cluster.starts.map { String($0, radix: 16) }
+        lastStarts = Dictionary(
+            uniqueKeysWithValues: cluster.lastStarts.map { ("\($0)", String($1, radix: 16)) })
         servers = cluster.servers.map(\.description)
         onlineServers = cluster.onlineServers.map(\.description)
         hasQuorum = cluster.hasQuorum
@@ -152,6 +161,11 @@ package struct KnownClusterModel: Codable, Hashable, Sendable {
             founder: founder, caHash: caHash.flatMap { Bytes32(hex: $0) })
         if let restoreNumber, let restorer = restorer.flatMap(parseID) {
             cluster.mark = RestoreMark(number: restoreNumber, restorer: restorer)
+        }
+        cluster.branch = branch.flatMap { UInt64($0, radix: 16) }
+        cluster.starts = (starts ?? []).compactMap { UInt64($0, radix: 16) }
+        for (server, start) in lastStarts ?? [:] {
+            if let id = parseID(server) { cluster.lastStarts[id] = UInt64(start, radix: 16) }
         }
         let known = [server].compactMap(\.self)
         cluster.servers = (servers ?? known).compactMap(parseID)

@@ -9,15 +9,16 @@ package struct LeaveCluster: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
+        await node.refreshRoster()
         try await node.runtime.perform { state throws(APIError) in try Self.apply(to: &state) }
         return await ShowCluster().perform(on: node)
     }
 
     static func apply(to node: inout MeshNode.Node) throws(APIError) {
-        do throws(ClusterLeaveError) {
+        do throws(Obstacle) {
             try node.cluster.leave(&node.context)
         } catch {
-            throw APIError(.refused, error.text, fix: error.fix)
+            throw APIError(error)
         }
     }
 }

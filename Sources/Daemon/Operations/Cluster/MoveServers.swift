@@ -24,6 +24,7 @@ package struct MoveServers: NodeOperation, Codable {
                 fix: "specify one agent for each server")
         }
         try await node.requireWriteAccess(toClusterMachines: from + to)
+        await node.refreshRoster()
         let names = zip(from, to).map { (from: $0, to: $1) }
         do throws(ServerMoveError) {
             try await node.runtime.perform { state throws(ServerMoveError) in
@@ -32,10 +33,10 @@ package struct MoveServers: NodeOperation, Codable {
         } catch {
             let kind: APIError.Kind =
                 switch error {
-                case .notServing, .unhealthy, .tokenNotLoaded: .unavailable
+                case .blocked(let obstacle): obstacle.isFailure ? .unavailable : .refused
                 case .unknown: .notFound
                 case .repeated: .invalid
-                case .inProgress, .scaling, .extraServer, .notServer, .notAgent, .outdated,
+                case .inProgress, .extraServer, .notServer, .notAgent, .outdated,
                     .fixedRole,
                     .denied:
                     .refused

@@ -21,7 +21,8 @@ package struct PlanDeparture: NodeOperation, Codable {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
-        try await node.runtime.perform { state throws(APIError) in try plan(state) }
+        await node.refreshRoster()
+        return try await node.runtime.perform { state throws(APIError) in try plan(state) }
     }
 
     /// Runs the request on a copy, whose actions are never executed.
@@ -46,7 +47,7 @@ package struct PlanDeparture: NodeOperation, Codable {
     private func duties(of id: NodeID, _ node: MeshNode.Node, _ status: NodeStatus) -> [String] {
         var lines: [String] = []
         if status.cluster.members.contains(where: { $0.node == id }) {
-            let count = node.clusterHealth(at: status.takenAt).remainingServers(without: id)
+            let count = node.roster(at: status.takenAt).remainingServers(without: id)
             lines.append(
                 "server slot: becomes free for an agent, with \(counted(count, "server")) left")
         }

@@ -10,9 +10,6 @@ import MeshNode
 package struct PlanScaling: NodeOperation {
     package static let route: Route = "GET /v1/cluster/scale"
 
-    /// Tolerates a handshake and a lost packet.
-    private static let pingAttempts: Int = 3
-
     /// `nil` for the number that is in force.
     private let servers: Int?
 
@@ -44,40 +41,27 @@ package struct PlanScaling: NodeOperation {
     }
 
     package func perform(on node: RunningNode) async -> Answer {
+        // A command that only follows the progress must not wait for a server that has failed.
+        if let servers, await node.runtime.read({ $0.cluster.coordinator.wantedServers }) != servers
+        {
+            await node.refreshRoster()
+        }
         let (health, outdated) = await node.runtime.read { state in
-            let health = state.clusterHealth(at: SystemClock.boot())
+            let health = state.roster(at: SystemClock.boot())
             return (health, state.machinesIgnoringScale(health))
         }
         let count = servers ?? health.serverLimit
+        let obstacle = health.obstacle(to: .scale(to: count))
+        let isRefused = obstacle?.isFinal == true
         let step = health.isScaling ? health.scalingStep : .done
         var answer = Answer(
             plan: ScalingPlanModel(health, servers: count),
-            refusal: health.refusal(toReach: count).map(ScalingObstacleModel.init),
-            serverProblem: health.serverProblem.map(ScalingObstacleModel.init),
+            refusal: isRefused ? obstacle.map(ScalingObstacleModel.init) : nil,
+            serverProblem: isRefused ? nil : obstacle.map(ScalingObstacleModel.init),
             outdated: outdated.map(health.hostname).sorted(), isScaling: health.isScaling,
             isSettled: step == .done)
         if case .waiting(let obstacle) = step { answer.waitingFor = ScalingObstacleModel(obstacle) }
-        if count != health.serverLimit, answer.serverProblem == nil,
-            let server = await unresponsiveServer(health, node)
-        {
-            let machine = Remedy.Machine(server, name: health.hostname(server))
-            answer.serverProblem = ScalingObstacleModel(.notReady([machine]))
-        }
         return answer
-    }
-
-    /// Pings the servers, because one that has just failed still counts as online.
-    private func unresponsiveServer(_ health: ClusterHealthState, _ node: RunningNode) async
-        -> NodeID?
-    {
-        let own = await node.runtime.status().id
-        servers: for server in health.voters.compactMap(\.node) where server != own {
-            for _ in 0..<Self.pingAttempts {
-                if await node.runtime.ping(server, timeout: .seconds(1)) != nil { continue servers }
-            }
-            return server
-        }
-        return nil
     }
 }
 
@@ -100,7 +84,7 @@ package struct ScalingPlanModel: Codable, Hashable, Sendable {
     /// The number of servers after the changes. It is below `after` if machines are missing.
     package var reachable: Int
 
-    package init(_ health: ClusterHealthState, servers count: Int) {
+    package init(_ health: Roster, servers count: Int) {
         let steps = health.roleChanges(toReach: count)
         before = health.serverLimit
         after = count
@@ -117,7 +101,7 @@ package struct ScalingObstacleModel: Codable, Hashable, Sendable {
     package var text: String
     package var fix: String
 
-    init(_ obstacle: ScalingObstacle) {
+    init(_ obstacle: Obstacle) {
         text = obstacle.text
         fix = obstacle.remedy.text
     }

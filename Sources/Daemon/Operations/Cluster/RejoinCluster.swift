@@ -11,22 +11,13 @@ package struct RejoinCluster: NodeOperation {
     package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
         // The other servers would remove this one, which could then not store their data.
         try await node.requireStateSaved()
-        do throws(ClusterRejoinError) {
-            try await node.runtime.perform { state throws(ClusterRejoinError) in
+        await node.refreshRoster()
+        do throws(Obstacle) {
+            try await node.runtime.perform { state throws(Obstacle) in
                 try state.rejoinCluster()
             }
         } catch {
-            let fix =
-                switch error {
-                case .notInside: "run `edgevpn-swift cluster status` to see what it is doing"
-                case .tokenNotLoaded: "restart K3s on each server in turn; nothing was changed"
-                case .wrongVersion:
-                    "install the cluster's version, then run `edgevpn-swift reload`; nothing was changed"
-                case .splitBrain:
-                    "choose one first, as `edgevpn-swift doctor` shows; nothing was changed"
-                case .noQuorum: "start or repair the other servers first; nothing was changed"
-                }
-            throw APIError(.refused, error.text, fix: fix)
+            throw APIError(.refused, error.text, fix: "\(error.remedy.text); nothing was changed")
         }
         return await ShowCluster().perform(on: node)
     }

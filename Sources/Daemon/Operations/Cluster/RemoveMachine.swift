@@ -21,6 +21,7 @@ package struct RemoveMachine: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
         try await node.requireWriteAccess(toClusterMachines: [machine])
+        await node.refreshRoster()
         return Answer(
             name: try await node.runtime.perform { state throws(APIError) in try apply(to: &state) }
         )
@@ -34,13 +35,12 @@ package struct RemoveMachine: NodeOperation {
         } catch {
             let (kind, fix): (APIError.Kind, String) =
                 switch error {
-                case .notServing: (.unavailable, "run the command on a healthy server")
+                case .blocked(let obstacle):
+                    (obstacle.isFailure ? .unavailable : .refused, obstacle.remedy.text)
                 case .unknown:
                     (.notFound, "run `edgevpn-swift cluster status` to list the machines")
                 case .ambiguous: (.invalid, "use the full name")
                 case .itself: (.refused, "run `edgevpn-swift cluster leave`")
-                case .alive:
-                    (.refused, "run `edgevpn-swift cluster leave` on that machine, or stop it")
                 }
             throw APIError(kind, error.text, fix: fix)
         }

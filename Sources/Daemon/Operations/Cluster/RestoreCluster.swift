@@ -26,6 +26,7 @@ package struct RestoreCluster: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
         guard let maintenance = node.maintenance else { throw APIError(.notRestorable) }
+        await node.refreshRoster()
         let listed = await node.runtime.read { node in
             without.map { node.cluster.listedName(for: $0, node.machines) }
         }

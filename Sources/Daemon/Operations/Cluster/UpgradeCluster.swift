@@ -20,6 +20,7 @@ package struct UpgradeCluster: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
         guard let maintenance = node.maintenance else { throw APIError(.notK3s) }
+        await node.refreshRoster()
         try await maintenance.submit(
             .upgrade(UpgradeCommand(file: file, allowsAnyVersion: anyVersion)))
         return await ShowUpgrade().perform(on: node)

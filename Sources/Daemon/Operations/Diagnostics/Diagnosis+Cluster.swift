@@ -1,4 +1,5 @@
 import ClusterHost
+import ClusterPlan
 import MeshBase
 import MeshNode
 import ProcessSupport
@@ -48,15 +49,23 @@ extension Diagnosis {
     var previousDataFindings: [Diagnostic] {
         // The largest; the next run lists the rest.
         let listed = (details?.previousData ?? []).prefix(10)
-        guard !listed.isEmpty else { return [] }
-        let entries = listed.map { "\($0.path) (\($0.sizeBytes.map(byteCount) ?? "size unknown"))" }
-        let paths = listed.map(\.path.shellQuoted).joined(separator: " ")
-        return [
-            Diagnostic(
-                .previousData,
-                "disk space is low, and previous cluster data is kept in \(entries.joined(separator: ", "))",
+        return [true, false].compactMap { isUrgent -> Diagnostic? in
+            let group = listed.filter { $0.isOnFullDisk == isUrgent }
+            guard !group.isEmpty else { return nil }
+            let entries = group.map { data in
+                let age = data.secondsSinceLastWrite.map {
+                    ", last write \(MaintenanceReport.words($0)) ago"
+                }
+                return
+                    "\(data.path) (\(data.sizeBytes.map(byteCount) ?? "size unknown")\(age ?? ""))"
+            }
+            let text = "previous cluster data is kept in \(entries.joined(separator: ", "))"
+            guard isUrgent else { return Diagnostic(.previousData, text) }
+            let paths = group.map(\.path.shellQuoted).joined(separator: " ")
+            return Diagnostic(
+                .previousData, "disk space is low, and \(text)",
                 remedy: Remedy(.shell("rm -r \(paths)"), "if you will never go back to that data"))
-        ]
+        }
     }
 
     var newerDataFindings: [Diagnostic] {

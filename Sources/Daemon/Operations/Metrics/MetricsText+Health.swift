@@ -1,3 +1,4 @@
+import ClusterPlan
 import MeshBase
 import MeshNode
 
@@ -18,7 +19,7 @@ extension MetricsText {
         add(flag: cluster.works)
         begin("edgevpn_cluster_has_quorum", .gauge, "1 if a majority of the servers responds.")
         if let servers = cluster.servers, let responding = cluster.serversResponding {
-            add(flag: responding > servers / 2)
+            add(flag: Majority(responding, of: servers).isMet)
         }
         begin("edgevpn_cluster_servers", .gauge, "Voting members of the datastore.")
         add(cluster.servers)

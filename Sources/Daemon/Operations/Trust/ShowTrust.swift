@@ -93,7 +93,7 @@ extension TrustModel {
             var requested: String? = node.configuration.hostname
             if let peer = node.members[member.id] {
                 requested = peer.record?.hostname
-                model.online = peer.state == .alive || peer.state == .suspect
+                model.online = node.isOnline(member.id)
                 if !model.online, let seen = lastSeen[member.id] ?? nil {
                     model.lastSeenSeconds = (now.boot - seen).components.seconds
                 }

@@ -88,9 +88,11 @@ extension Cluster {
         var seen: Set<NodeID> = []
         // Another server's list must not displace what this one has recorded.
         let own = ((former?.nodes ?? []) + servers).filter { seen.insert($0).inserted }
+        // The servers of a cluster that was rebuilt are listed nowhere else once they are forgotten.
+        let earlier = entries.filter { $0.key == ServerHistory.key }.map(\.owner)
         let history = ServerHistory(
             datastore: kind.name,
-            nodes: reported.flatMap(\.nodes).filter { seen.insert($0).inserted } + own)
+            nodes: (earlier + reported.flatMap(\.nodes)).filter { seen.insert($0).inserted } + own)
         guard history != former else { return }
         context.emit(.clusterFact(key: ServerHistory.key, value: history.encoded))
     }

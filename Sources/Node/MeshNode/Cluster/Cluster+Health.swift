@@ -5,9 +5,8 @@ import MeshBase
 import PathDiscovery
 
 extension Cluster {
-    /// Returns the inputs from which the findings and the quorum follow.
-    func health(at now: BootInstant, _ machines: MachineDirectory, _ paths: PathFinder)
-        -> ClusterHealthState
+    func roster(at now: BootInstant, _ machines: MachineDirectory, _ paths: PathFinder)
+        -> Roster
     {
         var revoked = machines.rules.revokedNodes
         if machines.rules.ownStatus == .revoked {
@@ -16,18 +15,21 @@ extension Cluster {
             revoked.remove(node)
         }
         let isIsolated = paths.isIsolated(at: now)
-        var evidence = coordinator.evidence(
+        var roster = coordinator.roster(
             presence: machines.members.mapValues {
                 presence(of: $0, isIsolated: isIsolated, at: now)
             },
             revoked: revoked, at: now)
+        for (machine, time) in rollCall.lastResponses {
+            roster.machines[machine]?.evidenceAge = now - time
+        }
         if let alarm = founding.view.alarm {
-            evidence.detail = alarm
-            evidence.alarm = alarm
-            evidence.machines[node]?.standing = ClusterJoinStatus(
+            roster.detail = alarm
+            roster.alarm = alarm
+            roster.machines[node]?.standing = ClusterJoinStatus(
                 preference: machines.settings.clusterRole, obstacle: .alarm)
         }
-        return evidence
+        return roster
     }
 
     /// Operators often check the status before a suspicion has expired.

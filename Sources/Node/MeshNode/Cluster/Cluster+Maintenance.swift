@@ -47,7 +47,9 @@ package struct Maintenance: Sendable {
         do throws(MaintenanceRejection) {
             switch command {
             case .restore(let command):
-                guard try restore?.submit(command) != nil else { throw .notRestorable }
+                guard try restore?.submit(command, random: context.random.next()) != nil else {
+                    throw .notRestorable
+                }
                 commands[.restore] = id
             case .upgrade(let command):
                 guard try upgrade?.submit(command, random: &context.random) != nil else {
@@ -180,16 +182,26 @@ extension Cluster {
         _ machines: MachineDirectory, _ records: Records, at now: Now
     ) -> MaintenanceView {
         var view = MaintenanceView(node: node, cluster: coordinator.view, at: now.boot)
-        view.histories = HistorySurvey(self, members: machines.members, records, at: now.wall)
-            .facts(of: bootstrap).filter { $0.key != node }.mapValues(\.history.mark)
+        view.roster = coordinator.roster(at: now.boot)
+        let others = HistorySurvey(self, members: machines.members, records, at: now.wall)
+            .facts(of: bootstrap).filter { $0.key != node }.mapValues(\.history)
+        view.histories = others.mapValues(\.mark)
+        view.hasOtherBranch =
+            histories.facts[node].map { others.values.contains(where: $0.isOtherBranch) } ?? false
         if let choice = founding.supersession, choice.successor == founding.bootstrapID {
-            view.isDiscarded = { [bootstrap] in choice.discards(bootstrap.history($0).historyID) }
+            view.isDiscarded = { [bootstrap, node, facts = histories.facts] history in
+                if choice.discards(history, of: bootstrap, on: node) { return true }
+                // Without starts, the data is known only by the restore that began it.
+                let restorer = history.mark.restorer
+                guard history.starts.isEmpty, let restored = facts[restorer]?.history,
+                    restored.mark == history.mark
+                else { return false }
+                return choice.discards(restored, of: bootstrap, on: restorer)
+            }
         }
-        view.isCrashLooping = coordinator.isCrashLooping
         view.hostnames = machines.hostnames
         view.addresses = machines.members.compactMapValues(\.ipv4)
         view.addresses[node] = machines.ipv4
-        view.alive = Set(machines.members.filter { $1.state == .alive }.keys).union([node])
         for entry in records.entries(bucket: LedgerBucket.cluster) {
             view.entries[entry.key, default: [:]][entry.owner] = entry.value
         }

@@ -67,9 +67,10 @@ extension Cluster {
     mutating func historyChanged(
         of server: NodeID, to value: [UInt8]?, _ context: inout StepContext
     ) {
-        let previous = histories.facts[server]?.history.mark
+        let previous = histories.facts[server]?.history
         histories.store(value, of: server)
-        if previous != histories.facts[server]?.history.mark {
+        let current = histories.facts[server]?.history
+        if previous?.mark != current?.mark || previous?.starts != current?.starts {
             maintenance.restore?.historiesChanged()
         }
         context.revisions.datastore &+= 1

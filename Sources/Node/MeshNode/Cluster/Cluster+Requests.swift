@@ -27,13 +27,13 @@ extension Cluster {
     }
 
     /// Starts leaving the datastore permanently. The node stays in the mesh.
-    package mutating func leave(_ context: inout StepContext) throws(ClusterLeaveError) {
-        if case .failure(.leaving(let error)) = stepCoordinator(.leave, &context) { throw error }
+    package mutating func leave(_ context: inout StepContext) throws(Obstacle) {
+        if case .failure(.blocked(let error)) = stepCoordinator(.leave, &context) { throw error }
     }
 
     /// Starts to replace this machine's data with a copy from the other servers.
-    mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinError) {
-        if case .failure(.rejoining(let error)) = stepCoordinator(.rejoin, &context) { throw error }
+    mutating func rejoin(_ context: inout StepContext) throws(Obstacle) {
+        if case .failure(.blocked(let error)) = stepCoordinator(.rejoin, &context) { throw error }
     }
 
     /// Retries a failed start of the datastore without waiting for the backoff.
@@ -50,7 +50,7 @@ extension Cluster {
         switch stepCoordinator(.remove(machine: machine), &context) {
         case .success(let name): return name ?? machine
         case .failure(.removing(let problem)): throw problem
-        case .failure(.leaving), .failure(.rejoining), .failure(.moving): throw .notServing
+        case .failure(.blocked), .failure(.moving): throw .blocked(.notServing)
         }
     }
 

@@ -30,6 +30,7 @@ package struct Cluster: Sendable {
     /// The bootstrap summary last passed to the coordinator.
     var summary: FoundingSummary?
     var histories: PublishedHistories = PublishedHistories()
+    var rollCall: RollCall = RollCall()
     /// How this node routes the Kubernetes API's virtual IP.
     var api = APIRouting()
     /// The part of this machine's site that its settings and interfaces determine.
@@ -62,7 +63,7 @@ package struct Cluster: Sendable {
     var deadline: BootInstant? {
         earlier(
             earlier(holdsFounding ? nil : founding.deadline, leases.deadline),
-            earlier(coordinator.deadline, maintenanceDeadline))
+            earlier(earlier(coordinator.deadline, rollCall.deadline), maintenanceDeadline))
     }
 
     var servers: [NodeID] { coordinator.view.members.compactMap(\.node).sorted() }

@@ -49,8 +49,7 @@ package struct DutyReport: Hashable, Sendable {
 
 extension Node {
     package func dutyReport(at now: BootInstant) -> DutyReport {
-        let (founding, health) = (cluster.founding, clusterHealth(at: now))
-        let online = health.machines.filter { $1.presence == .here }
+        let (founding, health) = (cluster.founding, roster(at: now))
         var facts = GenesisFacts(certified: founding.readyFacts)
         if founding.readyCAHash == nil { facts.setPorts(closed: true) }
         // A token that designates its founder leaves the number of servers to that machine.
@@ -63,8 +62,9 @@ extension Node {
         facts.servers = facts.servers ?? cluster.wantedServers ?? usual
         (facts.settings, facts.isAdopted) = (nil, false)
 
-        // A member that this node has not heard from yet also counts as online at first.
-        let servers = online.filter { $1.role == .server && members[$0]?.isPresent != false }.keys
+        let servers = health.machines.filter {
+            $1.role == .server && $1.state != .unreachable && !$1.isInOtherHistory
+        }.keys
         let (own, rivals) = knownClusters
         var report = DutyReport(datastore: settings.clusterKind.choice, cluster: own)
         report.rivals = rivals
@@ -81,18 +81,19 @@ extension Node {
         report.unendorsedHash = unendorsedCertificate?.statement.value.hash
         report.voters = remainingVoters
         report.hasLeaseQuorum =
-            health.leaseVoters.count { online[$0] != nil } * 2 > health.leaseVoters.count
+            health.leaseQuorum().isMet
         report.areLeasesNearlyFull = areLeasesNearlyFull
         report.hasPossibleFounder = BootstrapAdvice(self).hasPossibleFounder
         report.founderProblem = founderProblem
         report.onlineServers = servers.sorted()
         report.isServing = cluster.coordinator.isReadyServer
-        report.hasQuorum = health.hasQuorum && servers.count * 2 > health.voters.count
+        report.hasQuorum =
+            health.hasQuorum && Majority(servers.count, of: health.voters.count).isMet
         // A machine that waits for a founder has published no join status yet.
         let waiting: [NodeID] = machines.presentMembers.filter { member in
             let preference = cluster.coordinator.siteFact(of: member)?.preference
             return founding.readyCAHash == nil && (preference == .auto || preference == .server)
-                && !hasLeftCluster(member)
+                && !hasLeftCluster(member) && isOnline(member)
         }
         report.possibleServers =
             Set(health.configuredMachines.willing + waiting).sorted().filter(mayBeServer)

@@ -29,7 +29,7 @@ extension AdminState {
 
 extension Node {
     /// The servers and potential servers whose release ignores `cluster scale`.
-    package func machinesIgnoringScale(_ health: ClusterHealthState) -> [NodeID] {
+    package func machinesIgnoringScale(_ health: Roster) -> [NodeID] {
         health.potentialServers.filter { machine in
             members[machine].map { $0.facts.release < .followsServerCount } ?? false
         }

@@ -39,8 +39,8 @@ extension FindingCode {
     /// `cluster-ports: open`.
     package static let clusterPortsClosed = Self(
         "cluster-ports-closed", .cluster, .good, .note, vouchesForSection: true)
-    /// A disk has less than 15% free, and holds data that a rejoin, a restore or an adoption
-    /// renamed.
+    /// A rejoin, a restore or an adoption has renamed data. It needs `--verbose`, unless the disk has
+    /// less than 15% free.
     package static let previousData = Self("previous-data", .cluster, .note)
     /// Another etcd listens on 127.0.0.1:2379.
     package static let otherEtcd = Self(

@@ -11,6 +11,8 @@ extension FindingCode {
     /// --pending`.
     package static let peersPending = Self(
         "peers-pending", .membership, .note, remedy: Remedy(.admitPending))
+    /// A forgotten machine that was a server has tried to return, but its token or invitation is closed.
+    package static let forgottenServer = Self("forgotten-server-running", .membership, .problem)
     /// Members run a release that ignores the admin log or its checkpoints. Ignoring the log is a
     /// problem once the token is closed.
     package static let membersOutdated = Self("members-outdated", .membership, .note, .problem)

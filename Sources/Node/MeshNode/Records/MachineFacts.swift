@@ -172,8 +172,6 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let servesCalls = closesLAN
     /// Discards the entries of the admin log that a checkpoint retires.
     package static let readsCheckpoints = followsAppointments
-    /// As a server, removes the machines that the admin log forgets from the datastore.
-    package static let removesForgotten = protectsRunningCluster
     /// Neither searches for a visitor nor reports it as missing.
     package static let knowsVisitors = protectsRunningCluster
     /// Stays connected to a machine of its LAN or its cluster that has a home relay.

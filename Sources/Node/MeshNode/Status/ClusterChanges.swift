@@ -167,7 +167,7 @@ package struct ClusterChanges: Sendable {
         // The quorum is not evaluated while the local datastore starts, or may have been restored.
         let absent = view.findings.count { $0.has(.serverDown) }
         return view.findings.contains { $0.has(.datastoreStarting) }
-            || absent > 0 && absent * 2 >= view.members.count
+            || absent > 0 && !Majority(view.members.count - absent, of: view.members.count).isMet
     }
 
     private static func level(of finding: Diagnostic) -> LogLevel {
@@ -205,7 +205,7 @@ extension ClusterChanges {
     /// Observes the cluster as `node` sees it.
     package mutating func observe(_ node: Node, at now: BootInstant) -> [Message] {
         var view = node.cluster.coordinator.view
-        view.findings = node.clusterHealth(at: now).findings
+        view.findings = node.roster(at: now).findings
         guard !view.members.isEmpty || !view.findings.isEmpty || isSettling else { return [] }
         return observe(view, names: node.hostnames, at: now)
     }

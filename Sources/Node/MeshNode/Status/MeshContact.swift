@@ -65,7 +65,9 @@ package struct MeshContact: Sendable {
         }
         isConfinedToLAN =
             configured.isEmpty && status.dht.mode != .public && !online.contains(where: isRemote)
-        if online.count * 2 <= peers.count { lockout = Self.lockout(of: node, status) }
+        if !Majority(online.count, of: peers.count).isMet {
+            lockout = Self.lockout(of: node, status)
+        }
         guard online.isEmpty else { return }
         if node.settings.relayBudget == .off, !node.settings.isVisitor, paths.hasPublicAddress {
             closedRelay = status.machine(status.id)

@@ -56,7 +56,7 @@ extension Node {
     ///
     /// - Parameter hasTraffic: `false` for a hub that only relays, and so needs no access rule.
     package func addFindings(to status: inout NodeStatus, hasTraffic: Bool = true) {
-        let health = clusterHealth(at: status.takenAt)
+        let health = roster(at: status.takenAt)
         status.discardGuard = health.discardGuard
         let conflicts = HostnameConflicts(machines)
         status.cluster.findings = health.findings.map { finding in
@@ -112,7 +112,7 @@ extension Node {
     package func uptime(at now: BootInstant) -> Duration { now - restricted.startedAt }
 
     /// An election can only begin once the last machine has arrived.
-    private func timePending(_ status: NodeStatus, _ health: ClusterHealthState) -> Duration {
+    private func timePending(_ status: NodeStatus, _ health: Roster) -> Duration {
         guard status.cluster.phase == .waiting,
             let arrival = residents.values.filter(\.isPresent).map(\.lastPresent).max()
         else { return health.timePending }
@@ -132,8 +132,8 @@ extension Node {
         return online.isEmpty ? target : .oneOf(online.sorted { $0.name < $1.name })
     }
 
-    package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
-        var health = cluster.health(at: now, machines, reachability.paths)
+    package func roster(at now: BootInstant) -> Roster {
+        var health = cluster.roster(at: now, machines, reachability.paths)
         health.datastore = cluster.datastoreOption(records)
         health.isTokenClosable = hasAdminKey
         if !settings.isEphemeral { health.entryOption = entryOption }
@@ -170,9 +170,17 @@ extension Node {
     }
 
     private var pendingFindings: [Diagnostic] {
-        let count = trust.pendingNodes.count
-        guard count > 0 else { return [] }
-        return [
+        let pending = trust.pendingNodes.map(\.id)
+        guard !pending.isEmpty else { return [] }
+        let (count, roles) = (pending.count, cluster.grantedRoles(records))
+        let servers = pending.filter { roles[$0] == .server && adminLog.state.forgotten[$0] != nil }
+        return servers.map {
+            Diagnostic(
+                .forgottenServer,
+                "the forgotten server \($0.short) is running outside the mesh, where it may serve its previous cluster",
+                remedy: Remedy(.manual("stop that machine and wipe its disk")).or(
+                    .run(.admit($0), on: .admin), "if you need its data or the machine"))
+        } + [
             Diagnostic(
                 .peersPending,
                 "\(count == 1 ? "1 node has" : "\(count) nodes have") tried to join with a token "

@@ -14,7 +14,7 @@ extension Node {
     /// The number of peers that `doctor` pings. One response is enough.
     private static let probeLimit: Int = 3
 
-    func evidence(in status: NodeStatus, _ health: ClusterHealthState) -> [Diagnostic] {
+    func evidence(in status: NodeStatus, _ health: Roster) -> [Diagnostic] {
         let cluster = status.clusterEvidence(pendingFor: health.timePending)
         let reported = Set(cluster.filter { $0.level >= .problem }.compactMap(\.machine?.id))
         return [
@@ -64,7 +64,7 @@ extension Node {
 
     /// An offline member is a problem only while this machine sends packets to it.
     private func offlineDestinations(
-        _ status: NodeStatus, _ health: ClusterHealthState, except reported: Set<NodeID>
+        _ status: NodeStatus, _ health: Roster, except reported: Set<NodeID>
     ) -> Diagnostic? {
         let offline = status.peers.filter { peer in
             let isOffline =

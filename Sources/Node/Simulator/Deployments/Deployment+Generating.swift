@@ -11,7 +11,9 @@ extension Deployment {
         let options = Option.allCases.filter { $0 != .publicDHT }.filter {
             Option.bootFaults.contains($0) ? hasBootFaults && random.oneIn(2) : random.oneIn(4)
         }
-        let kinds = DeploymentEvent.Kind.allCases.filter { $0 != .clusterScale && random.oneIn(3) }
+        let kinds = DeploymentEvent.Kind.allCases.filter {
+            $0 != .clusterScale && !DeploymentEvent.Kind.ofData.contains($0) && random.oneIn(3)
+        }
 
         self.init(seed: seed, token: .meshOnly, sites: [], machines: [])
         addLayout(&random)
@@ -49,6 +51,11 @@ extension Deployment {
         if random.oneIn(5) { addScaling(&random) }
         if random.oneIn(3) { addQuorum(&random) }
         switchOffHostnameHolder()
+        for kind in DeploymentEvent.Kind.ofData where random.oneIn(kind == .diskImages ? 3 : 8) {
+            let event = DeploymentEvent(kind, firstMachine, random.pick(0..<1 << 16))
+            let position = random.pick(0...events.count)
+            propose { $0.events.insert(event, at: position) }
+        }
     }
 
     /// Cuts the power of a hostname's holder before the operator has renamed its namesake.

@@ -96,7 +96,8 @@ extension Deployment {
         case .clusterLeave, .clusterRejoin, .clusterRemove, .dropClusterOption: isInCluster(target)
         case .abandonedDrill, .serversReturn: isInCluster(target) && target.mayServe
         case .clusterRestore, .clusterUpgrade, .clusterMove, .rotateServerToken, .reinstallServers,
-            .reinstallInTurn, .failingDisk, .clusterScale:
+            .reinstallInTurn, .failingDisk, .clusterScale, .diskImages, .damagedData,
+            .forgetInOutage:
             token != .meshOnly
         }
     }

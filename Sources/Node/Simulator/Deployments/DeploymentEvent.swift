@@ -36,6 +36,15 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
         case serversReturn
         /// If it overlaps, the next fault begins while machines change their roles.
         case clusterScale
+        /// Machines return from disk images of any age; see ``DeploymentRun/returnFromImages(_:)``.
+        case diskImages
+        /// A value changes on the disk of one of the current servers.
+        case damagedData
+        /// The operator runs `forget` just after the quorum has failed.
+        case forgetInOutage
+
+        /// These are added after a seed's other choices.
+        static let ofData: [Kind] = [.diskImages, .damagedData, .forgetInOutage]
 
         var removesFromMesh: Bool {
             [.revoke, .withdraw, .forget, .clusterRemove, .destroy].contains(self)
@@ -44,12 +53,12 @@ package struct DeploymentEvent: Hashable, Sendable, CustomStringConvertible {
             removesFromMesh
                 || [
                     .reinstall, .reinstallServers, .reinstallInTurn, .abandonedDrill,
-                    .serversReturn,
+                    .serversReturn, .diskImages,
                 ].contains(self)
         }
         /// Whether the command needs a deployment that works, so that no fault overlaps it.
         var isPlanned: Bool {
-            needsAdminKey || isMaintenance
+            needsAdminKey || isMaintenance || Self.ofData.contains(self)
                 || [
                     .forget, .clusterRemove, .addGuest, .reinstallInTurn, .failingDisk,
                     .abandonedDrill, .serversReturn, .clusterScale,

@@ -142,6 +142,7 @@ extension DeploymentRun {
     /// The machine keeps running, as a stolen one would.
     func revoke(_ index: Int, closingCredential: Bool) throws(DeploymentFailure) {
         let admin = member(among: model.present.filter { $0.index != index })
+        try approve(.revoke([id(of: index)]), on: admin)
         let members = simulation.node(of: admin)?.trustReport.members ?? []
         let credentials = Dictionary(members.map { ($0.id, $0.credential) }) { $1 }
         let (node, secret) = (id(of: index), newSecret())
@@ -169,6 +170,7 @@ extension DeploymentRun {
     }
 
     func forget(_ node: NodeID, replacement: NodeID? = nil) throws(DeploymentFailure) {
+        try approve(.forget(node), on: adminMachine)
         let version = simulation.node(of: adminMachine)?.records.ledger.version(of: node) ?? 0
         try handOverVote(of: node, on: adminMachine)
         let successor = id(of: adminMachine)

@@ -95,7 +95,7 @@ extension DeploymentRun {
         try remove(index, on: server)
     }
 
-    private func powerOff(_ machines: [Int], downTime: Duration? = nil) {
+    func powerOff(_ machines: [Int], downTime: Duration? = nil) {
         model.mayNeedOperator = true
         model.victims.formUnion(machines)
         updateSparedFlows()

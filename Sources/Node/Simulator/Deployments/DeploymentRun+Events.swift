@@ -25,7 +25,10 @@ extension DeploymentRun {
     }
 
     private func run(_ event: DeploymentEvent) throws(DeploymentFailure) {
-        if event.kind == .clusterMove { try converge(completely: true) }
+        if event.kind == .clusterMove || event.kind == .damagedData {
+            try converge(completely: true)
+        }
+        if !isDisturbed { takeImages() }
         let isFirstFault = !isDisturbed
         let service =
             isFirstFault && event.seconds >= Self.failoverSeconds ? try publishService() : nil
@@ -184,6 +187,9 @@ extension DeploymentRun {
         case .abandonedDrill: try abandonDrill(on: index, Drill(rawValue: event.argument ?? 0))
         case .serversReturn:
             try recoverWithoutServers(on: index, Drill(rawValue: event.argument ?? 0))
+        case .diskImages: try returnFromImages(event.argument ?? 1)
+        case .damagedData: try damageData(on: event.argument ?? 0)
+        case .forgetInOutage: try forgetDuringOutage(event.argument ?? 0)
         case .clusterScale: try scale(to: event.argument ?? 3, isInterrupted: event.overlaps)
         case .clusterMove: try moveServer(server(selectedBy: index))
         }

@@ -184,7 +184,7 @@ extension DeploymentRun {
     private func findings(on index: Int) -> [Diagnostic] {
         let now = simulation.clock(of: index).boot
         return simulation.machines[index].withNode {
-            $0.clusterHealth(at: now).findings.filter { $0.level >= .problem }
+            $0.roster(at: now).findings.filter { $0.level >= .problem }
         } ?? []
     }
 }

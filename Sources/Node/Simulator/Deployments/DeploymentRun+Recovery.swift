@@ -32,8 +32,12 @@ extension DeploymentRun {
 
     /// `cluster keep`.
     func keep(_ history: String, on index: Int) throws(DeploymentFailure) {
-        if let kept = wantedCluster(named: history, on: index) { simulation.datastores.keep(kept) }
-        try perform(.keep(.id(history)), on: index)
+        try keepAgainstLateOperator { () throws(DeploymentFailure) in
+            if let kept = wantedCluster(named: history, on: index) {
+                simulation.datastores.keep(kept)
+            }
+            try perform(.keep(.id(history)), on: index)
+        }
     }
 
     /// `nil` unless `history` is the ID of the one that the operator wants.
@@ -44,6 +48,10 @@ extension DeploymentRun {
         let datastores = simulation.datastores
         return datastores.released.first { identity in
             let cluster = datastores.clusters[identity]
+            let copies = known.servers.compactMap { datastores.histories.copies[$0] }.filter {
+                $0.starts.contains { $0.id == known.branch }
+            }
+            guard copies.allSatisfy({ $0.history.branch == cluster?.branch }) else { return false }
             return !datastores.lost.contains(identity) && identity.generation == known.id.generation
                 && cluster?.founder == known.founder && cluster?.mark == known.mark
         }
@@ -60,10 +68,13 @@ extension DeploymentRun {
             switch step {
             // The operator agrees to every plan, and the run converges afterward.
             case .verify, .approve, .approveRisks, .awaitCluster: break
-            case .ping(let machines):
-                for machine in try responders(among: machines, on: index) {
-                    procedure.noteResponse(of: machine)
-                    present.insert(machine)
+            case .refresh(let machines):
+                let start = simulation.clock(of: index).boot
+                try refreshRoster(on: index, including: machines)
+                let elapsed = simulation.clock(of: index).boot - start
+                for (id, machine) in roster(on: index)?.machines ?? [:]
+                where machine.evidenceAge ?? .seconds(Int.max) <= elapsed {
+                    present.insert(id)
                 }
             case .contactSurvivors: try contactSurvivors(intent, on: index)
             case .forget(let nodes): try forgetAgain(nodes, on: index)
@@ -95,23 +106,6 @@ extension DeploymentRun {
         } catch {
             throw DeploymentFailure(.command, error.text)
         }
-    }
-
-    private func responders(among machines: [NodeID], on index: Int) throws(DeploymentFailure)
-        -> [NodeID]
-    {
-        let pings = Array(zip(nextPing..., machines))
-        nextPing += UInt32(pings.count)
-        for (id, machine) in pings {
-            simulation.inject(.command(.ping(id: id, machine)), into: index)
-        }
-        let end = simulation.now + RecoveryProcedure.pingTimeout
-        var found: [NodeID] = []
-        while found.count < pings.count, simulation.now < end {
-            try run(seconds: 1)
-            found = pings.filter { simulation.machines[index].pongs.contains($0.0) }.map(\.1)
-        }
-        return found
     }
 
     private func contactSurvivors(_ intent: RecoveryIntent, on index: Int) throws(DeploymentFailure)

@@ -10,8 +10,7 @@ extension DeploymentRun {
 
     /// Signs the number unless the command would refuse it. The next event may interrupt the nodes.
     func scale(to count: Int, isInterrupted: Bool) throws(DeploymentFailure) {
-        guard let health = clusterHealth(on: adminMachine), health.refusal(toReach: count) == nil
-        else { return }
+        guard try review(.scale(to: count), on: adminMachine) != nil else { return }
         if !isInterrupted { watchLogs() }
         try administer { try $0.scale(to: count) }
         model.scaledServers = count
@@ -28,7 +27,7 @@ extension DeploymentRun {
     var scalingProblem: DeploymentFailure? {
         guard model.scaledServers != nil else { return nil }
         for server in servers {
-            guard let health = clusterHealth(on: server), health.isScaling,
+            guard let health = roster(on: server), health.isScaling,
                 health.scalingStep != .done
             else { continue }
             return DeploymentFailure(.cluster, "n\(server) is scaling: \(health.scalingStep)")
@@ -36,8 +35,4 @@ extension DeploymentRun {
         return nil
     }
 
-    private func clusterHealth(on index: Int) -> ClusterHealthState? {
-        let now = simulation.clock(of: index).boot
-        return simulation.machines[index].withNode { $0.clusterHealth(at: now) }
-    }
 }

@@ -67,6 +67,7 @@ package final class DeploymentRun {
     var fencingNumber: UInt64 = 0
     /// The operator's newest backup.
     var backup: RecoveryBackup?
+    var archive: ImageArchive = ImageArchive()
     var guestAddress: IPAddress?
     private var hostnameHolders = HostnameHolders()
     private var ticks = 0
@@ -192,6 +193,7 @@ package final class DeploymentRun {
             if let violation = simulation.violations.first {
                 throw DeploymentFailure(.safety, violation)
             }
+            takeImages(isFirst: true)
             try leaks.check(simulation, model)
             try checkOutages()
             try checkConnections()

@@ -286,7 +286,7 @@ extension NodeLogReplay {
         case .peers(let peers):
             for peer in peers { hostnames[peer.id] = peer.hostname }
         case .report(.observed), .report(.secretSealed), .founding, .fact, .message, .moveLeader,
-            .leaseVoters, .timeout:
+            .leaseVoters, .evidence, .timeout:
             break
         case .forgotten(let nodes):
             tell("the forgotten nodes are " + nodes.sorted().map(name).joined(separator: ", "))

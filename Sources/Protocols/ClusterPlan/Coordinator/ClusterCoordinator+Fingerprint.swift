@@ -25,7 +25,7 @@ extension ClusterCoordinator {
         print.mix(promotion.candidateSince)
         print.mix(promotion.isBeingPromoted)
         print.mix(UInt64(lifecycle.archivedInGeneration))
-        print.mix(lifecycle.lastErrorMessage)
+        print.mix(lifecycle.lastError.text)
         if lifecycle.hasInspectionFailed { print.mix(lifecycle.hasInspectionFailed) }
         for node in handover.nodes { print.mix(node) }
         print.mix(handover.nonce)
@@ -128,10 +128,14 @@ extension Stage {
             print.mix(8)
             mix(cluster, into: &print)
             print.mix(UInt64(role.rawValue))
-        case .archivingData(let generation, let reason):
+        case .paused(let cluster, let role, let kind):
+            mix(cluster, into: &print)
+            print.mix(UInt64(role.rawValue))
+            print.mix(kind.rawValue)
+        case .archivingData(let generation, let grounds):
             print.mix(9)
             print.mix(UInt64(generation))
-            print.mix(reason)
+            print.mix(grounds.reason)
         case .alarmed(let reason):
             print.mix(10)
             print.mix(reason)
@@ -144,7 +148,7 @@ extension Stage {
             print.mix(departure.sendAt)
             print.mix(departure.giveUpAt)
             print.mix(departure.isRemoved)
-            print.mix(departure.rejoinReason ?? "")
+            print.mix(departure.rejoinGrounds?.reason ?? "")
         case .retired: print.mix(12)
         case .revoked: print.mix(13)
         }

@@ -61,19 +61,20 @@ extension ClusterCoordinator {
         members.lists(node, at: address)
     }
 
-    package var isCrashLooping: Bool { health.outage?.isCrashLoop ?? false }
+    /// As last passed in ``ClusterInput/evidence(_:)``.
+    package var evidence: RosterEvidence { mesh.evidence }
 
-    /// Collects this node's inputs for evaluating cluster health.
+    /// The cluster's machines as this node knows them.
     ///
     /// - Parameters:
     ///   - presence: detailed liveness; by default, it follows from the peers.
     ///   - revoked: nodes that were revoked with the admin key.
-    package func evidence(
+    package func roster(
         presence: [NodeID: MachinePresence] = [:], revoked: Set<NodeID> = [], at now: BootInstant
-    ) -> ClusterHealthState {
+    ) -> Roster {
         let status = joinProgress.status(
             lifecycle, mesh: mesh, isBeingPromoted: isBeingPromoted, at: now)
-        return health.evidence(
+        return health.roster(
             lifecycle: lifecycle, mesh: mesh, joinStatus: status.now,
             hasPublishedMembers: publisher.hasPublishedMembers, presence: presence,
             revoked: revoked, at: now)

@@ -9,7 +9,7 @@ import NetAddress
 /// at most one command. The design is level-triggered, so a lost event only causes a delay.
 ///
 ///     inspecting -> empty -> founding -> running (founder)
-///                        \-> requesting -> starting -> running (joined) <-> restarting
+///                        \-> requesting -> starting -> running (joined) <-> restarting <-> paused
 ///     any -> archivingData -> empty
 ///     running -> leaving -> retired, or restarting if it is canceled
 ///     any stage with data -> revoked
@@ -88,6 +88,14 @@ package struct ClusterCoordinator: Sendable {
         step(at: now, random: &random, into: &actions)
     }
 
+    mutating func evidenceChanged(
+        _ evidence: RosterEvidence, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        mesh.evidence = evidence
+        step(at: now, random: &random, into: &actions)
+    }
+
     /// Asks a server to take the datastore's leadership from `nodes`. Repeat the call until
     /// ``isLeaderMoved`` is set.
     package mutating func moveLeader(
@@ -112,7 +120,13 @@ package struct ClusterCoordinator: Sendable {
         owner: NodeID, key: String, value: [UInt8]?, at now: Now,
         random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
-        noteMaintenance(by: owner, key: key, value: value, at: now.boot)
+        // An entry that is read at a start or during a join may be years old.
+        let isRunning = mesh.confirmedList != nil || !isParticipating || lifecycle.stage == .retired
+        var maintenance = mesh.maintenance
+        maintenance.note(key: key, value: value, of: owner, at: now.boot) {
+            isRunning && mesh.livenessPeriods[owner] != nil && members.votingServers.contains(owner)
+        }
+        mesh.maintenance = maintenance
         let ownConflict = mesh.conflicts[configuration.node]
         do throws(DecodingFailure) {
             guard
@@ -169,7 +183,8 @@ package struct ClusterCoordinator: Sendable {
                 lifecycle.handleConfirm(nonce, memberID, from: sender, at: now)
             case .leave(let nonce):
                 lifecycle.admissions.handleLeave(
-                    nonce, from: peer, members: members, pending: pending, into: &actions)
+                    nonce, from: peer, members: members, roster(at: now.boot), pending: pending,
+                    into: &actions)
             case .left(let nonce): lifecycle.handleLeft(nonce, from: sender)
             case .handOver(let nonce, let nodes):
                 lifecycle.admissions.handleHandover(
@@ -177,7 +192,9 @@ package struct ClusterCoordinator: Sendable {
                     at: now.boot, into: &actions)
             case .handedOver(let nonce): handover.finish(nonce, from: sender, at: now.boot)
             case .changeRole(let role):
-                lifecycle.changeRole(to: role, for: sender, mesh: mesh, at: now, random: &random)
+                lifecycle.changeRole(
+                    to: role, for: sender, mesh: mesh, roster(at: now.boot), at: now,
+                    random: &random)
             case .secret(let sealed):
                 lifecycle.handleSecret(
                     sealed, from: sender, mesh: mesh, at: now.boot, into: &actions)
@@ -222,10 +239,8 @@ package struct ClusterCoordinator: Sendable {
     /// Starts to leave. `cluster status` shows the progress.
     package mutating func leave(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
-    ) throws(ClusterLeaveError) {
-        var state = evidence(revoked: mesh.revoked, at: now.boot)
-        state.datastore = configuration.kind.choice
-        try lifecycle.leave(mesh: mesh, health: state, at: now, random: &random)
+    ) throws(Obstacle) {
+        try lifecycle.leave(roster(revoked: mesh.revoked, at: now.boot), at: now, random: &random)
         publisher.publishNotReady(mesh: mesh, isLeaving: true, into: &actions)
         step(at: now, random: &random, into: &actions)
     }
@@ -233,8 +248,9 @@ package struct ClusterCoordinator: Sendable {
     /// Starts to replace this machine's data with a copy from the other servers.
     package mutating func rejoin(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
-    ) throws(ClusterRejoinError) {
-        try lifecycle.rejoin(mesh: mesh, at: now, random: &random, into: &actions)
+    ) throws(Obstacle) {
+        try lifecycle.rejoin(
+            mesh: mesh, roster(at: now.boot), at: now, random: &random, into: &actions)
         step(at: now, random: &random, into: &actions)
     }
 
@@ -247,7 +263,8 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) throws(ClusterRemoveError) -> String {
         let removal = try lifecycle.admissions.remove(
-            machine: text, members: members, pending: lifecycle.pending?.command, at: now,
+            machine: text, members: members, roster(at: now.boot),
+            pending: lifecycle.pending?.command,
             random: &random)
         if removal.isQueued { step(at: now, random: &random, into: &actions) }
         return removal.name
@@ -259,7 +276,7 @@ package struct ClusterCoordinator: Sendable {
         with report: HostReport, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
-        if case .startFailed(let failure, _) = report { health.noteStartFailure(failure) }
+        health.note(report)
         if case .moveLeader(let move) = lifecycle.pending?.command,
             case .revocation(let requester, let nonce) = move.cause
         {
@@ -270,12 +287,20 @@ package struct ClusterCoordinator: Sendable {
             }
         }
         if case .adopt = lifecycle.pending?.command, report == .dataSetAside {
-            lifecycle.lastErrorMessage = ""
+            lifecycle.lastError = ""
             publisher.clearConflict(mesh: mesh, into: &actions)
         }
         let isProbed = lifecycle.finishCommand(
             with: report, mesh: mesh, at: now, random: &random, into: &actions)
         mesh.owners = members.assignOwners()
+        if case .startFailed(.dataLost, let cause) = report,
+            case .restarting(let cluster, let role) = lifecycle.stage,
+            mesh.hasRun(for: ClusterTiming.rejoinDelay, at: now.boot),
+            roster(at: now.boot).obstacle(to: .replaceLostData) == nil
+        {
+            lifecycle.beginRejoin(
+                cluster, role, .proof(cause.text), at: now, random: &random, into: &actions)
+        }
         if isProbed {
             applyAdminLog(at: now.boot)
             publisher.publishProbeResult(members, into: &actions)
@@ -291,40 +316,8 @@ package struct ClusterCoordinator: Sendable {
         }
     }
 
-    /// Records a step of a restore, an upgrade, or the restarts that follow a token rotation.
-    private mutating func noteMaintenance(
-        by server: NodeID, key: String, value: [UInt8]?, at now: BootInstant
-    ) {
-        if key == ClusterUpgradeRequest.key {
-            let request = value.flatMap { try? ClusterUpgradeRequest(decoding: $0) }
-            mesh.upgraders.remove(server)
-            if let request, request.phase != .over { mesh.upgraders.insert(server) }
-        }
-        if key == RestoreKey.order {
-            let phase = value.flatMap { try? ClusterRestoreRequest(decoding: $0) }?.phase
-            let wasComplete = mesh.restorers.remove(server) != nil
-            if phase == .restored { mesh.restorers.insert(server) }
-            // The operator has discarded the restored history, so no datastore restarts for it.
-            if wasComplete, phase == .cancelled {
-                if mesh.maintenance?.server == server { mesh.maintenance = nil }
-                return
-            }
-        }
-        guard let value else { return }
-        let role = key == ClusterFactKey.role ? try? RoleFact(decoding: value) : nil
-        let isRestart = role.map { $0.rejectsServerToken && !$0.isReady } ?? false
-        // An entry that is read at a start or during a join may be years old.
-        let isLive =
-            mesh.livenessPeriods[server] != nil
-            && (mesh.confirmedList != nil || !isParticipating || lifecycle.stage == .retired)
-        guard isRestart || key == RestoreKey.order || key == ClusterUpgradeRequest.key, isLive,
-            members.votingServers.contains(server)
-        else { return }
-        mesh.maintenance = (server, now)
-    }
-
     private mutating func handleExit(
-        _ reason: String, at now: Now, random: inout SeededGenerator,
+        _ reason: FailureCause, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
         let stage = lifecycle.stage
@@ -342,6 +335,10 @@ package struct ClusterCoordinator: Sendable {
         mesh.firstStepAt = mesh.firstStepAt ?? now.boot
         mesh.isDiscovering = !mesh.hasRun(for: ClusterTiming.discoveryPeriod, at: now.boot)
         let wasAlarmed = lifecycle.stage.isAlarmed
+        if let due = lifecycle.move?.deadline, due <= now.boot {
+            lifecycle.advanceMove(
+                mesh: mesh, roster(at: now.boot), at: now, random: &random, into: &actions)
+        }
         lifecycle.advance(mesh: mesh, at: now, random: &random, into: &actions)
         if lifecycle.stage.isAlarmed, !wasAlarmed {
             publisher.publishNotReady(mesh: mesh, into: &actions)
@@ -372,8 +369,10 @@ package struct ClusterCoordinator: Sendable {
     private mutating func promoteIfDue(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
-        let isCandidate = isPromotionCandidate(at: now.boot)
-        let isSuccessor = isCandidate && members.slotSuccessors.contains(configuration.node)
+        let isListed = members.isAgentListedAsVoter
+        let isCandidate = isListed || isPromotionCandidate(at: now.boot)
+        let isSuccessor =
+            isListed || isCandidate && members.slotSuccessors.contains(configuration.node)
         guard
             promotion.update(
                 isCandidate: isCandidate, isIdle: lifecycle.pending == nil,
@@ -390,7 +389,7 @@ package struct ClusterCoordinator: Sendable {
             mesh.reachedTarget = mesh.serverTarget
         }
         let next =
-            members.mayTakeScalingStep(at: now.boot) ? evidence(at: now.boot).scalingStep : nil
+            members.mayTakeScalingStep(at: now.boot) ? roster(at: now.boot).scalingStep : nil
         if next == .done, members.isReadyServer { mesh.reachedTarget = mesh.serverTarget }
         let role: DatastoreRole = lifecycle.stage.role == .server ? .agent : .server
         let isSelected =
@@ -417,17 +416,17 @@ package struct ClusterCoordinator: Sendable {
         publisher.publishNotReady(mesh: mesh, into: &actions)
         let reason = "this agent is being promoted to server"
         lifecycle.enter(
-            .archivingData(generation: mesh.founding.generation, reason: reason), at: now)
+            .archivingData(generation: mesh.founding.generation, .order(reason)), at: now)
         lifecycle.advance(mesh: mesh, at: now, random: &random, into: &actions)
     }
 
     private func isPromotionCandidate(at now: BootInstant) -> Bool {
         guard case .running(let cluster, .agent) = lifecycle.stage, configuration.role != .agent,
             mesh.founding.readyCluster == cluster, lifecycle.observed.last != nil,
-            // Cheap check first: this runs on every input, and the evidence scans all machines.
+            // Cheap check first: this runs on every input, and the roster scans all machines.
             members.knownMembers.count < wantedServers
         else { return false }
-        return evidence(at: now).agentPromotion == .promotionCandidate(configuration.node)
+        return roster(at: now).agentPromotion == .promotionCandidate(configuration.node)
     }
 
     /// Whether this former agent is joining as a server, by promotion or by `cluster move`.

@@ -18,20 +18,19 @@ package enum ClusterInput: Hashable, Sendable {
     case moveServers([ServerMove])
     case serverTarget(ServerTarget?)
     case leaseVoters([NodeID])
+    case evidence(RosterEvidence)
     case timeout
 }
 
 /// Why an operator's command was rejected.
 package enum ClusterCommandError: Error, Hashable, Sendable {
-    case leaving(ClusterLeaveError)
-    case rejoining(ClusterRejoinError)
+    case blocked(Obstacle)
     case removing(ClusterRemoveError)
     case moving(ServerMoveError)
 
     package var text: String {
         switch self {
-        case .leaving(let problem): problem.text
-        case .rejoining(let problem): problem.text
+        case .blocked(let obstacle): obstacle.text
         case .removing(let problem): problem.text
         case .moving(let problem): problem.text
         }
@@ -58,16 +57,16 @@ extension ClusterCoordinator {
         case .report(let report):
             hostReported(report, at: now, random: &random, into: &actions)
         case .leave:
-            do throws(ClusterLeaveError) {
+            do throws(Obstacle) {
                 try leave(at: now, random: &random, into: &actions)
             } catch {
-                throw .leaving(error)
+                throw .blocked(error)
             }
         case .rejoin:
-            do throws(ClusterRejoinError) {
+            do throws(Obstacle) {
                 try rejoin(at: now, random: &random, into: &actions)
             } catch {
-                throw .rejoining(error)
+                throw .blocked(error)
             }
         case .remove(let machine):
             do throws(ClusterRemoveError) {
@@ -83,7 +82,7 @@ extension ClusterCoordinator {
             moveLeader(from: nodes, at: now, random: &random, into: &actions)
         case .moveServers(let moves):
             do throws(ServerMoveError) {
-                try lifecycle.beginMoves(moves, mesh: mesh, at: now.boot)
+                try lifecycle.beginMoves(moves, mesh: mesh, roster(at: now.boot), at: now.boot)
             } catch {
                 throw .moving(error)
             }
@@ -92,6 +91,8 @@ extension ClusterCoordinator {
         case .leaseVoters(let voters):
             scaling.replaceLeaseVoters(with: voters)
             timeout(at: now, random: &random, into: &actions)
+        case .evidence(let evidence):
+            evidenceChanged(evidence, at: now, random: &random, into: &actions)
         case .retry:
             lifecycle.notBefore = nil
             timeout(at: now, random: &random, into: &actions)

@@ -84,7 +84,9 @@ package struct EtcdConsistencyCheck: Sendable {
     /// - Parameter others: the hashes of the other voters that responded.
     package static func verdict(own: EtcdHash, others: [EtcdHash], voters: Int) -> Verdict {
         let values = (others + [own]).filter(own.isComparable).map(\.value)
-        let majority = values.first { value in values.count { $0 == value } * 2 > voters }
+        let majority = values.first { value in
+            Majority(values.count { $0 == value }, of: voters).isMet
+        }
         let isUniform = values.allSatisfy { $0 == own.value }
         guard let majority else { return isUniform ? .unknown : .undecided }
         return majority != own.value ? .divergent : isUniform ? .consistent : .othersDiverge

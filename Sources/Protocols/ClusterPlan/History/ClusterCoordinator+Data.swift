@@ -12,7 +12,8 @@ package enum ClusterData: Hashable, Sendable {
 extension ClusterCoordinator {
     package var data: ClusterData {
         switch lifecycle.stage {
-        case .running(let cluster, let role), .restarting(let cluster, let role):
+        case .running(let cluster, let role), .restarting(let cluster, let role),
+            .paused(let cluster, let role, _):
             role == .server ? .server(cluster) : .agent
         case .leaving(let departure) where departure.role == .server && !departure.isRemoved:
             .server(departure.cluster)
@@ -22,6 +23,9 @@ extension ClusterCoordinator {
             .none
         }
     }
+
+    /// See ``Observation/lastStart``.
+    package var lastStart: UInt64? { lifecycle.observed.last?.lastStart }
 
     /// What the machines have published about their roles, in this cluster or another.
     package var roleFacts: [NodeID: RoleFact] { mesh.roleFacts }

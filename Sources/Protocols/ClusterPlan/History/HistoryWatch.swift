@@ -9,8 +9,12 @@ package struct HistoryWatch: Sendable {
         var cluster: ClusterIdentity?
         var isReady: Bool
         var hasRivals: Bool
+        var lastStart: UInt64?
 
-        package init(cluster: ClusterIdentity?, isReady: Bool, hasRivals: Bool) {
+        package init(
+            cluster: ClusterIdentity?, isReady: Bool, hasRivals: Bool, lastStart: UInt64? = nil
+        ) {
+            self.lastStart = lastStart
             self.cluster = cluster
             self.isReady = isReady
             self.hasRivals = hasRivals
@@ -67,9 +71,10 @@ package struct HistoryWatch: Sendable {
         let awaited = local.checkpoint?.stage == .held ? local.checkpoint?.restorer : nil
         history = found
         isKept = others.contains { found.mark.isChallenged(by: $0) && $0.restorer != awaited }
-        let isDiscarded = view.isDiscarded(found.mark)
+        let isDiscarded = view.isDiscarded(found)
         // A choice that is older than the assumption was not about this server's data.
         if !isDiscarded { wasReportedBeforeChoice = true }
-        return (local.history != nil || wasReportedBeforeChoice) && !others.isEmpty && isDiscarded
+        let hasSuccessor = !others.isEmpty || view.hasOtherBranch
+        return (local.history != nil || wasReportedBeforeChoice) && hasSuccessor && isDiscarded
     }
 }

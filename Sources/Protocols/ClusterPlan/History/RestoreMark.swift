@@ -24,32 +24,33 @@ package struct RestoreMark: Codable, Hashable, Sendable {
         restorer = try reader.readNodeID()
     }
 
+    /// The number of a restore after `last`; `nil` if none is left. It is random, because a server
+    /// that has returned from a disk image would count as it did before.
+    static func number(after last: UInt32, random: UInt64) -> UInt32? {
+        guard last < .max else { return nil }
+        return last + 1 + UInt32(random % (UInt64(UInt32.max - last) / 1_024 + 1))
+    }
+
     /// Whether `other` is a different history from which this one cannot have branched.
     package func isChallenged(by other: RestoreMark) -> Bool {
         other != self && other.number >= number
     }
 }
 
-/// What a server has stored about the history of its data.
-package struct LocalHistory: Codable, Hashable, Sendable {
-    package var mark: RestoreMark
-    /// etcd's revision at the last probe; 0 if unknown.
-    package var revision: UInt64 = 0
-    /// When a probe first saw that revision; 0 if unknown.
-    package var lastWriteUnixSeconds: UInt64 = 0
-
-    package init(mark: RestoreMark) { self.mark = mark }
-}
-
 /// The end of an etcd member's Raft log.
 package struct LogPosition: Codable, Hashable, Sendable {
-    /// The index up to which a restore from this member's data keeps the log.
+    /// The commit index, which etcd saves late. The entries above it may have been acknowledged too.
     package var committed: UInt64
-    /// The highest index. The entries above ``committed`` may have been acknowledged too.
+    /// The index and the term of the last entry.
     package var last: UInt64
+    package var term: UInt64
 
-    package init(committed: UInt64, last: UInt64) {
+    package init(committed: UInt64, last: UInt64, term: UInt64 = 0) {
         self.committed = committed
         self.last = last
+        self.term = term
     }
+
+    /// The order of an election (Raft, section 5.4.1): the newer log has every acknowledged entry of the other.
+    func isNewer(than other: LogPosition) -> Bool { (term, last) > (other.term, other.last) }
 }

@@ -11,15 +11,33 @@ package struct CertificateRenewal: Sendable {
         /// From this machine's published report.
         package var expiry: UInt64?
         package var lastRestart: UInt64?
-        /// `nil` unless K3s works on this machine.
-        package var role: DatastoreRole?
-        /// Whether each server is a ready voter, by its name in the datastore.
-        package var servers: [String: Bool] = [:]
-        /// The machines that have asked to be removed, which is how each step of a move begins.
-        package var leaving: Set<NodeID> = []
+        package var roster: Roster
         package var isRestoring: Bool = false
 
-        package init(wallTime: UInt64) { self.wallTime = wallTime }
+        package init(wallTime: UInt64, roster: Roster) {
+            self.wallTime = wallTime
+            self.roster = roster
+        }
+
+        /// `nil` unless K3s works on this machine.
+        var role: DatastoreRole? {
+            roster.machines[roster.node].flatMap { $0.state == .working ? $0.role : nil }
+        }
+
+        /// Whether each server is a working voter, by its name in the datastore.
+        var servers: [String: Bool] {
+            Dictionary(
+                roster.members.map {
+                    (
+                        $0.name,
+                        $0.isVoter && $0.node.flatMap { roster.machines[$0] }?.state == .working
+                    )
+                }
+            ) { $1 }
+        }
+
+        /// The machines that have asked to be removed, which is how each step of a move begins.
+        var leaving: Set<NodeID> { Set(roster.machines.filter { $1.state == .leaving }.keys) }
     }
 
     private enum Stage: Sendable {
@@ -121,12 +139,8 @@ package struct CertificateRenewal: Sendable {
         {
             return false
         }
-        let (ready, all) = (
-            conditions.servers.values.count(where: { $0 }), conditions.servers.count
-        )
-        // An agent's restart takes nothing from the quorum.
-        return ready * 2 > all
-            && (role == .agent || ready == all || expiry < conditions.wallTime + Self.urgentWindow)
+        let isUrgent = expiry < conditions.wallTime + Self.urgentWindow
+        return conditions.roster.obstacle(to: .restart(role, isUrgent: isUrgent)) == nil
     }
 
     private mutating func restart(
@@ -152,19 +166,12 @@ package struct CertificateRenewal: Sendable {
 
 extension CertificateRenewal.Conditions {
     package init(_ view: MaintenanceView, wallTime: UInt64) {
-        self.init(wallTime: wallTime)
+        self.init(wallTime: wallTime, roster: view.roster)
         let report = view.entries[MaintenanceReport.key]?[view.node]
         expiry = report.flatMap { try? MaintenanceReport(decoding: $0) }?.certificateExpiry
         let restart = view.entries[CertificateRenewal.key]?[view.node]
         lastRestart = restart.flatMap(CertificateRenewal.restartTime(in:))
-        role = view.cluster.isServing ? view.cluster.role : nil
-        let ready = view.ready
-        for member in view.cluster.members {
-            servers[member.name] = member.isVoter && member.node.map(ready.contains) == true
-        }
-        let roles = view.decoded(ClusterFactKey.role, RoleFact.init(decoding:))
-        leaving = view.alive.intersection(roles.filter(\.value.isLeaving).keys)
         isRestoring = view.decoded(RestoreKey.order, ClusterRestoreRequest.init(decoding:))
-            .contains { $0.value.phase == .stop && view.alive.contains($0.key) }
+            .contains { $0.value.phase == .stop && view.isReachable($0.key) }
     }
 }

@@ -11,8 +11,8 @@ package enum RestoreKey {
 }
 
 /// The restoring machine's request to the other servers. A later release may append fields.
-package struct ClusterRestoreRequest: Hashable, Sendable {
-    package enum Phase: UInt8, Hashable, Sendable {
+package struct ClusterRestoreRequest: Codable, Hashable, Sendable {
+    package enum Phase: UInt8, Codable, Hashable, Sendable {
         /// Stop the datastore and keep its data.
         case stop = 1
         /// The restore is complete: archive the data that it replaces, and join.
@@ -28,18 +28,28 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
     ///     36    the parent's ``RestoreMark``
     ///     8     the branch index
     ///     4     one bit for each excluded member, lowest first
-    package struct Origin: Hashable, Sendable {
+    ///     8     the term of the entry at the branch index; 0.6.0 omits this and the rest
+    ///     8     the parent's revision
+    ///     n     the parent's starts
+    package struct Origin: Codable, Hashable, Sendable {
         /// `nil` if the restoring server has not had a quorum since its upgrade.
-        package var parent: RestoreMark?
+        package var parent: LocalHistory?
         /// The last entry of the parent's log that the restored data contains. It is 0 for a
         /// snapshot, and until the restore is complete.
         package var branchIndex: UInt64 = 0
+        package var branchTerm: UInt64 = .max
         /// The servers that the operator named with `--without`.
         package var excluded: Set<NodeID>
 
-        package init(parent: RestoreMark?, excluded: Set<NodeID>) {
+        package init(parent: LocalHistory?, excluded: Set<NodeID>) {
             self.parent = parent
             self.excluded = excluded
+        }
+
+        /// Whether the restore is known to be of another history than `history`.
+        func isForeign(to history: LocalHistory?) -> Bool {
+            guard let parent, let history else { return false }
+            return parent.mark != history.mark || parent.diverges(from: history)
         }
     }
 
@@ -77,12 +87,15 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
         for member in members { writer.write(member.bytes) }
         guard let origin else { return writer.bytes }
         writer.write(UInt8(origin.parent == nil ? 0 : 1))
-        (origin.parent ?? .original).encode(into: &writer)
+        (origin.parent?.mark ?? .original).encode(into: &writer)
         writer.write(origin.branchIndex)
         writer.write(
             members.reversed().reduce(UInt32(0)) {
                 $0 << 1 | (origin.excluded.contains($1) ? 1 : 0)
             })
+        writer.write(origin.branchTerm)
+        writer.write(origin.parent?.revision ?? 0)
+        writer.write(origin.parent?.starts ?? [])
         return writer.bytes
     }
 
@@ -102,19 +115,24 @@ package struct ClusterRestoreRequest: Hashable, Sendable {
 
     private func readOrigin(from reader: inout ByteReader) throws(DecodingFailure) -> Origin {
         let isKnown = try reader.readByte() == 1
-        let parent = try RestoreMark(from: &reader)
+        var parent = LocalHistory(mark: try RestoreMark(from: &reader))
         let (branchIndex, bits) = (try reader.readUInt64(), try reader.readUInt32())
         let excluded = members.enumerated().filter { bits >> $0.offset & 1 == 1 }.map(\.element)
+        let term = try? reader.readUInt64()
+        parent.revision = (try? reader.readUInt64()) ?? 0
+        parent.starts = (try? reader.readStarts()) ?? []
         var origin = Origin(parent: isKnown ? parent : nil, excluded: Set(excluded))
         origin.branchIndex = branchIndex
+        origin.branchTerm = term ?? .max
         return origin
     }
 
     /// Whether the restored data contains everything that a server of `history` has.
-    package func contains(_ history: RestoreMark?, upTo position: LogPosition?) -> Bool {
+    package func contains(_ history: LocalHistory?, upTo position: LogPosition?) -> Bool {
         guard let origin, let position, origin.branchIndex > 0 else { return false }
-        return origin.parent ?? .original == history ?? .original
-            && position.last <= origin.branchIndex
+        let isParent = origin.parent?.mark ?? .original == history?.mark ?? .original
+        return isParent && !origin.isForeign(to: history) && position.last <= origin.branchIndex
+            && position.term <= origin.branchTerm
     }
 
     /// Computes an HMAC that only a holder of cluster admin credentials can produce.
@@ -142,6 +160,8 @@ package struct ClusterRestoreResponse: Hashable, Sendable {
     package var restorer: NodeID
     package var number: UInt32
     package var state: State
+    /// The end of a stopped server's log; `nil` if it cannot be read. 0.6.0 omits it.
+    package var log: LogPosition?
 
     package init(restorer: NodeID, number: UInt32, state: State) {
         self.restorer = restorer
@@ -155,6 +175,7 @@ package struct ClusterRestoreResponse: Hashable, Sendable {
         writer.write(restorer.bytes)
         writer.write(number)
         writer.write(state.rawValue)
+        for value in log.map({ [$0.committed, $0.last, $0.term] }) ?? [] { writer.write(value) }
         return writer.bytes
     }
 
@@ -164,5 +185,7 @@ package struct ClusterRestoreResponse: Hashable, Sendable {
         restorer = try reader.readNodeID()
         number = try reader.readUInt32()
         state = try reader.readCase("state")
+        log = try? LogPosition(
+            committed: reader.readUInt64(), last: reader.readUInt64(), term: reader.readUInt64())
     }
 }

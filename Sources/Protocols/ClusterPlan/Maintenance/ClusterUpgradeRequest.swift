@@ -3,10 +3,10 @@ import MeshBase
 
 /// The request that the machine running `cluster upgrade` publishes in the ledger bucket `cluster`.
 /// A later release may append fields.
-package struct ClusterUpgradeRequest: Hashable, Sendable {
+package struct ClusterUpgradeRequest: Codable, Hashable, Sendable {
     package static let key = "upgrade"
 
-    package enum Phase: UInt8, Hashable, Sendable {
+    package enum Phase: UInt8, Codable, Hashable, Sendable {
         /// Every machine verifies the file.
         case check = 1
         /// The target replaces its K3s binary and restarts K3s.

@@ -3,7 +3,7 @@ import NetAddress
 
 /// A step of a restore or an upgrade that needs this machine's files or processes. Each may be
 /// repeated after a crash. Its result is `done` or `failed`, unless stated otherwise.
-package enum MaintenanceTask: Hashable, Sendable {
+package enum MaintenanceTask: Codable, Hashable, Sendable {
     /// Reads the stored state and verifies the proofs of these requests. Results in `inspected`.
     case inspect([NodeID: ClusterRestoreRequest])
     /// Verifies a snapshot or, for `nil`, the current data.
@@ -47,7 +47,7 @@ package enum MaintenanceTask: Hashable, Sendable {
 }
 
 /// The result of a ``MaintenanceTask``.
-package enum MaintenanceResult: Hashable, Sendable {
+package enum MaintenanceResult: Codable, Hashable, Sendable {
     case done
     case failed(String)
     case inspected(RestoreInspection)
@@ -66,7 +66,7 @@ package enum MaintenanceResult: Hashable, Sendable {
 }
 
 /// The stored state that decides this machine's part in a restore.
-package struct RestoreInspection: Hashable, Sendable {
+package struct RestoreInspection: Codable, Hashable, Sendable {
     /// The certified cluster that this machine is a server of, if any.
     package var cluster: ClusterIdentity?
     /// The servers' addresses when the datastore was last observed.

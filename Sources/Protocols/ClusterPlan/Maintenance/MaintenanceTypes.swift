@@ -49,6 +49,8 @@ package struct MaintenanceRejection: Error, Hashable, Sendable {
         self.text = text
         self.fix = fix
     }
+
+    init(_ obstacle: Obstacle) { self.init(.refused, obstacle.text, fix: obstacle.remedy.text) }
 }
 
 /// The progress of the last restore or upgrade that this run of the node started.
@@ -80,16 +82,16 @@ package struct MaintenanceView: Sendable {
     let node: NodeID
     let cluster: ClusterView
     let now: BootInstant
-    /// These three include this node.
+    package var roster: Roster
+    /// These two include this node.
     package var hostnames: [NodeID: String] = [:]
     package var addresses: [NodeID: IPAddress] = [:]
-    package var alive: Set<NodeID> = []
-    /// Whether this machine's datastore has exited or failed to start several times in a row.
-    package var isCrashLooping: Bool = false
     /// The history of each other server of this bootstrap, unless the owner has discarded it.
     package var histories: [NodeID: RestoreMark] = [:]
-    /// Whether the owner has chosen another history of this bootstrap over the given one.
-    package var isDiscarded: @Sendable (RestoreMark) -> Bool = { _ in false }
+    /// Whether such a server has the same mark as this one, but other writes.
+    package var hasOtherBranch: Bool = false
+    /// Whether the owner has chosen another history of this bootstrap over this data on this server.
+    package var isDiscarded: @Sendable (LocalHistory) -> Bool = { _ in false }
     /// The ledger bucket `cluster`, by key and owner.
     package var entries: [String: [NodeID: [UInt8]]] = [:]
 
@@ -101,6 +103,7 @@ package struct MaintenanceView: Sendable {
     package init(node: NodeID, cluster: ClusterView, at now: BootInstant) {
         self.node = node
         self.cluster = cluster
+        roster = Roster(node: node)
         self.now = now
     }
 
@@ -111,9 +114,7 @@ package struct MaintenanceView: Sendable {
         (entries[key] ?? [:]).compactMapValues { try? decode($0) }
     }
 
-    /// The live machines that report their datastore as ready.
-    var ready: Set<NodeID> {
-        alive.intersection(
-            decoded(ClusterFactKey.role, RoleFact.init(decoding:)).filter(\.value.isReady).keys)
+    func isReachable(_ machine: NodeID) -> Bool {
+        roster.machines[machine]?.state ?? .unreachable != .unreachable
     }
 }

@@ -27,6 +27,7 @@ package struct RestoreCheckpoint: Codable, Hashable, Sendable {
     package var excluded: [String] = []
     /// See ``ClusterRestoreRequest/Origin/branchIndex``.
     package var branchIndex: UInt64 = 0
+    package var branchTerm: UInt64 = .max
 
     package init(
         number: UInt32, restorer: NodeID, stage: Stage, snapshot: String = "",
@@ -48,6 +49,7 @@ package struct RestoreCheckpoint: Codable, Hashable, Sendable {
         excluded=\(excluded.joined(separator: ","))
         snapshot=\(snapshot)
         branch=\(branchIndex)
+        term=\(branchTerm)
 
         """
     }
@@ -68,6 +70,7 @@ package struct RestoreCheckpoint: Codable, Hashable, Sendable {
             snapshot: fields["snapshot"].map(String.init) ?? "",
             excluded: (fields["excluded"] ?? "").split(separator: ",").map(String.init))
         branchIndex = fields["branch"].flatMap { UInt64($0) } ?? 0
+        branchTerm = fields["term"].flatMap { UInt64($0) } ?? .max
     }
 }
 
@@ -98,7 +101,7 @@ package enum RestoreStep: Hashable, Sendable {
     ///   - history: the history of that data, if it is known.
     package static func next(
         _ order: ClusterRestoreRequest, of owner: NodeID, note: RestoreCheckpoint?, node: NodeID,
-        cluster: ClusterIdentity?, history: RestoreMark? = nil
+        cluster: ClusterIdentity?, history: LocalHistory? = nil
     ) -> RestoreStep {
         guard owner != node, order.members.contains(node), order.cluster == cluster else {
             return .ignore
@@ -115,7 +118,7 @@ package enum RestoreStep: Hashable, Sendable {
         guard order.number > known else { return .ignore }
         // This includes a hold for an earlier attempt of the same node.
         let isHeld = note?.stage == .held && owner == note?.restorer
-        let isOtherHistory = history != nil && order.origin?.parent ?? history != history
+        let isOtherHistory = order.origin?.isForeign(to: history) == true
         let isAsked = order.origin?.excluded.contains(node) != true && !isOtherHistory
         return switch order.phase {
         case .stop: note?.stage != .resetting && (isAsked || isHeld) ? .hold : .ignore

@@ -4,7 +4,9 @@ import NetAddress
 /// Runs every check that is possible before anything stops, then starts the restore.
 extension RestoreCoordinator {
     /// Accepts the operator's command for validation, which ends with a `reply` action.
-    package mutating func submit(_ command: RestoreCommand) throws(MaintenanceRejection) {
+    package mutating func submit(_ command: RestoreCommand, random: UInt64)
+        throws(MaintenanceRejection)
+    {
         guard self.command == nil else {
             throw MaintenanceRejection(
                 .refused, "another restore request is being validated", fix: "wait for it to finish"
@@ -16,6 +18,7 @@ extension RestoreCoordinator {
                 fix: "run `edgevpn-swift cluster status` to see its progress")
         }
         self.command = command
+        randomValue = random
     }
 
     mutating func reject(_ reason: MaintenanceRejection, into actions: inout [MaintenanceAction]) {
@@ -49,7 +52,7 @@ extension RestoreCoordinator {
         let hostnames = others.map { $0.node.flatMap { view.hostnames[$0] } }
         for (index, member) in others.enumerated() {
             let (hostname, ownName) = (hostnames[index], requested[index])
-            let isAlive = member.node.map(view.alive.contains) ?? false
+            let isAlive = member.node.map(view.isReachable) ?? false
             // The mesh no longer has the hostname of a revoked or forgotten server, and adds a suffix
             // to that of a reinstalled one while it knows the previous installation.
             let isKnownByOwnName =
@@ -86,10 +89,13 @@ extension RestoreCoordinator {
         _ machines: [RestoreRun.Machine], _ snapshot: String, _ view: MaintenanceView
     ) throws(MaintenanceRejection) {
         try checkOtherServers(machines)
-        try checkHistories(machines, view)
+        let stopping = machines.filter { !$0.isExcluded }.compactMap(\.node)
+        if let obstacle = view.roster.obstacle(to: .restore(stopping: stopping)) {
+            throw MaintenanceRejection(obstacle)
+        }
         let last = local.lastNumber(among: requests)
         // Real restores never reach the maximum, but a bad entry must not crash the node.
-        guard last < .max else {
+        guard let number = RestoreMark.number(after: last, random: randomValue) else {
             throw MaintenanceRejection(
                 .refused, "the restore counter is exhausted", fix: "bootstrap a new cluster")
         }
@@ -103,7 +109,7 @@ extension RestoreCoordinator {
         if stage != .stopping { heldFor = stage == .held ? local.checkpoint : nil }
         // An interrupted restore that already modified the data must be completed.
         let checkpoint = RestoreCheckpoint(
-            number: last + 1, restorer: view.node,
+            number: number, restorer: view.node,
             stage: stage == .resetting ? .resetting : .stopping, snapshot: snapshot,
             excluded: machines.filter(\.isExcluded).compactMap { $0.node?.description })
         steps =
@@ -128,19 +134,6 @@ extension RestoreCoordinator {
             throw MaintenanceRejection(
                 .refused, "\(other.name) is already restoring the cluster",
                 fix: "wait for it to finish, or stop that machine and pass --without \(other.name)")
-        }
-    }
-
-    /// A server stops only for a restore of its own history.
-    private func checkHistories(_ machines: [RestoreRun.Machine], _ view: MaintenanceView)
-        throws(MaintenanceRejection)
-    {
-        guard let own = local.history?.mark else { return }
-        for other in machines where !other.isExcluded {
-            guard other.node.flatMap({ view.histories[$0] }) ?? own != own else { continue }
-            throw MaintenanceRejection(
-                .refused, "the data on \(other.name) belongs to another history of the cluster",
-                fix: "choose one history first; `edgevpn-swift doctor` shows the commands")
         }
     }
 

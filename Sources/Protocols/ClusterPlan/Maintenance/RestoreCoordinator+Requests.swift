@@ -5,7 +5,7 @@ import MeshBase
 extension RestoreCoordinator {
     func nextStep(
         for request: ClusterRestoreRequest, of owner: NodeID, in cluster: ClusterIdentity?,
-        history: RestoreMark?, _ view: MaintenanceView
+        history: LocalHistory?, _ view: MaintenanceView
     ) -> RestoreStep {
         let step = RestoreStep.next(
             request, of: owner, note: local.checkpoint, node: view.node, cluster: cluster,
@@ -23,15 +23,15 @@ extension RestoreCoordinator {
         let name = view.name(of: owner)
         func save(_ stage: RestoreCheckpoint.Stage) -> Step { .save(stage, of: request, by: owner) }
         func respond(_ state: ClusterRestoreResponse.State) -> Step {
-            .respond(ClusterRestoreResponse(restorer: owner, number: request.number, state: state))
+            .respond(state, to: owner, number: request.number)
         }
         switch nextStep(
-            for: request, of: owner, in: local.cluster, history: local.history?.mark, view)
+            for: request, of: owner, in: local.cluster, history: local.history, view)
         {
         case .ignore:
-            // The datastore lists a server before it has any data, and then there is nothing to stop.
+            // A server is listed before it has any data, and an old disk image lists those that have left.
             guard request.members.contains(view.node), local.cluster == nil,
-                view.cluster.phase == .joining, view.cluster.role == nil
+                view.cluster.role != .server
             else { return [] }
             if request.phase == .restored { precedingData[owner] = request }
             if request.phase == .stop {
@@ -52,7 +52,7 @@ extension RestoreCoordinator {
             // The checkpoint comes first, because a cancellation releases only a recorded hold.
             return abandonRun(for: name) + [
                 respond(.stopping), save(.held), .run(.hold(reason: reason), .rereadRequests),
-                respond(.stopped),
+                .run(.readLog, .rereadRequests), respond(.stopped),
             ]
         case .join where precedingData[owner] == request,
             .compare where precedingData[owner] == request:
@@ -72,12 +72,12 @@ extension RestoreCoordinator {
         into actions: inout [MaintenanceAction]
     ) -> [Step] {
         guard let request = requests[owner] else { return [] }
-        let (name, own) = (view.name(of: owner), local.history?.mark)
+        let (name, own) = (view.name(of: owner), local.history)
         let restored = RestoreMark(number: request.number, restorer: owner)
-        let isVoid = view.isDiscarded(restored)
+        let isVoid = view.isDiscarded(LocalHistory(mark: restored))
         guard !isVoid, request.contains(own, upTo: logPosition) else {
             declined[owner] = request
-            if !isVoid, (own ?? .original).isChallenged(by: restored) {
+            if !isVoid, (own?.mark ?? .original).isChallenged(by: restored) {
                 actions.append(
                     .warning(
                         "\(name) restored the cluster without this server, which keeps its data "

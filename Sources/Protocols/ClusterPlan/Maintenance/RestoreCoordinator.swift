@@ -20,7 +20,7 @@ package struct RestoreCoordinator: Sendable {
         case handleRequest(of: NodeID)
         case compareLog(with: NodeID, isStopped: Bool)
         case reviewHistory
-        case respond(ClusterRestoreResponse)
+        case respond(ClusterRestoreResponse.State, to: NodeID, number: UInt32)
         case validate(RestoreCommand)
         case prepare([RestoreRun.Machine], snapshot: String)
         case start(ClusterIdentity, RestoreCheckpoint, [RestoreRun.Machine])
@@ -51,6 +51,8 @@ package struct RestoreCoordinator: Sendable {
     package internal(set) var watch: HistoryWatch = HistoryWatch()
     /// The operator's command, until it is accepted or rejected.
     var command: RestoreCommand?
+    /// Selects the number of that command's restore.
+    var randomValue: UInt64 = 0
     /// The restore that was started on this machine, and its request to the other servers.
     var run: RestoreRun?
     private(set) var request: ClusterRestoreRequest?
@@ -165,8 +167,9 @@ package struct RestoreCoordinator: Sendable {
             steps = next + steps
         case .reviewHistory:
             if watch.review(local, view) { steps = stepsToDiscardHistory(view, into: &actions) }
-        case .respond(let response):
-            if response.state == .stopped { heldNumber = response.number }
+        case .respond(let state, let restorer, let number):
+            var response = ClusterRestoreResponse(restorer: restorer, number: number, state: state)
+            if state == .stopped { (heldNumber, response.log) = (number, logPosition) }
             actions.append(.publish(key: RestoreKey.answer, value: response.encoded))
         case .validate(let command):
             do { try validate(command, view) } catch { reject(error, into: &actions) }
@@ -177,7 +180,7 @@ package struct RestoreCoordinator: Sendable {
                 cluster: cluster, number: checkpoint.number, phase: .stop,
                 members: machines.compactMap(\.node), proof: proof)
             request?.origin = ClusterRestoreRequest.Origin(
-                parent: local.history?.mark,
+                parent: local.history,
                 excluded: Set(machines.filter(\.isExcluded).compactMap(\.node)))
             run = RestoreRun(
                 number: checkpoint.number, machines: machines,
@@ -189,6 +192,7 @@ package struct RestoreCoordinator: Sendable {
             request?.phase = phase
             if phase == .restored {
                 request?.origin?.branchIndex = local.checkpoint?.branchIndex ?? 0
+                request?.origin?.branchTerm = local.checkpoint?.branchTerm ?? .max
             }
             if let request {
                 actions.append(.publish(key: RestoreKey.order, value: request.encoded))
@@ -271,7 +275,12 @@ package struct RestoreCoordinator: Sendable {
         let snapshot = checkpoint.snapshot.isEmpty ? nil : checkpoint.snapshot
         // After an interrupted reset, the log may be that of the new history.
         if snapshot == nil, checkpoint.stage != .resetting {
-            checkpoint.branchIndex = logPosition?.committed ?? 0
+            if let problem = run?.lossOfWrites(restoring: logPosition) {
+                return schedule(run?.resetEnded(problem: problem))
+            }
+            // The reset commits the whole log.
+            checkpoint.branchIndex = logPosition?.last ?? 0
+            checkpoint.branchTerm = logPosition?.term ?? 0
         }
         checkpoint.stage = .resetting
         steps = [

@@ -19,6 +19,7 @@ package struct RestoreRun: Hashable, Sendable {
         /// Whether the operator declared it stopped or lost.
         package var isExcluded: Bool
         package var answer: ClusterRestoreResponse.State?
+        var log: LogPosition?
 
         package init(node: NodeID?, name: String, isAlive: Bool, isExcluded: Bool = false) {
             self.node = node
@@ -91,6 +92,7 @@ package struct RestoreRun: Hashable, Sendable {
             machines[index].answer != .stopped, machines[index].answer != answer.state
         else { return }
         machines[index].answer = answer.state
+        machines[index].log = answer.log
         if answer.state == .stopped { say("the datastore is stopped on \(machines[index].name)") }
     }
 
@@ -122,6 +124,23 @@ package struct RestoreRun: Hashable, Sendable {
             return fail("the datastore did not stop on \(names)")
         }
         return nil
+    }
+
+    /// Why a restore from the log that ends at `own` would lose a write that a stopped server has, and
+    /// that may have been acknowledged.
+    package func lossOfWrites(restoring own: LogPosition?) -> String? {
+        guard let own, !mustFinish else { return nil }
+        let ahead = machines.compactMap { machine in
+            machine.log.flatMap { $0.isNewer(than: own) ? (name: machine.name, log: $0) : nil }
+        }
+        guard let newest = ahead.max(by: { $1.log.isNewer(than: $0.log) }) else { return nil }
+        let holders = Majority(
+            ahead.count + machines.count { $0.log == nil }, of: machines.count + 1)
+        guard holders.isMet || ahead.contains(where: { $0.log.committed > own.last }) else {
+            return nil
+        }
+        return "\(newest.name) has later writes than this machine, so nothing was changed; run the "
+            + "command there or, if its data is damaged, pass --without \(newest.name)"
     }
 
     /// Handles the result of the reset.

@@ -118,7 +118,8 @@ package struct UpgradeCoordinator: Sendable {
             let responses = view.decoded(
                 ClusterUpgradeResponse.key, ClusterUpgradeResponse.init(decoding:))
             let inputs = UpgradeRun.View(
-                answers: responses, ready: view.ready, holdsLease: lease == .held)
+                answers: responses, obstacle: view.roster.obstacle(to: .restart(.server)),
+                holdsLease: lease == .held)
             guard let next = run?.advance(inputs, at: view.now) else { return }
             request.phase = next.phase
             request.target = next.target ?? NodeID(.zero)
@@ -227,29 +228,13 @@ package struct UpgradeCoordinator: Sendable {
     private func machines(_ view: MaintenanceView) throws(MaintenanceRejection)
         -> [UpgradeRun.Machine]
     {
-        let (members, ready) = (view.cluster.members, view.ready)
-        let agents = view.cluster.agents.filter { agent in
-            !members.contains { $0.node == agent.node }
+        let roster = view.roster
+        if let obstacle = roster.obstacle(to: .upgrade) { throw MaintenanceRejection(obstacle) }
+        let servers = roster.serverNodes
+        guard servers.contains(view.node) else { throw Self.notServer }
+        return (servers + roster.agents.map(\.node).filter { !servers.contains($0) }).map {
+            UpgradeRun.Machine(node: $0, name: roster.hostname($0), isServer: servers.contains($0))
         }
-        let listed: [(NodeID?, String, Bool)] =
-            members.map { ($0.node, $0.name, true) } + agents.map { ($0.node, $0.name, false) }
-        var machines: [UpgradeRun.Machine] = []
-        var problems: [String] = []
-        for (node, listedName, isServer) in listed {
-            let name = node.flatMap { view.hostnames[$0] } ?? listedName
-            if let node, ready.contains(node) {
-                machines.append(UpgradeRun.Machine(node: node, name: name, isServer: isServer))
-            } else {
-                problems.append(name)
-            }
-        }
-        guard problems.isEmpty, machines.contains(where: { $0.node == view.node }) else {
-            let names = problems.isEmpty ? "this machine" : problems.joined(separator: ", ")
-            throw MaintenanceRejection(
-                .refused, "the cluster is not healthy: \(names) is not ready",
-                fix: "start it, or remove it with `edgevpn-swift cluster remove`")
-        }
-        return machines
     }
 
     /// Closes an upgrade that a previous run of this node left open. Otherwise, machines would

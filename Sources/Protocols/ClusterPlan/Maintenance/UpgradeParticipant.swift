@@ -77,11 +77,11 @@ package struct UpgradeParticipant: Sendable {
         let requests = openRequests(view)
         while let owner = unverified.popLast() {
             // A request from a dead machine may be older than the K3s that is installed now.
-            guard let request = requests[owner], view.alive.contains(owner) else { continue }
+            guard let request = requests[owner], view.isReachable(owner) else { continue }
             return run(.proveUpgrade(request, owner: owner), into: &actions)
         }
         guard let job, let limit = job.limit else { return }
-        if limit <= view.now || view.isCrashLooping {
+        if limit <= view.now || view.roster.isCrashLooping {
             giveUp(job, view, into: &actions)
         } else if view.cluster.isServing {
             run(view.cluster.role == .server ? .checkReady : .readKubelet, into: &actions)

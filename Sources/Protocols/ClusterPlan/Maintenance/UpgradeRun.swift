@@ -33,15 +33,15 @@ package struct UpgradeRun: Hashable, Sendable {
     /// A snapshot of the inputs.
     package struct View: Hashable, Sendable {
         package var answers: [NodeID: ClusterUpgradeResponse]
-        /// Machines whose datastore is ready.
-        package var ready: Set<NodeID>
+        /// Why no datastore may restart now.
+        package var obstacle: Obstacle?
         package var holdsLease: Bool
 
         package init(
-            answers: [NodeID: ClusterUpgradeResponse], ready: Set<NodeID>, holdsLease: Bool
+            answers: [NodeID: ClusterUpgradeResponse], obstacle: Obstacle?, holdsLease: Bool
         ) {
             self.answers = answers
-            self.ready = ready
+            self.obstacle = obstacle
             self.holdsLease = holdsLease
         }
     }
@@ -114,10 +114,9 @@ package struct UpgradeRun: Hashable, Sendable {
             say("all \(counted(machines.count)) run the new K3s")
             return (.over, nil)
         }
-        let away = machines.filter { $0.isServer && !view.ready.contains($0.node) }.map(\.name)
-        guard away.isEmpty else {
+        if let obstacle = view.obstacle {
             guard now - since >= UpgradeRun.readyLimit else { return nil }
-            return fail("\(away.joined(separator: ", ")) is not ready")
+            return fail(obstacle.text)
         }
         enter(.replacing(index), at: now)
         say("\(machines[index].name): replacing K3s")

@@ -26,6 +26,8 @@ package enum JoinObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case deniedByPolicy = 11
     /// An operator has paused its datastore. Earlier releases ignore unknown codes of members.
     case paused = 12
+    /// Its datastore is stopped, because a majority of the servers has other data.
+    case dataDiffers = 13
     /// An unknown code from a later release.
     case other = 255
 }

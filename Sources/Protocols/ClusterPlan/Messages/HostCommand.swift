@@ -111,6 +111,20 @@ package struct LeaderMove: Codable, Hashable, Sendable {
     package var cause: Cause
 }
 
+/// What allows a machine to rename its data. The text is for the log.
+package enum DiscardGrounds: Codable, Hashable, Sendable {
+    /// An operator's command or a certified bootstrap has named this data, or it is a clone's.
+    case order(String)
+    /// The host has reported that the cluster has every write of this data. It renames nothing otherwise.
+    case proof(String)
+
+    package var reason: String {
+        switch self {
+        case .order(let reason), .proof(let reason): reason
+        }
+    }
+}
+
 /// An operation on this machine. Commands run sequentially, and `stop` also interrupts the running
 /// one.
 package enum HostCommand: Codable, Hashable, Sendable {
@@ -127,8 +141,8 @@ package enum HostCommand: Codable, Hashable, Sendable {
     case release(ClusterIdentity)
     /// Stops the datastore. No report.
     case stop(reason: String)
-    /// Renames, but never deletes, the data of `generation`, and logs `reason`. Reports `dataSetAside`.
-    case setAside(generation: UInt32, reason: String = "")
+    /// Renames, but never deletes, the data of `generation`, and logs why. Reports `dataSetAside`.
+    case setAside(generation: UInt32, DiscardGrounds)
     /// Stops a datastore that this mesh did not bootstrap, and renames its data. A founder keeps a
     /// copy to start from. Reports `dataSetAside`.
     case adopt(isFounder: Bool)
@@ -141,7 +155,7 @@ package enum HostCommand: Codable, Hashable, Sendable {
     /// Unseals the grant and starts as an agent. Reports `running` or `startFailed`.
     case startAgent(GrantDelivery)
     /// Adopts the running datastore, or starts it with its existing data. `servers` are the servers
-    /// that report ready. Reports `running` or `startFailed`.
+    /// that report ready. Reports `running`, `paused` or `startFailed`.
     case restartExisting(servers: [IPAddress] = [])
     /// Queries health, members and agents. `servers` are the servers that report ready. Reports
     /// `observed` or `unobservable`. With Kubernetes, also labels this machine's Node with `site`.
@@ -208,6 +222,10 @@ package struct Observation: Codable, Hashable, Sendable {
     package var isFull: Bool = false
     /// Any other alarm of etcd. Only a server knows it.
     package var alarm: EtcdAlarm?
+    /// The servers whose data no majority had at the last comparison. Only a server knows them.
+    package var differingServers: [IPAddress] = []
+    /// The ID of the latest ``LocalHistory/Start``. Only a server knows it.
+    package var lastStart: UInt64?
     /// The address of the leader. Only a server knows it.
     package var leader: IPAddress?
     /// For each adopted Node, its name in ``members`` or ``clients``.
@@ -241,14 +259,27 @@ package enum LocalDatastore: Codable, Hashable, Sendable {
 package enum StartFailure: String, Codable, Hashable, Sendable {
     /// Retry with the existing data.
     case transient
-    /// This member was removed from the cluster: archive the data and rejoin.
+    /// The cluster has removed this member, and has all of its writes: archive the data and rejoin.
     case removed
     /// The grant could not be unsealed, is for another cluster or machine, or was never accepted.
     case badGrant
-    /// The member's data is missing or was rolled back: join again if the others have a quorum.
+    /// The member's data is missing, rolled back or damaged, and the cluster has all of its writes:
+    /// join again if the others have a quorum.
     case dataLost
-    /// Nothing is wrong: a slow start or a restore is under way. Try again, as for `transient`.
+    /// Nothing is wrong: a slow start is under way. Try again, as for `transient`.
     case inProgress
+}
+
+/// Why a datastore may not start with its present data. The raw values are stored.
+package enum PauseKind: String, Codable, Hashable, Sendable {
+    /// Until a restore succeeds or fails.
+    case held
+    /// Permanently, because a restore or a choice has replaced the data. The machine must rejoin.
+    case outdated
+    /// Until `cluster resume`, or until a restore succeeds.
+    case requested
+    /// The same, because a majority of the servers has other data.
+    case damaged
 }
 
 /// Why a joiner must retry later.
@@ -321,7 +352,7 @@ package enum HostReport: Codable, Hashable, Sendable {
     case inspected(LocalDatastore)
     /// `facts` are the values to certify with READY.
     case founded(ClusterIdentity, facts: GenesisFacts = GenesisFacts())
-    case foundingFailed(generation: UInt32, reason: String)
+    case foundingFailed(generation: UInt32, reason: FailureCause)
     case dataSetAside
     case requestMade([UInt8])
     case admitted(joiner: NodeID, nonce: [UInt8], role: DatastoreRole, sealed: [UInt8])
@@ -330,20 +361,22 @@ package enum HostReport: Codable, Hashable, Sendable {
     /// A started member has the joiner's name. Only the joiner can confirm that it is lost.
     case mustConfirm(joiner: NodeID, nonce: [UInt8], memberID: UInt64)
     case running(ClusterIdentity, DatastoreRole)
-    case startFailed(StartFailure, reason: String)
+    case startFailed(StartFailure, reason: FailureCause)
+    /// The datastore stays stopped on purpose.
+    case paused(PauseKind, reason: String)
     /// What the running command is waiting for. Its result follows later.
     case stillStarting(reason: String)
     case observed(Observation)
-    case unobservable(reason: String)
+    case unobservable(reason: FailureCause)
     case evicted(memberID: UInt64)
     case expelled(NodeID, nonce: [UInt8])
     case retired
     case leaderMoved
     case secretSealed([UInt8], for: NodeID)
     /// A command without a more specific failure report failed.
-    case failed(reason: String)
+    case failed(reason: FailureCause)
     /// The datastore process exited unexpectedly.
-    case exited(reason: String)
+    case exited(reason: FailureCause)
 }
 
 extension HostCommand {

@@ -23,10 +23,10 @@ extension Lifecycle {
             admissions.pendingRemovals.isEmpty, move?.state != .running
         else { return false }
         let (mesh, servers) = (view.mesh, view.votingServers)
-        return servers.count <= mesh.wantedServers && mesh.maintainer(at: now) == nil
+        return servers.count <= mesh.wantedServers && mesh.maintenance.maintainer(at: now) == nil
             && !servers.contains { server in
                 mesh.peers[server]?.isPresent == true
-                    && (mesh.upgraders.contains(server)
+                    && (mesh.maintenance.upgraders.contains(server)
                         || mesh.roleFacts[server]?.isLeaving == true)
             }
     }

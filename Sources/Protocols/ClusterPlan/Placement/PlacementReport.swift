@@ -32,7 +32,7 @@ package struct PlacementReport: Hashable, Sendable {
     package init() {}
 }
 
-extension ClusterHealthState {
+extension Roster {
     package var placement: PlacementReport {
         let (map, servers) = (siteMap, voters.compactMap(\.node))
         var report = PlacementReport()
@@ -131,7 +131,7 @@ extension ClusterHealthState {
         case .criticalSite(let site):
             let names = servers.filter { map.sites[$0] == site }.map(hostname).sorted()
             let cause =
-                names.count * 2 >= servers.count
+                !Majority(servers.count - names.count, of: servers.count).isMet
                 ? "\(names.count) of \(servers.count) servers (\(names.joined(separator: ", ")))"
                 : "the relays that connect the other servers"
             return "the cluster cannot lose the site \(site), which has \(cause)"

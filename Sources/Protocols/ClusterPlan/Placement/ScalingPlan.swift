@@ -14,14 +14,14 @@ package struct RoleChange: Hashable, Sendable {
 /// What the cluster does next to reach its number of servers.
 package enum ScalingStep: Hashable, Sendable {
     case change(RoleChange)
-    case waiting(ScalingObstacle)
+    case waiting(Obstacle)
     /// The cluster has that number, or as many servers as its machines allow.
     case done
 }
 
 /// Selects the machines that change their role. The plan of `cluster scale` and the nodes that carry
 /// it out use the same functions.
-extension ClusterHealthState {
+extension Roster {
     /// The changes that lead to `count` servers, in order, as far as the machines allow them.
     package func roleChanges(toReach count: Int) -> [RoleChange] {
         count > members.count
@@ -30,37 +30,16 @@ extension ClusterHealthState {
     }
 
     /// Why the cluster cannot get `count` servers, however long the nodes wait.
-    package func refusal(toReach count: Int) -> ScalingObstacle? {
-        guard founding == .ready, !members.isEmpty else { return .noCluster }
+    func scalingRefusal(_ count: Int) -> Obstacle? {
+        guard founding == .ready, !members.isEmpty else {
+            return split == .none ? .noCluster : .splitBrain
+        }
         let fixed = serverNodes.filter { !mayBecomeAgent($0) }
         return fixed.count > count ? .fixedServers(fixed.map(named)) : nil
     }
 
-    /// Why a role change would now risk the quorum, or would leave a machine unable to rejoin.
-    package var serverProblem: ScalingObstacle? {
-        let changing = machinesChangingRole
-        let failing = members.filter { member in
-            guard let node = member.node, let machine = machines[node] else { return true }
-            let isReady =
-                member.isVoter && member.isStarted && machine.presence == .here
-                && machine.role == .server && machine.isReady && !machine.isLeaving
-            return !isReady && !changing.contains(node)
-        }
-        if !failing.isEmpty {
-            return .notReady(failing.map { $0.node.map(named) ?? .init(nil, name: $0.name) })
-        }
-        return serversRejectingToken.isEmpty ? nil : .tokenNotLoaded
-    }
-
     package var scalingStep: ScalingStep {
-        if let obstacle = refusal(toReach: serverLimit) ?? serverProblem {
-            return .waiting(obstacle)
-        }
-        let changing = machinesChangingRole
-        guard changing.isEmpty else { return .waiting(.changingRole(changing.map(named))) }
-        guard maintainer == nil, !isUpgrading else { return .waiting(.maintenance) }
-        let lagging = serversIgnoringTarget
-        guard lagging.isEmpty else { return .waiting(.unconfirmed(lagging.map(named))) }
+        if let obstacle = obstacle(to: .scalingStep) { return .waiting(obstacle) }
         if let step = promotionStep { return step }
         // The lease voters must never depend on more than one machine that is no longer a server.
         guard serverNodes.allSatisfy({ scalingFacts[$0]?.areLeaseVotersCurrent == true }) else {
@@ -151,7 +130,7 @@ extension ClusterHealthState {
         siteFacts[node]?.preference != .server && machines[node]?.isListedAsAgent != false
     }
 
-    private var machinesChangingRole: [NodeID] {
+    var machinesChangingRole: [NodeID] {
         let listed = serverNodes
         return machines.filter { id, machine in
             // A member list lags behind what a new server reports.

@@ -13,13 +13,9 @@ package struct ServerMove: Hashable, Sendable {
 
 /// Why `cluster move` was rejected. The values are hostnames.
 package enum ServerMoveError: Error, Hashable, Sendable {
-    case notServing
+    case blocked(Obstacle)
     case inProgress
-    case scaling
-    /// A server is missing, down or joining.
-    case unhealthy
     case extraServer
-    case tokenNotLoaded
     case unknown(String)
     case repeated(String)
     case notServer(String)
@@ -30,13 +26,9 @@ package enum ServerMoveError: Error, Hashable, Sendable {
 
     package var text: String {
         switch self {
-        case .notServing: "this machine is not a server, or its datastore has no quorum"
+        case .blocked(let obstacle): obstacle.text
         case .inProgress: "another move is in progress"
-        case .scaling: "`cluster scale` has not finished"
-        case .unhealthy:
-            "a server is missing, down or still joining, so a move would risk the quorum"
         case .extraServer: "the cluster has an extra server from an unfinished move"
-        case .tokenNotLoaded: ClusterRejoinError.tokenNotLoaded.text
         case .unknown(let name): "no machine is named \(name)"
         case .repeated(let name): "\(name) is listed more than once"
         case .notServer(let name): "\(name) is not a server"
@@ -50,9 +42,9 @@ package enum ServerMoveError: Error, Hashable, Sendable {
 
     package var fix: String {
         switch self {
-        case .notServing: "run the command on a healthy server"
-        case .inProgress, .scaling: "wait for it to finish"
-        case .unhealthy, .extraServer, .tokenNotLoaded:
+        case .blocked(let obstacle): obstacle.remedy.text
+        case .inProgress: "wait for it to finish"
+        case .extraServer:
             "follow the advice of `edgevpn-swift doctor` first"
         case .unknown, .notServer, .notAgent:
             "run `edgevpn-swift cluster status` to list the servers and agents"
@@ -73,12 +65,6 @@ extension MemberView {
         knownMembers.filter(\.isVoter).compactMap(machine)
     }
 
-    /// Whether every member votes, is reachable and reports a working datastore.
-    var areAllServersReady: Bool {
-        let voting = votingServers
-        return voting.count == knownMembers.count && Set(voting).isSubset(of: readyServers)
-    }
-
     func isReadyAgent(_ id: NodeID) -> Bool {
         guard let fact = mesh.roleFacts[id], mesh.peers[id]?.isPresent == true else { return false }
         return fact.cluster == shownCluster && fact.role == .agent && fact.isReady
@@ -88,12 +74,9 @@ extension MemberView {
 
     /// Returns the moves in the order to run them. Finished and half-finished moves are valid, so
     /// that an interrupted command can be repeated.
-    func validate(_ moves: [ServerMove]) throws(ServerMoveError) -> [ServerMove] {
-        guard isReadyServer else { throw .notServing }
+    func validate(_ moves: [ServerMove], _ roster: Roster) throws(ServerMoveError) -> [ServerMove] {
+        if let obstacle = roster.obstacle(to: .move) { throw .blocked(obstacle) }
         let servers = votingServers
-        guard areAllServersReady, servers.count >= mesh.wantedServers else { throw .unhealthy }
-        guard !mesh.isScaling else { throw .scaling }
-        guard !isServerTokenRejected else { throw .tokenNotLoaded }
         var seen: Set<NodeID> = []
         for id in moves.flatMap({ [$0.from, $0.to] }) where !seen.insert(id).inserted {
             throw .repeated(hostname(id))

@@ -43,10 +43,11 @@ package struct ServerMoveRun: Hashable, Sendable {
     }
 
     /// Returns the role to request from a machine, which may be this one; `nil` if none is due.
-    mutating func advance(members: MemberView, at now: BootInstant) -> (NodeID, DatastoreRole)? {
-        guard state == .running, due <= now else { return nil }
+    mutating func advance(members: MemberView, _ roster: Roster, at now: BootInstant) -> (
+        NodeID, DatastoreRole
+    )? {
         due = now + ClusterTiming.requestInterval
-        let (servers, isReady) = (members.votingServers, members.areAllServersReady)
+        let (servers, isReady) = (members.votingServers, roster.obstacle(to: .changeRole) == nil)
         while let move = moves.dropFirst(finished).first {
             let (from, to) = (members.hostname(move.from), members.hostname(move.to))
             switch phase {
@@ -87,22 +88,25 @@ package struct ServerMoveRun: Hashable, Sendable {
 }
 
 extension Lifecycle {
-    mutating func beginMoves(_ moves: [ServerMove], mesh: MeshView, at now: BootInstant)
+    mutating func beginMoves(
+        _ moves: [ServerMove], mesh: MeshView, _ roster: Roster, at now: BootInstant
+    )
         throws(ServerMoveError)
     {
         guard move?.state != .running else { throw .inProgress }
-        move = ServerMoveRun(try members(in: mesh).validate(moves), at: now)
+        move = ServerMoveRun(try members(in: mesh).validate(moves, roster), at: now)
     }
 
     mutating func advanceMove(
-        mesh: MeshView, at now: Now, random: inout SeededGenerator,
+        mesh: MeshView, _ roster: Roster, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
-        guard move?.state == .running else { return }
         let members = members(in: mesh)
-        guard let (node, role) = move?.advance(members: members, at: now.boot) else { return }
+        guard let (node, role) = move?.advance(members: members, roster, at: now.boot) else {
+            return
+        }
         if node == mesh.configuration.node {
-            _ = changeRole(to: role, for: node, mesh: mesh, at: now, random: &random)
+            _ = changeRole(to: role, for: node, mesh: mesh, roster, at: now, random: &random)
         } else {
             actions.append(.send(to: node, JoinMessage.changeRole(role).encoded))
         }
@@ -110,7 +114,7 @@ extension Lifecycle {
 
     /// Handles a request for another role, which only a voting server may make.
     mutating func changeRole(
-        to role: DatastoreRole, for sender: NodeID, mesh: MeshView, at now: Now,
+        to role: DatastoreRole, for sender: NodeID, mesh: MeshView, _ roster: Roster, at now: Now,
         random: inout SeededGenerator
     ) -> ClusterDropReason? {
         let members = members(in: mesh)
@@ -120,29 +124,28 @@ extension Lifecycle {
         else { return .unexpected }
         if role == .server, stage.role != .server { sponsor = sender }
         guard case .running(let cluster, let current) = stage, current != role,
-            pending?.command.isProbe ?? true
+            pending?.command.isProbe ?? true, roster.obstacle(to: .changeRole) == nil
         else { return nil }
         let reason = "an operator ran `cluster move` on \(members.hostname(sender))"
         if role == .server {
-            enter(.archivingData(generation: cluster.generation, reason: reason), at: now)
+            enter(.archivingData(generation: cluster.generation, .order(reason)), at: now)
         } else {
             beginDemotion(because: reason, mesh: mesh, at: now, random: &random)
         }
         return nil
     }
 
-    /// Makes this server rejoin as an agent, if the cluster has too many servers and all are ready.
+    /// Makes this server rejoin as an agent, if the cluster has too many servers.
     mutating func beginDemotion(
         because reason: String, mesh: MeshView, at now: Now, random: inout SeededGenerator
     ) {
-        let members = members(in: mesh)
         guard case .running(let cluster, .server) = stage,
-            members.votingServers.count > mesh.wantedServers, members.areAllServersReady
+            members(in: mesh).votingServers.count > mesh.wantedServers
         else { return }
         // The member keeps running until its removal, so that it can hand over the leadership.
         let departure = LeaveAttempt(
             cluster: cluster, role: .server, nonce: random.bytes(JoinMessage.nonceCount),
-            rejoinReason: reason)
+            rejoinGrounds: .order(reason))
         enter(.leaving(departure), at: now)
     }
 }

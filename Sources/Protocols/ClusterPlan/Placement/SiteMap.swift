@@ -99,7 +99,7 @@ package struct SiteMap: Sendable {
                 let relays = relays(between: leader, follower)
                 return relays.isEmpty || !relays.isSubset(of: lost)
             }
-            return reached * 2 > servers.count
+            return Majority(reached, of: servers.count).isMet
         }
     }
 

@@ -19,7 +19,6 @@ extension AdminSession {
         // After a rebuild, only the admin log knows the sponsors that were lost.
         let isSponsor = trust.invitations.contains { $0.sponsors.contains(machine.lowercased()) }
         let member = try trust.members([machine], "forget", orStrangers: isSponsor)[0]
-        try trust.checkRetirement(of: member)
         let node = try nodeID(member.id, "forget")
         var command = try sign { signer, _ in try signer.forget(node, through: member.ledgerVersion)
         }
@@ -37,18 +36,11 @@ extension AdminSession {
         }
         var request = AdminRequest(summary, command)
         request.forgotten = [member.id]
+        request.change = .forget(node)
         request.otherRisks =
             handover.risks + replacementRisks + Self.routeRisks(of: member, staying)
         let excludes = try exclusion(of: member) != nil
         request.otherRisks.append(Self.returnRisk(of: member, isExcluded: excludes))
-        // After a restore, K3s lists lost servers that no longer count toward the quorum.
-        let cluster = try await client.ask(ShowStatus()).cluster
-        if member.datastoreName != nil, !cluster.works,
-            let risk = trust.lostQuorumRisk(
-                responding: cluster.serversResponding, of: cluster.servers)
-        {
-            request.otherRisks.append(risk)
-        }
         var outcome = try await perform(request)
         guard !prompt.isDryRun else { return outcome }
         if let name = member.datastoreName {
@@ -202,28 +194,5 @@ extension AdminSession {
                     fix: "change the exit-node option of the machines that use it"))
         }
         return risks
-    }
-}
-
-extension APIClient {
-    /// Waits while the machine or a server counts as online but does not respond, as it does between
-    /// a loss of power and the failure detector's decision.
-    package func waitForLiveness(of machine: String) async throws {
-        guard let target = try? await members().members([machine], "forget").first else { return }
-        let end = ContinuousClock.now + .seconds(60)
-        var hasReported = false
-        while ContinuousClock.now < end {
-            let status = try await ask(ShowStatus())
-            let ids: [String] =
-                [target.id] + (target.role == nil ? [] : status.cluster.members ?? [])
-            let online = try status.peers.filter { $0.isOnline && ids.contains($0.id) }
-                .map { try nodeID($0.id, "member") }
-            guard try await responders(among: online).count < online.count else { return }
-            if !hasReported {
-                printError("waiting until unresponsive machines are confirmed to be down")
-            }
-            hasReported = true
-            try await Task.sleep(for: .milliseconds(500))
-        }
     }
 }

@@ -27,7 +27,7 @@ extension AdminSession {
             ? AdminCommand(entries: []) : try sign { signer, _ in try signer.scale(to: count) }
         var request = AdminRequest("the cluster has \(plan.result)", command)
         request.scaling = plan
-        request.otherRisks = isSigned ? [] : current.risks
+        if !isSigned { (request.change, request.otherRisks) = (.scale(to: count), current.risks) }
         var outcome: AdminOutcome
         if isSigned, !prompt.isDryRun {
             outcome = AdminOutcome(request.summary)
@@ -110,9 +110,6 @@ extension PlanScaling.Answer {
                     .force,
                     "these machines run a release that ignores the number of servers: "
                         + outdated.joined(separator: ", "), fix: "upgrade them first"))
-        }
-        if let serverProblem {
-            risks.append(AdminRisk(.force, serverProblem.text, fix: serverProblem.fix))
         }
         if plan.reachable < plan.after {
             risks.append(

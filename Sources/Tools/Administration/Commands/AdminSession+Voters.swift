@@ -4,11 +4,6 @@ import Operations
 import RecoveryPlanning
 
 extension AdminSession {
-    func leaseRisk(excluding ids: Set<String>) async -> AdminRisk? {
-        guard !ids.isEmpty, let voters = try? await client.ask(ShowCluster()).cluster.leaseVoters
-        else { return nil }
-        return trust.leaseRisk(voters: voters, excluding: ids)
-    }
 
     /// Keeps the cluster open to new machines if a command removes its last bootstrap voter.
     ///

@@ -1,6 +1,7 @@
 import AdminLog
 import MeshBase
 import Operations
+import RecoveryPlanning
 
 /// The difference between two states of the mesh. A command shows it before it submits anything,
 /// derives its risks from it, and computes it again for its report.
@@ -43,15 +44,6 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
         package let after: UInt64?
     }
 
-    package struct Quorum: Encodable, Hashable, Sendable {
-        /// The datastore's present servers, those that lose their membership, and the others that are
-        /// online.
-        let servers: Int
-        let excluded: Int
-        let online: Int
-        let isKept: Bool
-    }
-
     /// The uses of an invitation that another sponsor takes over.
     package struct Handover: Encodable, Hashable, Sendable {
         let invitation: String
@@ -77,7 +69,7 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
     /// The revoked machines whose datastore secrets the operator has not acknowledged.
     package let exposures: SetChange
     /// Absent unless a server loses its membership.
-    package let quorum: Quorum?
+    package var quorum: ChangeReview.Quorum?
     /// The names of the forgotten machines that the servers remove from the datastore.
     package let removals: [String]
     /// Present for `cluster scale`.
@@ -117,7 +109,6 @@ package struct AdminPlan: Encodable, Hashable, Sendable {
         exposures = SetChange(
             from: before.log.openExposures.keys.map(\.description),
             to: after.log.openExposures.keys.map(\.description))
-        quorum = Quorum(before.trust, excluding: Set(machines.filter(\.isExcluded).map(\.id)))
     }
 }
 
@@ -135,17 +126,5 @@ extension AdminPlan.Handover {
                         id: "\(id)", hostname: before.members[id]?.hostname), uses: Int(uses))
             }
         }
-    }
-}
-
-extension AdminPlan.Quorum {
-    fileprivate init?(_ trust: TrustModel, excluding ids: Set<String>) {
-        let present = trust.members.filter { $0.role == .server }
-        excluded = present.count { ids.contains($0.id) }
-        guard excluded > 0 else { return nil }
-        servers = trust.datastoreServers.count
-        online = present.count { $0.online && !ids.contains($0.id) }
-        // Removing a server is itself a write, which needs a majority of the present servers.
-        isKept = online > servers / 2
     }
 }

@@ -4,6 +4,7 @@ import Membership
 import MeshBase
 import MeshNode
 import Operations
+import RecoveryPlanning
 import ProcessSupport
 
 /// A signed command, with the effects that the operator has asked for. Any other effect is a risk.
@@ -21,6 +22,8 @@ package struct AdminRequest {
     var forgotten: Set<String> = []
     /// Whether the command is meant to close the token or invitations.
     package var closesCredentials: Bool = false
+    /// What the command changes in the cluster, other than by excluding machines.
+    var change: AdminChange?
     /// The risks that do not follow from the admin log.
     var otherRisks: [AdminRisk] = []
     /// The role changes that the nodes derive from the entries.
@@ -36,7 +39,7 @@ package struct AdminRequest {
         return plan
     }
 
-    /// The one set of guards for all commands.
+    /// The risks in the mesh. ``ChangeReview`` has those in the cluster.
     ///
     /// - Parameter checkpoint: one that is submitted before the command.
     package func risks(
@@ -45,7 +48,7 @@ package struct AdminRequest {
     )
         -> [AdminRisk]
     {
-        sideEffects(plan, before, after) + accessRisks(plan) + quorumRisks(plan)
+        sideEffects(plan, before, after) + accessRisks(plan)
             + releaseRisks(plan, after, checkpoint)
             + otherRisks
     }
@@ -126,27 +129,10 @@ package struct AdminRequest {
         return risks
     }
 
-    private func quorumRisks(_ plan: AdminPlan) -> [AdminRisk] {
-        guard let quorum = plan.quorum else { return [] }
-        guard quorum.isKept else {
-            // A command that asks nothing about the machines that it names must not start now.
-            let isRequested = question == nil && !excluded.isEmpty
-            return [
-                AdminRisk(
-                    isRequested ? .none : .confirmationOrForce,
-                    "the datastore will lose its quorum: \(quorum.online) of its \(counted(quorum.servers, "server")) would stay online",
-                    fix:
-                        "start the other servers, or recover afterward as `edgevpn-swift doctor` advises"
-                )
-            ]
-        }
-        guard quorum.online == (quorum.servers - quorum.excluded) / 2 + 1 else { return [] }
-        return [
-            AdminRisk(
-                .none,
-                "with \(counted(quorum.online, "server")) online, the datastore loses its quorum if one more fails",
-                fix: "add a server soon")
-        ]
+    func risks(in review: ChangeReview) -> [AdminRisk] {
+        // A command that asks nothing about the machines that it names must not start now.
+        guard question == nil, !excluded.isEmpty else { return review.risks }
+        return review.risks.map { AdminRisk(.none, $0.text, fix: $0.fix) }
     }
 
     /// What the log's limits and the members of earlier releases make of the entries.

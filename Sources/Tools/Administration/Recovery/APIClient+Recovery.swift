@@ -32,25 +32,18 @@ extension APIClient {
         return try RecoveryState(trust, duties: duties, entries: entries)
     }
 
-    /// Carries out ``RecoveryProcedure/Step/ping(_:)``.
-    func responders(among machines: [NodeID]) async throws -> [NodeID] {
-        try await withThrowingTaskGroup(of: NodeID?.self) { group in
-            for machine in machines {
-                group.addTask { try await responds(machine) ? machine : nil }
-            }
-            var found: [NodeID] = []
-            for try await case let machine? in group { found.append(machine) }
-            return found
-        }
-    }
-
-    private func responds(_ machine: NodeID) async throws(APIClientError) -> Bool {
-        let timeout = Int(RecoveryProcedure.pingTimeout / .milliseconds(1))
+    /// Refreshes the node's roster.
+    @discardableResult
+    func review(_ request: ReviewChange) async throws -> ChangeReview {
         do throws(APIClientError) {
-            return try await ask(PingMachine(node: "\(machine)", timeoutMs: timeout)).rttMs != nil
+            return try await ask(request).review
         } catch {
-            if case .answered(let problem) = error, problem.kind == .notFound { return false }
-            throw error
+            guard case .answered(let problem) = error, problem.kind == .notFound else {
+                throw error
+            }
+            throw CommandFailure.operating(
+                "the running node is an earlier release, which cannot do this",
+                fix: ServiceCommands.current.restartAdvice)
         }
     }
 

@@ -42,17 +42,18 @@ package struct Recovery {
         while let step = try planned({ try procedure.next(state) }) {
             let plan = procedure.plan
             switch step {
-            case .ping(let machines):
-                for machine in try await client.responders(among: machines) {
-                    procedure.noteResponse(of: machine)
-                }
+            case .refresh(let machines):
+                try await client.review(ReviewChange(refreshing: machines))
+                try await refresh()
             case .verify:
                 if !plan.orders.isEmpty { _ = try key(for: plan, intent) }
                 try await load(true)
                 if prompt.isDryRun {
                     return AdminOutcome(notes: plan.lines + plan.risks.map(\.line))
                 }
-            case .approve: try prompt.approve(plan)
+            case .approve:
+                try prompt.approve(plan)
+                try await refresh()
             case .contactSurvivors:
                 try await contactSurvivors(intent, ownerKey: key(for: plan, intent))
             case .approveRisks(let risks): try prompt.approve(risks: risks)
@@ -84,14 +85,6 @@ package struct Recovery {
 
     func plan(_ intent: RecoveryIntent) throws -> RecoveryPlan {
         try planned { try RecoveryPlan(intent, state) }
-    }
-
-    private func planned<Value>(_ body: () throws -> Value) throws -> Value {
-        do {
-            return try body()
-        } catch let refusal as RecoveryRefusal {
-            throw CommandFailure.refused(refusal.text.printable, fix: refusal.fix.printable)
-        }
     }
 
     func key(for plan: RecoveryPlan, _ intent: RecoveryIntent) throws -> AdminKey {
@@ -167,5 +160,14 @@ package struct Recovery {
             }
             try await Task.sleep(for: .milliseconds(500))
         }
+    }
+}
+
+/// Reports a procedure's refusal as that of the command.
+func planned<Value>(_ body: () throws -> Value) throws -> Value {
+    do {
+        return try body()
+    } catch let refusal as RecoveryRefusal {
+        throw CommandFailure.refused(refusal.text.printable, fix: refusal.fix.printable)
     }
 }

@@ -55,7 +55,6 @@ struct ForgetCommand: AsyncParsableCommand {
     @OptionGroup var meshes: MeshOptions
 
     func run() async throws {
-        try await options.node.client().waitForLiveness(of: machine)
         let session = try await AdminSession.open(
             options.node.client(), keyFile: options.key.key.adminKey,
             orDerivedFrom: options.key.keys, prompt: options.consent.prompt)

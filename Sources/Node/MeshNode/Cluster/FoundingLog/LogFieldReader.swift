@@ -49,6 +49,8 @@ package struct LogFieldReader {
     /// Reads an optional trailing flag.
     mutating func lastFlag() throws(LogParseError) -> Bool { words.isEmpty ? false : try flag() }
 
+    var isAtEnd: Bool { words.isEmpty }
+
     /// Reads optional trailing bytes.
     mutating func lastBytes() throws(LogParseError) -> [UInt8] {
         words.isEmpty ? [] : try bytes()

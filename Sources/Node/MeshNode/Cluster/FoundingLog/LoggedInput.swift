@@ -165,6 +165,9 @@ extension ClusterInput {
         case .remove(let machine): "remove \(quoted(machine))"
         case .revoked(let nodes): "revoked \(words(nodes.sorted()) { "\($0)" })"
         case .forgotten(let nodes): "forgotten \(words(nodes.sorted()) { "\($0)" })"
+        case .evidence(let evidence):
+            "evidence \(words(evidence.unresponsive.sorted()) { "\($0)" }) "
+                + "\(words(evidence.inOtherHistory.sorted()) { "\($0)" }) \(evidence.split.rawValue)"
         case .moveLeader(let nodes): "move-leader \(words(nodes) { "\($0)" })"
         case .timeout: "timeout"
         }
@@ -200,6 +203,12 @@ extension ClusterInput {
         case "rejoin": self = .rejoin
         case "retry": self = .retry
         case "remove": self = .remove(machine: try words.text())
+        case "evidence":
+            var evidence = RosterEvidence()
+            evidence.unresponsive = Set(try words.nodes())
+            evidence.inOtherHistory = Set(try words.nodes())
+            evidence.split = try words.code(RosterEvidence.Split.self)
+            self = .evidence(evidence)
         case "forgotten": self = .forgotten(Set(try words.nodes()))
         case "revoked": self = .revoked(Set(try words.nodes()))
         case "move-leader": self = .moveLeader(from: try words.nodes())

@@ -9,7 +9,7 @@ extension HostReport {
         case .inspected(let datastore): "inspected \(datastore.text)"
         case .founded(let cluster, let facts): "founded \(cluster.text)\(facts.word)"
         case .foundingFailed(let generation, let reason):
-            "founding-failed \(generation) \(quoted(reason))"
+            "founding-failed \(generation) \(reason.fields)"
         case .dataSetAside: "aside-set"
         case .requestMade(let request): "request-made \(word(request))"
         case .admitted(let joiner, let nonce, let role, let sealed):
@@ -22,17 +22,18 @@ extension HostReport {
             "must-confirm \(joiner) \(word(nonce)) \(memberID)"
         case .running(let cluster, let role): "running \(cluster.text) \(role.rawValue)"
         case .startFailed(let failure, let reason):
-            "start-failed \(failure.rawValue) \(quoted(reason))"
+            "start-failed \(failure.rawValue) \(reason.fields)"
+        case .paused(let kind, let reason): "paused \(kind.rawValue) \(quoted(reason))"
         case .observed(let observation): "observed \(observation.text)"
-        case .unobservable(let reason): "unobservable \(quoted(reason))"
+        case .unobservable(let reason): "unobservable \(reason.fields)"
         case .evicted(let memberID): "evicted \(memberID)"
         case .expelled(let leaver, let nonce): "expelled \(leaver) \(word(nonce))"
         case .retired: "retired"
         case .leaderMoved: "leader-moved"
         case .secretSealed(let sealed, let node): "secret-sealed \(word(sealed)) \(node)"
         case .stillStarting(let reason): "still-starting \(quoted(reason))"
-        case .failed(let reason): "failed \(quoted(reason))"
-        case .exited(let reason): "exited \(quoted(reason))"
+        case .failed(let reason): "failed \(reason.fields)"
+        case .exited(let reason): "exited \(reason.fields)"
         }
     }
 
@@ -44,7 +45,7 @@ extension HostReport {
                 try ClusterIdentity(&words),
                 facts: GenesisFacts(certified: try words.lastBytes()))
         case "founding-failed":
-            self = .foundingFailed(generation: try words.number(), reason: try words.text())
+            self = .foundingFailed(generation: try words.number(), reason: try FailureCause(&words))
         case "aside-set": self = .dataSetAside
         case "request-made": self = .requestMade(try words.bytes())
         case "admitted":
@@ -66,19 +67,30 @@ extension HostReport {
         case "running":
             self = .running(try ClusterIdentity(&words), try words.code(DatastoreRole.self))
         case "start-failed":
-            self = .startFailed(try words.raw(StartFailure.self), reason: try words.text())
+            self = .startFailed(try words.raw(StartFailure.self), reason: try FailureCause(&words))
+        case "paused": self = .paused(try words.raw(PauseKind.self), reason: try words.text())
         case "observed": self = .observed(try Observation(&words))
-        case "unobservable": self = .unobservable(reason: try words.text())
+        case "unobservable": self = .unobservable(reason: try FailureCause(&words))
         case "evicted": self = .evicted(memberID: try words.number())
         case "expelled": self = .expelled(try words.node(), nonce: try words.bytes())
         case "retired": self = .retired
         case "leader-moved": self = .leaderMoved
         case "secret-sealed": self = .secretSealed(try words.bytes(), for: try words.node())
         case "still-starting": self = .stillStarting(reason: try words.text())
-        case "failed": self = .failed(reason: try words.text())
-        case "exited": self = .exited(reason: try words.text())
+        case "failed": self = .failed(reason: try FailureCause(&words))
+        case "exited": self = .exited(reason: try FailureCause(&words))
         default: throw LogParseError()
         }
+    }
+}
+
+extension FailureCause {
+    fileprivate var fields: String {
+        quoted(text) + (fault.map { " " + word([$0.rawValue]) } ?? "")
+    }
+
+    fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
+        self.init(try words.text(), fault: try words.lastBytes().first.flatMap(DatastoreFault.init))
     }
 }
 
@@ -131,9 +143,12 @@ extension Observation {
         // Each trailing field is written only if it, or a later one, is set.
         let trailing = [
             word(rejectsServerToken), word(isFull), word(leader?.bytes ?? []),
-            word(alarm.map { [$0.rawValue] } ?? []),
+            word(alarm.map { [$0.rawValue] } ?? []), "\(lastStart ?? 0)",
+            words(differingServers) { "\($0)" },
         ]
-        let count = alarm != nil ? 4 : leader != nil ? 3 : isFull ? 2 : rejectsServerToken ? 1 : 0
+        let count =
+            lastStart != nil || !differingServers.isEmpty
+            ? 6 : alarm != nil ? 4 : leader != nil ? 3 : isFull ? 2 : rejectsServerToken ? 1 : 0
         return ([word(isHealthy), members, agents, clients] + trailing.prefix(count))
             .joined(separator: " ")
     }
@@ -159,5 +174,9 @@ extension Observation {
         isFull = try words.lastFlag()
         leader = IPAddress(bytes: try words.lastBytes())
         alarm = try words.lastBytes().first.flatMap(EtcdAlarm.init)
+        guard !words.isAtEnd else { return }
+        let start: UInt64 = try words.number()
+        lastStart = start == 0 ? nil : start
+        differingServers = try words.list { words throws(LogParseError) in try words.address() }
     }
 }

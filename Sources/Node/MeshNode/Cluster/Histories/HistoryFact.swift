@@ -11,6 +11,7 @@ import MeshBase
 ///     1     flags: 1 kept
 ///     8     etcd's revision; 0 unless the server knows of a rival
 ///     8     the last write, in seconds since 1970; 0 likewise
+///     n     the starts; 0.6.0 omits them
 ///     n     fields of later releases
 package struct HistoryFact: Hashable, Sendable {
     /// In the ledger bucket `cluster`.
@@ -38,6 +39,7 @@ package struct HistoryFact: Hashable, Sendable {
         writer.write(UInt8(isKept ? 1 : 0))
         writer.write(history.revision)
         writer.write(history.lastWriteUnixSeconds)
+        writer.write(history.starts)
         return writer.bytes
     }
 
@@ -50,7 +52,13 @@ package struct HistoryFact: Hashable, Sendable {
         isKept = try reader.readByte() & 1 != 0
         history.revision = try reader.readUInt64()
         history.lastWriteUnixSeconds = try reader.readUInt64()
+        history.starts = (try? reader.readStarts()) ?? []
         self.history = history
+    }
+
+    /// Whether `other` has the same mark, but other writes.
+    func isOtherBranch(_ other: LocalHistory) -> Bool {
+        history.mark == other.mark && history.diverges(from: other)
     }
 }
 
@@ -60,9 +68,23 @@ struct PublishedHistories: Sendable {
     /// The machines that have published that they have no data.
     private(set) var withoutData: Set<NodeID> = []
 
+    /// At least one server of each pair whose entries contradict each other.
+    private(set) var branching: Set<NodeID> = []
+
+    /// Whether another server's data of the same history contradicts `fact`.
+    func contradicts(_ fact: HistoryFact, of owner: NodeID) -> Bool {
+        facts.contains {
+            $0 != owner && $1.generation == fact.generation && $1.founder == fact.founder
+                && fact.isOtherBranch($1.history)
+        }
+    }
+
     /// - Parameter value: `nil` for a deleted entry.
     mutating func store(_ value: [UInt8]?, of owner: NodeID) {
         facts[owner] = value.flatMap { try? HistoryFact(decoding: $0) }
+        branching = branching.union([owner]).filter { server in
+            facts[server].map { contradicts($0, of: server) } == true
+        }
         if value == [] { withoutData.insert(owner) } else { withoutData.remove(owner) }
     }
 }

@@ -11,6 +11,9 @@ struct HistorySurvey {
     private let records: Records
     private let now: WallTime
 
+    /// Any member can publish an entry, and each is compared with every branch.
+    private static let branchLimit: Int = 8
+
     private var founding: Founding { cluster.founding }
 
     init(_ cluster: Cluster, members: [NodeID: Member], _ records: Records, at now: WallTime) {
@@ -31,8 +34,7 @@ struct HistorySurvey {
         cluster.histories.facts.filter { server, fact in
             publishesHistory(server) && fact.generation == bootstrap.id.generation
                 && fact.founder == bootstrap.founder
-                && founding.supersession?.discards(bootstrap.history(fact.history.mark).historyID)
-                    != true
+                && founding.supersession?.discards(fact.history, of: bootstrap, on: server) != true
         }
     }
 
@@ -59,15 +61,46 @@ struct HistorySurvey {
     private func histories(of bootstrap: KnownCluster) -> [KnownCluster] {
         let facts = facts(of: bootstrap)
         let known = Dictionary(grouping: facts, by: \.value.history.mark)
-            .map { describe(bootstrap.history($0), $1.map(\.key), facts) }
+            .flatMap { branches(of: bootstrap, $1.map { ($0.key, $0.value.history) }) }
+            .map { describe($0, $0.servers, facts) }
             .sorted { $0.rank > $1.rank }
         let main = known.first { $0.servers.contains(cluster.node) } ?? known.first ?? bootstrap
         let kept = facts.values.filter(\.isKept).map(\.history.mark)
         let others = known.filter { other in
-            other.mark != main.mark
-                && kept.contains { $0 == other.mark || $0.isChallenged(by: other.mark) }
+            guard other.mark != main.mark else { return other != main }
+            return kept.contains { $0 == other.mark || $0.isChallenged(by: other.mark) }
         }
         return [describe(main, main.servers + otherServers(of: bootstrap), facts)] + others
+    }
+
+    /// Splits the copies of one mark where a server has returned from a disk image and gone on from there.
+    /// A copy that contradicts neither branch is part of both.
+    private func branches(
+        of bootstrap: KnownCluster, _ copies: [(server: NodeID, data: LocalHistory)]
+    ) -> [KnownCluster] {
+        var tips: [LocalHistory] = []
+        let sorted = copies.sorted { left, right in
+            let (a, b) = (
+                left.data.starts.last?.revision ?? 0, right.data.starts.last?.revision ?? 0
+            )
+            return (a, left.data.position, left.server) > (b, right.data.position, right.server)
+        }
+        for (_, data) in sorted
+        where tips.count < Self.branchLimit && tips.allSatisfy(data.diverges) {
+            tips.append(data)
+        }
+        return tips.map { tip in
+            var branch = bootstrap.history(tip)
+            for (server, data) in copies where !data.diverges(from: tip) {
+                branch.servers.append(server)
+                branch.lastStarts[server] = data.starts.last?.id
+            }
+            let shared = tips.filter { $0 != tip }.flatMap(\.starts)
+            if tips.count > 1 {
+                branch.branch = (tip.starts.first { !shared.contains($0) } ?? tip.starts.last)?.id
+            }
+            return branch
+        }
     }
 
     private func describe(
@@ -77,13 +110,17 @@ struct HistorySurvey {
     {
         var result = history
         result.servers = servers.sorted()
-        result.onlineServers = result.servers.filter {
-            $0 == cluster.node || members[$0]?.isPresent == true
-        }
+        result.onlineServers = result.servers.filter { cluster.isOnline($0, among: members) }
         result.hasQuorum = result.onlineServers.contains { server in
             guard server != cluster.node else { return cluster.coordinator.isReadyServer }
             return cluster.coordinator.roleFacts[server].map { $0.isReady && $0.isOf(history) }
                 == true
+        }
+        // A report of a quorum can predate a failure, so it holds only if most servers remain.
+        if servers.contains(where: cluster.rollCall.unresponsive.contains),
+            !Majority(result.onlineServers.count, of: servers.count).isMet
+        {
+            result.hasQuorum = false
         }
         let latest = servers.compactMap { facts[$0]?.history }.max { $0.revision < $1.revision }
         guard let latest, latest.revision > 0 else { return result }
@@ -139,7 +176,9 @@ struct HistorySurvey {
 }
 
 extension KnownCluster {
-    fileprivate var rank: (Int, UInt32, NodeID) { (hasQuorum ? 1 : 0, mark.number, mark.restorer) }
+    fileprivate var rank: (Int, UInt32, NodeID, Int, UInt64) {
+        (hasQuorum ? 1 : 0, mark.number, mark.restorer, servers.count, branch ?? 0)
+    }
 }
 
 extension RoleFact {

@@ -12,6 +12,11 @@ package struct KnownCluster: Hashable, Sendable {
     /// `nil` unless this node has seen the cluster's certificate.
     package var caHash: Bytes32?
     package var mark: RestoreMark = .original
+    /// The start that tells it from another history with the same mark; `nil` if there is none.
+    package var branch: UInt64?
+    /// The IDs of its latest starts, oldest first, and the last one that each server has published.
+    package var starts: [UInt64] = []
+    package var lastStarts: [NodeID: UInt64] = [:]
     /// The machines that have its data, sorted.
     package var servers: [NodeID] = []
     package var onlineServers: [NodeID] = []
@@ -31,19 +36,40 @@ package struct KnownCluster: Hashable, Sendable {
     package var server: NodeID? { onlineServers.first ?? servers.first ?? founder }
 
     /// The history's ID as the operator reads and types it.
-    package var name: String { digest().bytes.prefix(4).hex }
+    package var name: String { digest(start: branch).bytes.prefix(4).hex }
 
-    /// Lists this history in a ``Supersession``. ``id`` lists every history of the bootstrap.
-    package var historyID: BootstrapID {
-        BootstrapID(generation: id.generation, founder: NodeID(digest()))
+    /// Lists this history in a ``Supersession``, with all of its branches or only with those that have
+    /// `start`. ``id`` lists every history of the bootstrap.
+    package func historyID(after start: UInt64? = nil) -> BootstrapID {
+        BootstrapID(generation: id.generation, founder: NodeID(digest(start: start)))
     }
 
-    /// Lists only the data that `server` has of this history.
+    /// Lists only the data that `server` has of this history, and only until its next start.
     package func copyID(on server: NodeID) -> BootstrapID {
-        BootstrapID(generation: id.generation, founder: NodeID(digest(server)))
+        BootstrapID(
+            generation: id.generation, founder: NodeID(digest(server, start: lastStarts[server])))
     }
 
-    /// Whether an in-place restore is all that separates the two.
+    /// Lists this history as its servers have published it. A branch that no node has met yet, and the
+    /// branches among `others`, are not listed.
+    package func listing(besides others: [KnownCluster]) -> [BootstrapID] {
+        guard let last = starts.last, branch != nil || lastStarts.count == servers.count else {
+            return [historyID()]
+        }
+        let siblings = others.filter { $0 != self && sharesBootstrap(with: $0) && $0.mark == mark }
+        let copies = servers.filter { server in !siblings.contains { $0.servers.contains(server) } }
+            .map(copyID)
+        return siblings.contains { $0.starts.contains(last) }
+            ? copies : [historyID(after: last)] + copies
+    }
+
+    /// Every ID that lists the data of this history on `server`.
+    package func names(on server: NodeID) -> [BootstrapID] {
+        [historyID(), history(LocalHistory(mark: mark)).copyID(on: server), copyID(on: server)]
+            + starts.map(historyID)
+    }
+
+    /// Whether an in-place restore or a disk image is all that separates the two.
     package func sharesBootstrap(with other: KnownCluster) -> Bool {
         id == other.id && founder == other.founder
     }
@@ -54,10 +80,12 @@ package struct KnownCluster: Hashable, Sendable {
             && caHash == other.caHash
     }
 
-    /// The same bootstrap's history that `mark` identifies.
-    func history(_ mark: RestoreMark) -> KnownCluster {
+    /// The history of the same bootstrap to which `data` belongs.
+    func history(_ data: LocalHistory, on server: NodeID? = nil) -> KnownCluster {
         var other = KnownCluster(id: id, founder: founder, caHash: caHash)
-        other.mark = mark
+        other.mark = data.mark
+        other.starts = data.starts.map(\.id)
+        if let server { other.lastStarts[server] = data.starts.last?.id }
         return other
     }
 
@@ -72,13 +100,22 @@ package struct KnownCluster: Hashable, Sendable {
             + (hasQuorum ? "with a quorum" : "without a quorum")
     }
 
-    private func digest(_ server: NodeID? = nil) -> Bytes32 {
+    private func digest(_ server: NodeID? = nil, start: UInt64?) -> Bytes32 {
         var writer = ByteWriter()
         writer.write(shortText: "edgevpn-swift history v1")
         writer.write(id.generation)
         writer.write(founder ?? NodeID(.zero))
         mark.encode(into: &writer)
         if let server { writer.write(server) }
+        if let start { writer.write(start) }
         return sha256(writer.bytes)
+    }
+}
+
+extension Supersession {
+    /// Whether the owner has chosen another history over the data on `server`.
+    func discards(_ data: LocalHistory, of bootstrap: KnownCluster, on server: NodeID) -> Bool {
+        kind == .choice
+            && bootstrap.history(data, on: server).names(on: server).contains(where: discards)
     }
 }

@@ -14,7 +14,7 @@ extension Cluster {
     /// Whether a survey of the histories could find a rival.
     fileprivate var mayHaveRivals: Bool {
         histories.facts.values.contains(where: \.isKept) || !founding.objectingServers.isEmpty
-            || founding.hasContradiction
+            || founding.hasContradiction || !histories.branching.isEmpty
     }
 }
 
@@ -41,18 +41,35 @@ extension Node {
         cluster.maintenance.restore?.update(
             HistoryWatch.Situation(
                 cluster: served, isReady: cluster.coordinator.isReadyServer,
-                hasRivals: contested != nil))
+                hasRivals: contested != nil, lastStart: cluster.coordinator.lastStart))
         publishHistory(of: data, withProgress: contested != nil)
 
-        // A rival without a quorum serves no client, so it does not disturb a working cluster.
-        let isSplit = contested.map { !$0.own.hasQuorum || $0.rivals.contains(where: \.hasQuorum) }
-        if isSplit ?? false != cluster.founding.isSplit {
-            cluster.stepFounding(.split(isSplit ?? false), &context)
+        let evidence = rosterEvidence(contested)
+        if evidence != cluster.coordinator.evidence {
+            cluster.stepCoordinator(.evidence(evidence), &context)
         }
+        let isSplit = evidence.split != .none
+        if isSplit != cluster.founding.isSplit { cluster.stepFounding(.split(isSplit), &context) }
         guard cluster.founding.hasHeldOrders, let stake = stake(with: data),
             stake != cluster.founding.stake
         else { return }
         cluster.stepFounding(.stake(stake), &context)
+    }
+
+    private func rosterEvidence(_ contested: (own: KnownCluster, rivals: [KnownCluster])?)
+        -> RosterEvidence
+    {
+        var evidence = RosterEvidence()
+        evidence.unresponsive = cluster.rollCall.unresponsive
+        guard let (own, rivals) = contested else { return evidence }
+        evidence.inOtherHistory = Set(rivals.flatMap(\.servers)).subtracting(own.servers + [id])
+        // A rival without a quorum serves no client, so it does not disturb a working cluster.
+        if !own.hasQuorum {
+            evidence.split = .withoutOwnQuorum
+        } else if rivals.contains(where: \.hasQuorum) {
+            evidence.split = .withTwoQuorums
+        }
+        return evidence
     }
 
     /// What this machine has on its disk. If the host does not report that, as without `--cluster`,
@@ -92,11 +109,18 @@ extension Node {
             founding.generation == identity.generation,
             let stored = hasOneHistory ? LocalHistory(mark: .original) : watch?.history
         else { return nil }
-        return HistoryFact(
-            generation: identity.generation, founder: founder,
-            history: withProgress ? stored : LocalHistory(mark: stored.mark),
-            isKept: watch?.isKept ?? false
-        ).encoded
+        func fact(_ history: LocalHistory) -> HistoryFact {
+            HistoryFact(
+                generation: identity.generation, founder: founder, history: history,
+                isKept: watch?.isKept ?? false)
+        }
+        // The revision changes with every write, so it is published only if it shows something.
+        if withProgress || cluster.histories.contradicts(fact(stored), of: id) {
+            return fact(stored).encoded
+        }
+        var brief = LocalHistory(mark: stored.mark)
+        brief.starts = stored.starts
+        return fact(brief).encoded
     }
 
     /// - Returns: `nil` until the disk has been inspected.
@@ -105,11 +129,11 @@ extension Node {
         case .unknown: return nil
         case .server(let identity):
             let history = survey.facts(of: cluster.bootstrap)[id].map {
-                cluster.bootstrap.history($0.history.mark)
+                cluster.bootstrap.history($0.history, on: id)
             }
             return .data(
                 generation: identity.generation,
-                names: history.map { [$0.historyID, $0.copyID(on: id)] } ?? [],
+                names: history?.names(on: id) ?? [],
                 hasQuorum: cluster.coordinator.isReadyServer)
         case .agent, .none:
             return awaitsServers ? .awaitingServers : data == .agent ? .agent : ClusterStake.none
@@ -142,11 +166,7 @@ extension Node {
     }
 
     /// Starts to replace this machine's data with a copy from the servers that have a quorum.
-    package mutating func rejoinCluster() throws(ClusterRejoinError) {
-        if let (own, rivals) = contestedClusters, own.hasQuorum, rivals.contains(where: \.hasQuorum)
-        {
-            throw .splitBrain
-        }
+    package mutating func rejoinCluster() throws(Obstacle) {
         guard mayFollowHeldOrder else { return try cluster.rejoin(&context) }
         context.log(
             .warning, "an operator ran `cluster rejoin`, so this server gives up its history")

@@ -3,25 +3,21 @@ import NetAddress
 
 /// Why `cluster remove` was rejected.
 package enum ClusterRemoveError: Error, Hashable, Sendable {
-    /// Only a healthy voting member can change the membership.
-    case notServing
+    case blocked(Obstacle)
     /// No member or agent has that name.
     case unknown
     /// Several machines match the name.
     case ambiguous([String])
     /// The target is this machine, which must use `cluster leave`.
     case itself
-    /// The target is still reachable in the mesh.
-    case alive(String)
 
     package var text: String {
         switch self {
-        case .notServing: "this machine is not a server, or its datastore has no quorum"
+        case .blocked(let obstacle): obstacle.text
         case .unknown: "no server or agent has that name"
         case .ambiguous(let names):
             "the name matches several machines: \(names.joined(separator: ", "))"
         case .itself: "a machine cannot remove itself"
-        case .alive(let name): "\(name) is still reachable"
         }
     }
 }
@@ -44,14 +40,17 @@ struct RemovalRequest: Hashable, Sendable {
 extension AdmissionQueue {
     /// Handles a leave request. The tunnel has authenticated the sender.
     mutating func handleLeave(
-        _ nonce: [UInt8], from peer: ClusterPeer, members: MemberView, pending: HostCommand?,
+        _ nonce: [UInt8], from peer: ClusterPeer, members: MemberView, _ roster: Roster,
+        pending: HostCommand?,
         into actions: inout [ClusterAction]
     ) -> ClusterDropReason? {
         if completedRemovals.contains(.init(joiner: peer.id, nonces: [nonce])) {
             answer(peer.id, .left(nonce: nonce), into: &actions)
             return nil
         }
-        guard members.isReadyServer, let identity = members.mesh.identity(of: peer) else {
+        guard roster.obstacle(to: .grantLeave) == nil,
+            let identity = members.mesh.identity(of: peer)
+        else {
             return .unexpected
         }
         guard !members.isNameContested(of: peer) else { return .contestedName }
@@ -69,10 +68,12 @@ extension AdmissionQueue {
     /// - Parameter text: its datastore name, or its hostname if that is unique.
     /// - Returns: its datastore name, and `false` if the removal is already running.
     mutating func remove(
-        machine text: String, members: MemberView, pending: HostCommand?, at now: Now,
+        machine text: String, members: MemberView, _ roster: Roster, pending: HostCommand?,
         random: inout SeededGenerator
     ) throws(ClusterRemoveError) -> (name: String, isQueued: Bool) {
-        guard members.isReadyServer, let last = members.observed.last else { throw .notServing }
+        guard members.isReadyServer, let last = members.observed.last else {
+            throw .blocked(.notServing)
+        }
         let names = Set(last.members.map(\.name) + last.agents.map(\.name))
         let name = try resolve(text, among: names, renamed: members.renamedMachines)
         let member = last.members.first { $0.name == name }
@@ -88,10 +89,9 @@ extension AdmissionQueue {
         else {
             throw .itself
         }
-        let isAlive = matchingMachines.contains {
-            members.mesh.mayBeAlive($0, gracePeriod: ClusterTiming.discoveryPeriod, at: now.boot)
+        if let obstacle = roster.obstacle(to: .remove(matchingMachines.map(\.id).sorted())) {
+            throw .blocked(obstacle)
         }
-        guard !isAlive else { throw .alive(name) }
         let peer = matchingMachines.min { $0.id < $1.id }
         let node = peer?.id ?? last.agents.first { $0.name == name }?.node ?? NodeID(.zero)
         // Unknown fields get placeholders that match no other machine.

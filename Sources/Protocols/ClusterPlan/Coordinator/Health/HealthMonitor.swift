@@ -57,15 +57,19 @@ struct HealthMonitor: Sendable {
 
     mutating func noteExit() { outage?.noteFailure() }
 
-    mutating func noteStartFailure(_ failure: StartFailure) {
-        if failure == .inProgress { outage = nil } else { outage?.noteFailure() }
+    mutating func note(_ report: HostReport) {
+        switch report {
+        case .startFailed(.inProgress, _), .paused: outage = nil
+        case .startFailed: outage?.noteFailure()
+        default: break
+        }
     }
 
     private func condition(_ lifecycle: Lifecycle, _ members: MemberView, at now: BootInstant)
         -> LocalCondition
     {
         switch lifecycle.stage {
-        case .running, .restarting:
+        case .running, .restarting, .paused:
             guard let last = lifecycle.observed.last else {
                 let hasFailed = outage.map { $0.failures > 0 || $0.isLong(at: now) } ?? false
                 return hasFailed ? .failing : .starting
@@ -79,30 +83,35 @@ struct HealthMonitor: Sendable {
         }
     }
 
-    /// Collects this node's inputs for evaluating cluster health.
-    ///
-    /// - Parameters:
-    ///   - presence: detailed liveness; by default, it follows from the peers.
-    ///   - revoked: nodes that were revoked with the admin key.
-    func evidence(
+    /// See ``ClusterCoordinator/roster(presence:revoked:at:)``.
+    func roster(
         lifecycle: Lifecycle, mesh: MeshView, joinStatus: ClusterJoinStatus,
         hasPublishedMembers: Bool,
         presence: [NodeID: MachinePresence], revoked: Set<NodeID>, at now: BootInstant
-    ) -> ClusterHealthState {
+    ) -> Roster {
         let (view, observed) = (lifecycle.members(in: mesh), lifecycle.observed)
-        let cluster = mesh.founding.readyCluster
-        var machines: [NodeID: ClusterHealthState.Machine] = [:]
+        let cluster = mesh.founding.readyCluster ?? view.shownCluster
+        var machines: [NodeID: Roster.Machine] = [:]
         machines.reserveCapacity(mesh.peers.count)
         for (id, peer) in mesh.peers {
             let fact = mesh.roleFacts[id].flatMap { $0.cluster == cluster ? $0 : nil }
             let mayBeAlive = mesh.mayBeAlive(
                 peer, gracePeriod: ClusterTiming.discoveryPeriod, at: now)
-            let presence = presence[id] ?? (mayBeAlive ? .here : peer.isAlive ? .unheard : .silent)
-            machines[id] = ClusterHealthState.Machine(
+            let known = presence[id] ?? (mayBeAlive ? .here : peer.isAlive ? .unheard : .silent)
+            let presence =
+                known == .here && mesh.evidence.unresponsive.contains(id) ? .silent : known
+            machines[id] = Roster.Machine(
                 name: peer.dnsLabel, presence: presence, role: fact?.role,
                 isReady: fact?.isReady ?? true, standing: mesh.joinStatuses[id],
                 mayServe: peer.mayServe,
                 mayBeBooting: mesh.mayBeBooting(id, presence, at: now))
+            machines[id]?.isObserved = peer.isObserved
+            machines[id]?.isInOtherHistory = mesh.evidence.inOtherHistory.contains(id)
+            if mesh.joinStatuses[id]?.obstacle == .dataDiffers
+                || observed.last?.differingServers.contains(where: { $0 == peer.ipv4 }) == true
+            {
+                machines[id]?.data = .differs
+            }
             machines[id]?.hasJustFailed = mesh.hasJustFailed(id, at: now)
             machines[id]?.isListedAsAgent = !peer.deniedRoles.contains(.agent)
             machines[id]?.rejectsServerToken = fact?.rejectsServerToken ?? false
@@ -124,70 +133,78 @@ struct HealthMonitor: Sendable {
         let isDiscoveryComplete =
             mesh.startedAt.map { now >= $0 + ClusterTiming.discoveryPeriod } ?? true
         let list = view.memberList
+        let listedElsewhere = view.readyServersMembers?.map(\.name)
         let members = list.members.map { member in
-            ClusterHealthState.Member(
+            var result = Roster.Member(
                 name: member.displayName, node: view.machine(behind: member),
                 isVoter: !member.isLearner,
                 isStarted: member.isStarted, isStalled: observed.isStalled(member, at: now))
+            result.isRemovedElsewhere = listedElsewhere?.contains(member.name) == false
+            return result
         }
-        var evidence = ClusterHealthState(node: mesh.configuration.node)
-        evidence.founding = mesh.founding.phase
-        evidence.machines = machines
-        evidence.members = members.filter { isDiscoveryComplete || $0.node != nil }
-        evidence.agents = view.knownAgents.filter {
+        var roster = Roster(node: mesh.configuration.node)
+        roster.founding = mesh.founding.phase
+        roster.machines = machines
+        roster.members = members.filter { isDiscoveryComplete || $0.node != nil }
+        roster.agents = view.knownAgents.filter {
             isDiscoveryComplete || machines[$0.node] != nil
         }
-        evidence.serverLimit = mesh.wantedServers
-        evidence.serverTarget = mesh.serverTarget
-        evidence.isScaling = mesh.isScaling
-        evidence.scalingFacts = mesh.scalingFacts
-        evidence.isUpgrading = mesh.upgraders.contains { mesh.peers[$0]?.isPresent == true }
-        evidence.revoked = revoked
-        evidence.forgotten = mesh.forgotten
-        evidence.detail = lifecycle.lastErrorMessage
-        evidence.retryDelay = lifecycle.notBefore.map { $0 - now }
-        evidence.isRestorable = mesh.configuration.kind.isRestorable
-        evidence.isFounderStartFailing =
+        roster.serverLimit = mesh.wantedServers
+        roster.serverTarget = mesh.serverTarget
+        roster.isScaling = mesh.isScaling
+        roster.scalingFacts = mesh.scalingFacts
+        roster.isUpgrading = mesh.maintenance.upgraders.contains {
+            mesh.peers[$0]?.isPresent == true
+        }
+        roster.revoked = revoked
+        roster.forgotten = mesh.forgotten
+        roster.detail = lifecycle.lastError.text
+        roster.fault = lifecycle.lastError.fault
+        roster.split = mesh.evidence.split
+        roster.isVotingServer = view.isReadyServer
+        roster.datastore = mesh.configuration.kind.choice
+        roster.retryDelay = lifecycle.notBefore.map { $0 - now }
+        roster.isRestorable = mesh.configuration.kind.isRestorable
+        roster.isFounderStartFailing =
             cluster == nil && mesh.founding.isOwner && mesh.isParticipating
-            && !lifecycle.lastErrorMessage.isEmpty
+            && !lifecycle.lastError.text.isEmpty
         // A K3s without the EtcdIsVoter condition still lists the previous servers after a restore.
         // They cannot be voters if the datastore has responded without them.
-        if view.isReadyServer, observed.failures == 0, evidence.isMajorityUnreachable,
+        if view.isReadyServer, observed.failures == 0, roster.isMajorityUnreachable,
             let workedAfter = observed.workedAfter
         {
-            let gone = evidence.unreachableServers.filter { id in
+            let gone = roster.unreachableServers.filter { id in
                 mesh.livenessPeriods[id].map { $0.until.map { $0 < workedAfter } ?? false }
                     ?? true
             }
-            if gone == evidence.unreachableServers {
-                for (index, member) in evidence.members.enumerated()
+            if gone == roster.unreachableServers {
+                for (index, member) in roster.members.enumerated()
                 where gone.contains(where: { $0 == member.node }) {
-                    evidence.members[index].isVoter = false
+                    roster.members[index].isVoter = false
                 }
             }
         }
-        evidence.condition = condition
-        evidence.isAdopted = mesh.founding.facts.isAdopted
-        evidence.isFull = lifecycle.stage.joinedRole == .server && observed.last?.isFull == true
-        evidence.etcdAlarm = lifecycle.stage.joinedRole == .server ? observed.last?.alarm : nil
-        evidence.areAgentsSelfReported = !view.canListMembers || observed.last == nil
-        evidence.maintainer = mesh.maintainer(at: now)
-        evidence.misplacedLeader =
+        roster.condition = condition
+        roster.isAdopted = mesh.founding.facts.isAdopted
+        roster.isFull = lifecycle.stage.joinedRole == .server && observed.last?.isFull == true
+        roster.etcdAlarm = lifecycle.stage.joinedRole == .server ? observed.last?.alarm : nil
+        roster.areAgentsSelfReported = !view.canListMembers || observed.last == nil
+        roster.maintainer = mesh.maintenance.maintainer(at: now)
+        roster.misplacedLeader =
             view.isReadyServer ? lifecycle.leaderPlacement.overdue(at: now) : nil
-        evidence.siteFacts = mesh.siteFacts
-        evidence.timePending = pending.map { now - $0.since } ?? .zero
-        evidence.isCrashLooping = outage?.isCrashLoop ?? false
-        evidence.isOutageLong = outage?.isLong(at: now) ?? false
-        evidence.othersHaveQuorum =
-            outage?.othersHaveQuorum ?? (unrecorded != nil && view.othersHaveQuorum)
-        evidence.hasJustStarted = !mesh.hasRun(for: ClusterTiming.bootLimit, at: now)
-        evidence.isMemberListReliable =
+        roster.siteFacts = mesh.siteFacts
+        roster.timePending = pending.map { now - $0.since } ?? .zero
+        roster.isCrashLooping = outage?.isCrashLoop ?? false
+        roster.isOutageLong = outage?.isLong(at: now) ?? false
+        roster.othersHaveQuorum = view.othersHaveQuorum
+        roster.hasJustStarted = !mesh.hasRun(for: ClusterTiming.bootLimit, at: now)
+        roster.isMemberListReliable =
             switch list.source {
             case .current, .thisRun: true
-            case .ownFact: hasPublishedMembers || !evidence.hasJustStarted
-            case .earlierRun: !evidence.hasJustStarted
+            case .ownFact: hasPublishedMembers || !roster.hasJustStarted
+            case .earlierRun: !roster.hasJustStarted
             case .absentServers: false
             }
-        return evidence
+        return roster
     }
 }

@@ -21,7 +21,7 @@ struct JoinProgress: Sendable {
         }
         switch lifecycle.stage {
         case .inspecting, .empty, .requesting, .starting: waitingSince = waitingSince ?? now
-        case .founding, .halted, .restarting, .running, .archivingData, .leaving, .retired,
+        case .founding, .halted, .restarting, .paused, .running, .archivingData, .leaving, .retired,
             .alarmed, .revoked:
             waitingSince = nil
         }
@@ -63,7 +63,8 @@ struct JoinProgress: Sendable {
             case .starting: true
             // A slow first start passes through these stages.
             case .inspecting, .restarting: lifecycle.isFirstStartSlow
-            case .founding, .halted, .running, .archivingData, .leaving, .retired, .alarmed,
+            case .founding, .halted, .paused, .running, .archivingData, .leaving, .retired,
+                .alarmed,
                 .revoked:
                 false
             }
@@ -82,8 +83,8 @@ struct JoinProgress: Sendable {
         if mesh.founding.phase == .alarm { return (.alarm, nil) }
         switch lifecycle.stage {
         case .alarmed: return (.foreignDatastore, nil)
-        case .restarting where DatastoreFault(message: lifecycle.lastErrorMessage) == .paused:
-            return (.paused, nil)
+        case .paused(_, _, .requested): return (.paused, nil)
+        case .paused(_, _, .damaged): return (.dataDiffers, nil)
         case .requesting(let attempt) where lifecycle.startFailures == 0:
             switch attempt.answer {
             case .replaces: return (.none, nil)
@@ -105,7 +106,7 @@ struct JoinProgress: Sendable {
             return (.none, nil)
         case .requesting, .starting, .inspecting, .empty:
             return (lifecycle.startFailures > 0 ? .startFails : .none, nil)
-        case .founding, .halted, .restarting, .running, .archivingData, .leaving, .retired,
+        case .founding, .halted, .restarting, .paused, .running, .archivingData, .leaving, .retired,
             .revoked:
             return (.none, nil)
         }

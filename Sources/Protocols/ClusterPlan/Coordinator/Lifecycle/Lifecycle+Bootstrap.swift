@@ -8,7 +8,7 @@ extension Lifecycle {
             if mesh.founding.isOwner, ready == run.cluster, !mesh.hasOtherMembers(ready) {
                 actions.append(.host(.release(ready)))
                 enter(.running(ready, .server), at: now)
-                lastErrorMessage = ""
+                lastError = ""
                 advanceRunning(.server, mesh: mesh, at: now, into: &actions)
             } else if !mesh.founding.isOwner || run.cluster != nil
                 || ready.generation != run.generation
@@ -68,7 +68,7 @@ extension Lifecycle {
     ) {
         actions.append(.host(.stop(reason: reason)))
         pending = nil
-        lastErrorMessage = reason
+        lastError = FailureCause(reason)
         stage = run.cluster.map { .halted($0) } ?? .inspecting
     }
 

@@ -1,32 +1,6 @@
 import MeshBase
 import NetAddress
 
-/// Why `cluster leave` was rejected.
-package enum ClusterLeaveError: Error, Hashable, Sendable {
-    /// This machine is not a running server or agent.
-    case notInside
-    /// Removing this server would destroy the datastore.
-    case lastServer
-    /// The datastore would reject the removal until this finding is resolved.
-    case blocked(by: Diagnostic)
-
-    package var text: String {
-        switch self {
-        case .notInside: "this machine is not an active server or agent of the cluster"
-        case .lastServer: "this machine is the only voting server"
-        case .blocked(let finding): finding.leaveBlockerText
-        }
-    }
-
-    package var fix: String {
-        switch self {
-        case .notInside, .lastServer:
-            "run `edgevpn-swift cluster status` to list the cluster's members"
-        case .blocked(let finding): finding.remedy.text
-        }
-    }
-}
-
 struct LeaveAttempt: Hashable, Sendable {
     var cluster: ClusterIdentity
     var role: DatastoreRole
@@ -38,7 +12,9 @@ struct LeaveAttempt: Hashable, Sendable {
     /// A server has removed this machine.
     var isRemoved = false
     /// Why the machine joins again after its removal; `nil` if it leaves permanently.
-    var rejoinReason: String?
+    var rejoinGrounds: DiscardGrounds?
+    /// Whether the operator gives up this machine's history, so that the servers of another may respond.
+    var acceptsOtherHistory: Bool = false
 
     /// After a reset, the old cluster is gone and no removal is needed.
     func needsRemoval(mesh: MeshView) -> Bool {
@@ -51,35 +27,12 @@ struct LeaveAttempt: Hashable, Sendable {
 /// datastore keeps running, and `cluster rejoin` or a restart of the node cancels the leave.
 extension Lifecycle {
     /// Starts to leave. `cluster status` shows the progress.
-    mutating func leave(
-        mesh: MeshView, health: ClusterHealthState, at now: Now, random: inout SeededGenerator
-    ) throws(ClusterLeaveError) {
+    mutating func leave(_ roster: Roster, at now: Now, random: inout SeededGenerator)
+        throws(Obstacle)
+    {
         if stage.isLeavingPermanently { return }
         guard case .running(let cluster, let role) = stage else { throw .notInside }
-        let view = members(in: mesh)
-        if role == .server {
-            let own = (name: mesh.ownName, address: mesh.peers[mesh.configuration.node]?.ipv4)
-            // Before its first probe, a new server knows the members from another server.
-            let list = view.memberList
-            let known = observed.last?.members ?? (list.source == .current ? list.members : [])
-            let departing = health.voters.filter(health.isDeparting).map(\.name)
-            let others = known.filter { member in
-                !member.isLearner && member.name != own.name && member.ipv4 != own.address
-                    && !departing.contains(member.name)
-            }
-            guard !others.isEmpty else { throw .lastServer }
-        }
-        // Any ready server can remove an agent.
-        if role == .server || !view.hasOtherReadyServer {
-            var current = health
-            // This machine learns of `cluster remove` on another server only with its next probe.
-            if let listed = view.readyServersMembers?.map(\.name) {
-                current.members.removeAll { !health.answers($0) && !listed.contains($0.name) }
-            }
-            if let finding = current.leaveBlocker(among: current.findings) {
-                throw .blocked(by: finding)
-            }
-        }
+        if let obstacle = roster.obstacle(to: .leave) { throw obstacle }
         enter(
             .leaving(
                 LeaveAttempt(
@@ -93,16 +46,22 @@ extension Lifecycle {
         guard pending == nil, notBefore == nil else { return }
         guard current.needsRemoval(mesh: mesh) else {
             let generation = current.cluster.generation
-            if let reason = current.rejoinReason {
-                enter(.archivingData(generation: generation, reason: reason), at: now)
-                order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
+            if let grounds = current.rejoinGrounds {
+                enter(.archivingData(generation: generation, grounds), at: now)
+                order(.setAside(generation: generation, grounds), at: now, into: &actions)
             } else {
                 order(.retire(generation: generation), at: now, into: &actions)
             }
             return
         }
+        let ready = members(in: mesh).contactableServers(in: current.cluster)
+        // A server of another history confirms a removal that this machine's own never makes.
+        let own = ready.filter { !mesh.evidence.inOtherHistory.contains($0) }
+        let servers = own.isEmpty && current.acceptsOtherHistory ? ready : own
         let isWaiting = current.giveUpAt.map { now.boot < $0 } ?? false
-        if current.rejoinReason != nil, !isWaiting, !members(in: mesh).hasOtherReadyServer {
+        if current.rejoinGrounds != nil, !isWaiting,
+            servers.isEmpty || !members(in: mesh).hasOtherReadyServer
+        {
             // The others lost their quorum before the removal, so they may need this member.
             enter(.restarting(current.cluster, current.role), at: now)
             orderRestart(mesh: mesh, at: now, into: &actions)
@@ -110,12 +69,13 @@ extension Lifecycle {
         }
         var departure = current
         defer { stage = .leaving(departure) }
-        if let giveUpAt = departure.giveUpAt, giveUpAt <= now.boot, let target = departure.target {
+        if let target = departure.target,
+            !isWaiting || ready.contains(target) && !servers.contains(target)
+        {
             departure.tried.append(target)
             departure.target = nil
         }
         if departure.target == nil {
-            let servers = members(in: mesh).contactableServers(in: departure.cluster)
             if !servers.contains(where: { !departure.tried.contains($0) }) { departure.tried = [] }
             departure.target = servers.first { !departure.tried.contains($0) }
             departure.sendAt = now.boot

@@ -11,7 +11,7 @@ extension Lifecycle {
         switch report {
         case .inspected(let local):
             if case .leaving = stage { break }
-            if hasInspectionFailed { lastErrorMessage = "" }
+            if hasInspectionFailed { lastError = "" }
             hasInspectionFailed = false
             handleInspection(local, into: &actions)
         case .founded(let cluster, let facts):
@@ -22,20 +22,20 @@ extension Lifecycle {
             actions.append(.foundingReady(caHash: cluster.caHash, facts: facts))
         case .foundingFailed(_, let reason):
             guard case .founding = stage else { break }
-            lastErrorMessage = reason
+            lastError = reason
             stage = .inspecting
             notBefore = now.boot + ClusterTiming.foundingRetry
-            actions.append(.foundingFailed(reason: reason))
+            actions.append(.foundingFailed(reason: reason.text))
         case .dataSetAside:
             archivedInGeneration = mesh.founding.generation
             foreignCA = nil
             // It would look like a failure of the new cluster.
-            if mesh.founding.appointedSource != nil { lastErrorMessage = "" }
+            if mesh.founding.appointedSource != nil { lastError = "" }
             enter(.empty, at: now)
         case .requestMade(let bytes):
             guard case .requesting(var attempt) = stage else { break }
             guard !bytes.isEmpty, bytes.count <= JoinMessage.requestLimit else {
-                lastErrorMessage = "the certificate request is too large for a message"
+                lastError = "the certificate request is too large for a message"
                 notBefore = now.boot + random.duration(in: ClusterTiming.fullRetryRange)
                 break
             }
@@ -48,21 +48,25 @@ extension Lifecycle {
                 observed.noteChange(at: now.boot)
             }
         case .running(let cluster, let role):
-            lastErrorMessage = ""
+            lastError = ""
             startFailures = 0
             isFirstStartSlow = false
             enter(.running(cluster, role), at: now)
         case .startFailed(let failure, let reason):
-            handleStartFailure(
-                failure, reason, mesh: mesh, at: now, random: &random, into: &actions)
+            handleStartFailure(failure, reason, at: now, random: &random)
+        case .paused(let kind, let reason):
+            guard let (cluster, role) = stage.membership else { break }
+            stage = .paused(cluster, role, kind)
+            lastError = FailureCause(reason, fault: kind == .damaged ? .differentData : nil)
+            notBefore = now.boot + random.duration(in: ClusterTiming.restartRange)
         case .observed(let observation):
             guard case .running = stage else { break }
             observed.record(observation, mesh: mesh, at: now.boot)
-            if observation.isHealthy { lastErrorMessage = "" }
+            if observation.isHealthy { lastError = "" }
             return true
         case .unobservable(let reason):
             guard case .running = stage else { break }
-            lastErrorMessage = reason
+            lastError = reason
             return observed.recordFailure(at: now.boot)
         case .evicted: observed.noteChange(at: now.boot)
         case .retired: enter(.retired, at: now)
@@ -94,24 +98,17 @@ extension Lifecycle {
     }
 
     private mutating func handleStartFailure(
-        _ failure: StartFailure, _ reason: String, mesh: MeshView, at now: Now,
-        random: inout SeededGenerator,
-        into actions: inout [ClusterAction]
+        _ failure: StartFailure, _ reason: FailureCause, at now: Now, random: inout SeededGenerator
     ) {
-        lastErrorMessage = reason
+        if let (cluster, role) = stage.membership { stage = .restarting(cluster, role) }
+        lastError = reason
         if case .starting = stage { isFirstStartSlow = true }
         if failure != .inProgress { isFirstStartSlow = false }
-        if failure == .dataLost, case .restarting(let cluster, let role) = stage,
-            mayReplaceLostData(mesh: mesh, at: now.boot)
-        {
-            beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
-            return
-        }
         switch failure {
         case .removed:
             switch stage {
             case .starting(let cluster, _), .restarting(let cluster, _):
-                enter(.archivingData(generation: cluster.generation, reason: reason), at: now)
+                enter(.archivingData(generation: cluster.generation, .proof(reason.text)), at: now)
             default: break
             }
         case .transient, .badGrant, .dataLost, .inProgress:
@@ -133,14 +130,14 @@ extension Lifecycle {
 
     /// Handles a command that failed at an unknown point, inspecting the disk again where needed.
     private mutating func handleFailure(
-        _ reason: String, at now: Now, random: inout SeededGenerator
+        _ reason: FailureCause, at now: Now, random: inout SeededGenerator
     ) {
-        lastErrorMessage = reason
+        lastError = reason
         switch stage {
         case .running: return
         case .founding, .starting: stage = .inspecting
         case .inspecting: hasInspectionFailed = true
-        case .empty, .halted, .requesting, .restarting, .archivingData, .leaving,
+        case .empty, .halted, .requesting, .restarting, .paused, .archivingData, .leaving,
             .retired, .alarmed, .revoked:
             break
         }
@@ -148,20 +145,21 @@ extension Lifecycle {
     }
 
     mutating func handleExit(
-        _ reason: String, at now: Now, random: inout SeededGenerator,
+        _ reason: FailureCause, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
-        lastErrorMessage = reason
+        lastError = reason
         switch stage {
         case .founding(let run):
-            actions.append(.foundingFailed(reason: reason))
+            actions.append(.foundingFailed(reason: reason.text))
             stage = run.cluster.map { .halted($0) } ?? .inspecting
             pending = nil
             notBefore = now.boot + ClusterTiming.foundingRetry
         case .running(let cluster, let role):
             enter(.restarting(cluster, role), at: now)
             notBefore = now.boot + random.duration(in: ClusterTiming.restartRange)
-        case .inspecting, .empty, .halted, .requesting, .starting, .restarting, .archivingData,
+        case .inspecting, .empty, .halted, .requesting, .starting, .restarting, .paused,
+            .archivingData,
             .leaving, .retired, .alarmed, .revoked:
             break
         }
@@ -176,7 +174,8 @@ extension HostReport {
             (.makeRequest, .requestMade),
             (.startJoined, .running), (.startJoined, .startFailed), (.startAgent, .running),
             (.startAgent, .startFailed), (.restartExisting, .running),
-            (.restartExisting, .startFailed), (.probe, .observed), (.probe, .unobservable):
+            (.restartExisting, .startFailed), (.restartExisting, .paused), (.probe, .observed),
+            (.probe, .unobservable):
             true
         case (.found(_, let generation, _, _), .founded(let cluster, _)):
             cluster.generation == generation

@@ -31,9 +31,9 @@ extension Lifecycle {
         case .inspecting, .empty, .halted: return foundingPhase(mesh)
         case .founding: return .starting
         case .requesting, .starting: return .joining
-        case .restarting, .running: return mesh.founding.isOwner ? .ready : .joined
+        case .restarting, .paused, .running: return mesh.founding.isOwner ? .ready : .joined
         case .archivingData: return .fenced
-        case .leaving(let departure): return departure.rejoinReason == nil ? .joined : .joining
+        case .leaving(let departure): return departure.rejoinGrounds == nil ? .joined : .joining
         case .retired, .revoked: return .none
         case .alarmed: return .alarm
         }
@@ -51,9 +51,10 @@ extension Lifecycle {
             case .requesting(let attempt): attempt.answer.text
             case .starting: "starting as a member of the datastore"
             case .restarting: "starting the datastore with its existing data"
+            case .paused: "the datastore is stopped"
             case .running: runningReason(mesh)
-            case .archivingData(_, let reason): reason
-            case .leaving(let departure) where departure.rejoinReason != nil:
+            case .archivingData(_, let grounds): grounds.reason
+            case .leaving(let departure) where departure.rejoinGrounds != nil:
                 "rejoining: waiting for a server to remove the previous member"
             case .leaving(let departure):
                 departure.isRemoved
@@ -63,7 +64,7 @@ extension Lifecycle {
             case .revoked: "this machine was revoked, so its datastore is stopped"
             case .alarmed(let reason): reason
             }
-        let detail = pending?.progress ?? lastErrorMessage
+        let detail = pending?.progress ?? lastError.text
         let parts = [words, detail == words ? "" : detail, mesh.conflictText]
             .filter {
                 !$0.isEmpty

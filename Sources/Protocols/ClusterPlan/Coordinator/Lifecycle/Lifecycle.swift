@@ -12,7 +12,7 @@ struct Lifecycle: Sendable {
     var isFirstStartSlow = false
     /// The generation in which older data was last archived.
     var archivedInGeneration: UInt32 = 0
-    var lastErrorMessage = ""
+    var lastError: FailureCause = ""
     /// Whether the last inspection failed. The next one that succeeds clears its error.
     var hasInspectionFailed = false
     /// The CA hash of the datastore on this machine that this mesh did not bootstrap.
@@ -49,7 +49,7 @@ struct Lifecycle: Sendable {
     mutating func resetBackoff() {
         startFailures = 0
         notBefore = nil
-        lastErrorMessage = ""
+        lastError = ""
     }
 
     /// The next timer, except for an inspection that is due.
@@ -81,14 +81,13 @@ struct Lifecycle: Sendable {
     ) {
         guard mesh.isParticipating else { return }
         if let pending, pending.expires <= now.boot {
-            lastErrorMessage = "an operation on this machine timed out"
+            lastError = "an operation on this machine timed out"
             self.pending = nil
             if case .starting = stage { stage = .inspecting }
         }
         if let wait = notBefore, wait <= now.boot { notBefore = nil }
         applyOwnRevocation(mesh: mesh, at: now, into: &actions)
         admissions.expire(at: now.boot)
-        advanceMove(mesh: mesh, at: now, random: &random, into: &actions)
         switch stage {
         case .inspecting:
             if pending == nil, notBefore == nil { order(.inspect, at: now, into: &actions) }
@@ -100,7 +99,7 @@ struct Lifecycle: Sendable {
         case .starting(let cluster, _):
             // A join can take minutes, so abort it if the cluster has been superseded.
             _ = supersede(cluster, mesh: mesh, at: now, into: &actions)
-        case .restarting(let cluster, _):
+        case .restarting(let cluster, _), .paused(let cluster, _, _):
             guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
             if pending == nil, notBefore == nil {
                 shareSecret(mesh: mesh, into: &actions)
@@ -109,9 +108,9 @@ struct Lifecycle: Sendable {
         case .running(let cluster, let role):
             guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
             advanceRunning(role, mesh: mesh, at: now, into: &actions)
-        case .archivingData(let generation, let reason):
+        case .archivingData(let generation, let grounds):
             if pending == nil, notBefore == nil {
-                order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
+                order(.setAside(generation: generation, grounds), at: now, into: &actions)
             }
         case .leaving(let departure): advanceLeaving(departure, mesh: mesh, at: now, into: &actions)
         case .alarmed: adoptIfOrdered(mesh: mesh, at: now, into: &actions)
@@ -177,7 +176,7 @@ struct Lifecycle: Sendable {
         {
             let reason = "the bootstrap on this machine was abandoned"
             order(
-                .setAside(generation: mesh.founding.generation &- 1, reason: reason), at: now,
+                .setAside(generation: mesh.founding.generation &- 1, .order(reason)), at: now,
                 into: &actions)
             return
         }
@@ -238,9 +237,9 @@ struct Lifecycle: Sendable {
         into actions: inout [ClusterAction]
     ) {
         actions.append(.host(.stop(reason: reason)))
-        lastErrorMessage = reason
-        enter(.archivingData(generation: generation, reason: reason), at: now)
-        order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
+        lastError = FailureCause(reason)
+        enter(.archivingData(generation: generation, .order(reason)), at: now)
+        order(.setAside(generation: generation, .order(reason)), at: now, into: &actions)
     }
 
     /// Yields to a certified cluster of a later generation, and raises an alarm on any other

@@ -14,8 +14,10 @@ enum Stage: Hashable, Sendable {
     /// The host is starting the datastore from the grant.
     case starting(ClusterIdentity, DatastoreRole)
     case restarting(ClusterIdentity, DatastoreRole)
+    /// The datastore is stopped on purpose. The host is asked again until the pause has ended.
+    case paused(ClusterIdentity, DatastoreRole, PauseKind)
     case running(ClusterIdentity, DatastoreRole)
-    case archivingData(generation: UInt32, reason: String)
+    case archivingData(generation: UInt32, DiscardGrounds)
     case leaving(LeaveAttempt)
     case retired
     /// The datastore is stopped, and its data stays in place, because a revocation can become void.
@@ -25,35 +27,42 @@ enum Stage: Hashable, Sendable {
     var isAlarmed: Bool { if case .alarmed = self { true } else { false } }
 
     var isLeavingPermanently: Bool {
-        if case .leaving(let departure) = self { departure.rejoinReason == nil } else { false }
+        if case .leaving(let departure) = self { departure.rejoinGrounds == nil } else { false }
+    }
+
+    /// The cluster and the role of a machine that has joined, and is not leaving.
+    var membership: (cluster: ClusterIdentity, role: DatastoreRole)? {
+        switch self {
+        case .running(let cluster, let role), .restarting(let cluster, let role),
+            .paused(let cluster, let role, _):
+            (cluster, role)
+        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
+            .leaving, .retired, .alarmed, .revoked:
+            nil
+        }
     }
 
     /// The role of the data on this machine, including data that is not part of the cluster yet.
     var role: DatastoreRole? {
         switch self {
         case .founding, .halted: .server
-        case .starting(_, let role), .restarting(_, let role), .running(_, let role): role
-        case .leaving(let departure): departure.role
-        case .inspecting, .empty, .requesting, .archivingData, .retired, .alarmed, .revoked: nil
+        case .starting(_, let role): role
+        default: joinedRole
         }
     }
 
     /// This machine's role in the datastore, once it has joined.
     var joinedRole: DatastoreRole? {
-        switch self {
-        case .running(_, let role), .restarting(_, let role): role
-        case .leaving(let departure): departure.role
-        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
-            .retired, .alarmed, .revoked:
-            nil
-        }
+        if case .leaving(let departure) = self { departure.role } else { membership?.role }
     }
 
     var isAddressFixed: Bool {
         switch self {
         case .inspecting, .empty, .retired, .alarmed, .revoked: false
         case .requesting(let attempt): attempt.target != nil
-        case .founding, .halted, .starting, .restarting, .running, .archivingData, .leaving: true
+        case .founding, .halted, .starting, .restarting, .paused, .running, .archivingData,
+            .leaving:
+            true
         }
     }
 }

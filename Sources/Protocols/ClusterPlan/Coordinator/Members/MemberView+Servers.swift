@@ -60,9 +60,14 @@ extension MemberView {
         return mesh.configuration.kind.catchUpLimit
     }
 
-    /// Whether a new server's join would fail. No machine may then give up its data to join again.
-    var isServerTokenRejected: Bool {
-        readyServers.contains { mesh.roleFacts[$0]?.rejectsServerToken == true }
+    /// Whether the datastore counts this agent as a voter, as after a disk image from before its promotion.
+    var isAgentListedAsVoter: Bool {
+        guard case .running(_, .agent) = stage, mesh.configuration.role != .agent, isServing else {
+            return false
+        }
+        return [knownMembers, readyServersMembers ?? []].allSatisfy { list in
+            list.contains { $0.isVoter && $0.name == mesh.ownName }
+        }
     }
 
     /// The IPv4 addresses of the servers to contact.

@@ -43,7 +43,8 @@ struct MemberView {
     /// The cluster that a fact must refer to in order to be shown.
     var shownCluster: ClusterIdentity? {
         switch stage {
-        case .running(let cluster, _), .restarting(let cluster, _), .starting(let cluster, _):
+        case .running(let cluster, _), .restarting(let cluster, _), .starting(let cluster, _),
+            .paused(let cluster, _, _):
             cluster
         case .inspecting, .empty, .founding, .halted, .requesting, .archivingData, .leaving,
             .retired,
@@ -142,7 +143,7 @@ struct MemberView {
     var othersHaveQuorum: Bool {
         let voters = (readyServersMembers ?? []).filter(\.isVoter)
         let ready = voters.count { machine(behind: $0).map(isOtherReadyServer) ?? false }
-        return ready * 2 > voters.count
+        return Majority(ready, of: voters.count).isMet
     }
 
     /// Whether another server that is alive reports a working datastore.

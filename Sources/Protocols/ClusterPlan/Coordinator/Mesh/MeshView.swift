@@ -36,17 +36,8 @@ struct MeshView: Sendable {
     var firstStepAt: BootInstant?
     /// Whether the discovery period is not over, as of the last step.
     var isDiscovering: Bool = true
-    /// The last step of planned maintenance.
-    var maintenance: (server: NodeID, at: BootInstant)?
-    /// The nodes that have published an upgrade that is not over; the ledger bounds the count.
-    var upgraders: Set<NodeID> = []
-    /// The nodes whose last restore request is for a completed restore.
-    var restorers: Set<NodeID> = []
-
-    /// The server whose maintenance has made progress recently.
-    func maintainer(at now: BootInstant) -> NodeID? {
-        maintenance.flatMap { now - $0.at < ClusterTiming.bootLimit ? $0.server : nil }
-    }
+    var maintenance: AnnouncedMaintenance = AnnouncedMaintenance()
+    var evidence: RosterEvidence = RosterEvidence()
 
     mutating func replacePeers(with list: [ClusterPeer], at now: BootInstant) {
         peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })

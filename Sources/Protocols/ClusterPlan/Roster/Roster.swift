@@ -11,9 +11,24 @@ package enum MachinePresence: Hashable, Sendable {
     case unheard
 }
 
-/// A snapshot of the inputs for evaluating cluster health: the datastore's member list, each node's
-/// published state, and liveness.
-package struct ClusterHealthState: Hashable, Sendable {
+/// The cluster's machines as one node knows them at one instant: the datastore's member list, and
+/// each machine's role, history, state and data. The guard and the findings derive from it.
+package struct Roster: Hashable, Sendable {
+    package enum State: String, Codable, Hashable, Sendable, CaseIterable {
+        /// Its node does not respond, or has not been seen since this node started.
+        case unreachable
+        /// Its node responds, but it has no working datastore in this node's history.
+        case reachable
+        case leaving
+        case working
+    }
+
+    package enum DataVerdict: String, Codable, Hashable, Sendable, CaseIterable {
+        case unchallenged
+        /// The last comparison found that no majority has this server's data.
+        case differs
+    }
+
     package struct Machine: Hashable, Sendable {
         /// The hostname, with ID digits appended if several machines share it.
         package var name: String
@@ -38,6 +53,18 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var rejectsServerToken: Bool = false
         /// Whether it has asked to be removed, which the member list shows later. It votes until then.
         package var isLeaving: Bool = false
+        /// `false` while ``presence`` only assumes that a machine which was never seen is here.
+        package var isObserved: Bool = true
+        package var isInOtherHistory: Bool = false
+        package var data: DataVerdict = .unchallenged
+        /// The time since it last responded to a refresh; `nil` if it never has.
+        package var evidenceAge: Duration?
+
+        package var state: State {
+            guard presence == .here, isObserved else { return .unreachable }
+            guard role != nil, !isInOtherHistory else { return .reachable }
+            return isLeaving ? .leaving : isReady ? .working : .reachable
+        }
 
         /// Only a machine without data requests its admission.
         fileprivate var isWaitingForAdmission: Bool {
@@ -69,6 +96,8 @@ package struct ClusterHealthState: Hashable, Sendable {
         package var isStarted: Bool
         /// Whether it has failed to start or catch up for longer than a join takes.
         package var isStalled: Bool
+        /// Whether another server no longer lists it. This machine learns that with its next probe.
+        var isRemovedElsewhere: Bool = false
 
         package init(
             name: String, node: NodeID?, isVoter: Bool = true, isStarted: Bool = true,
@@ -100,8 +129,12 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var revoked: Set<NodeID> = []
     /// Nodes for which an operator has run `forget`. The servers remove those that are down.
     package var forgotten: Set<NodeID> = []
-    /// The local datastore's last error message, for display and advice only.
+    /// The local datastore's last error message, for display only.
     package var detail: String = ""
+    package var fault: DatastoreFault?
+    package var split: RosterEvidence.Split = .none
+    /// Whether the last probe found this machine to be a voter with a quorum.
+    package var isVotingServer: Bool = false
     /// The time until the node retries what has failed on this machine.
     package var retryDelay: Duration?
     /// Whether this machine is the founder and its datastore failed to start.
@@ -121,7 +154,7 @@ package struct ClusterHealthState: Hashable, Sendable {
     package var isOutageLong = false
     /// For how long this machine has been on its way into the cluster, or has waited for others.
     package var timePending: Duration = .zero
-    /// Whether the other servers have a quorum. Set only while this machine's datastore is down.
+    /// Whether the other servers of some history have a quorum without this machine.
     package var othersHaveQuorum = false
     /// Whether machines that were powered on together with this one may still be booting.
     package var hasJustStarted = false
@@ -154,13 +187,13 @@ package struct ClusterHealthState: Hashable, Sendable {
 
 // MARK: - Servers and the quorum
 
-extension ClusterHealthState {
+extension Roster {
     package var voters: [Member] { members.filter { $0.isVoter && $0.isStarted } }
 
     /// Whether the member's node is reachable and has not reported a datastore failure.
     package func answers(_ member: Member) -> Bool {
         guard let machine = member.node.flatMap({ machines[$0] }) else { return false }
-        return machine.presence == .here && !isEmpty(member)
+        return machine.presence == .here && !machine.isInOtherHistory && !isEmpty(member)
             && (machine.isReady || machine.isLeaving || machine.role != .server)
     }
 
@@ -179,13 +212,31 @@ extension ClusterHealthState {
     package var answering: Int { voters.count { answers($0) } }
 
     /// Whether the datastore has a quorum; `true` while its members are unknown.
-    package var hasQuorum: Bool { voters.isEmpty || answering * 2 > voters.count }
+    package var hasQuorum: Bool { voters.isEmpty || Majority(answering, of: voters.count).isMet }
+
+    /// The voters that have reported a working datastore. ``hasQuorum`` needs no such evidence.
+    package var workingVoters: Majority {
+        Majority(
+            voters.count { $0.node.flatMap { machines[$0] }?.state == .working }, of: voters.count)
+    }
+
+    var hasOtherWorkingServer: Bool {
+        machines.contains {
+            $0 != node && $1.role == .server && $1.mayServe && $1.state == .working
+        }
+    }
+
+    /// The lease voters that are online once `excluded` are gone.
+    package func leaseQuorum(without excluded: Set<NodeID> = []) -> Majority {
+        let online = leaseVoters.count { machines[$0]?.presence == .here && !excluded.contains($0) }
+        return Majority(online, of: leaseVoters.count)
+    }
 
     /// The number of voters whose nodes are reachable, regardless of datastore health.
     var present: Int { voters.count { $0.node.flatMap { machines[$0] }?.presence == .here } }
 
     /// Whether unreachable machines alone explain a lost quorum.
-    var isMajorityUnreachable: Bool { present * 2 <= voters.count }
+    var isMajorityUnreachable: Bool { !Majority(present, of: voters.count).isMet }
 
     /// The number of responding voters to report. Reachable servers cannot work without a quorum,
     /// so they do not count as failed while the majority is unreachable.
@@ -218,7 +269,7 @@ extension ClusterHealthState {
 
 // MARK: - Leaving
 
-extension ClusterHealthState {
+extension Roster {
     /// Whether the member is being removed at its own request.
     func isDeparting(_ member: Member) -> Bool {
         answers(member) && member.node.flatMap { machines[$0] }?.isLeaving == true
@@ -236,51 +287,9 @@ extension ClusterHealthState {
     func leaveBlocker(among findings: [Diagnostic]) -> Diagnostic? {
         let remaining = voters.filter { $0.node != node && !isDeparting($0) }
         let down = remaining.filter { !answers($0) }
-        guard !down.isEmpty, down.count * 2 >= remaining.count else { return nil }
+        guard !down.isEmpty, !Majority(remaining.count - down.count, of: remaining.count).isMet
+        else { return nil }
         let causes = down.flatMap(memberFindings).map(\.text)
         return findings.first { $0.isAboutQuorum || causes.contains($0.text) }
-    }
-}
-
-// MARK: - Agent promotion
-
-/// Which agent, if any, replaces a server that left or was removed.
-package enum AgentPromotion: Hashable, Sendable {
-    /// The cluster has enough servers, or its members are not known yet.
-    case complete
-    /// Membership changes only while all voters respond and no node is joining.
-    case postponed
-    /// A machine is joining as a server.
-    case joining
-    /// No agent is eligible.
-    case nobody
-    case promotionCandidate(NodeID)
-}
-
-extension ClusterHealthState {
-    /// Selects the best-placed eligible agent from published facts, so that all nodes agree.
-    package var agentPromotion: AgentPromotion {
-        guard founding == .ready, !members.isEmpty, members.count < serverLimit else {
-            return .complete
-        }
-        let isUnderWay = machines.values.contains {
-            $0.presence == .here && $0.standing?.obstacle == .becomesServer
-        }
-        if isUnderWay { return .joining }
-        guard isMemberListReliable, serversRejectingToken.isEmpty, serversIgnoringTarget.isEmpty,
-            members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
-        else { return .postponed }
-        let candidates = promotableAgents.filter(followsTarget)
-        let successors = candidates.filter { machines[$0]?.succeedsServer == true }
-        if let best = nextServer(
-            among: successors.isEmpty ? candidates : successors, joining: serverNodes)
-        {
-            return .promotionCandidate(best)
-        }
-        // An agent's member list lags behind what the new servers report.
-        let servers = machines.values.count {
-            $0.presence == .here && $0.role == .server && $0.isReady
-        }
-        return servers > members.count ? .joining : .nobody
     }
 }

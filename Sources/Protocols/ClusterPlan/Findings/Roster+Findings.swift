@@ -1,7 +1,7 @@
 import MeshBase
 
 /// Determines what is wrong with the cluster, and with which machines.
-extension ClusterHealthState {
+extension Roster {
     /// The findings, most severe first. The result and its order are deterministic.
     package var findings: [Diagnostic] {
         var result: [Diagnostic] = []
@@ -55,12 +55,12 @@ extension ClusterHealthState {
             [.silent, .unheard].contains($0.node.flatMap { machines[$0] }?.presence)
         }
         let count = "\(responding) of \(voters.count) servers are responding"
-        let mayBeCutOff = unseen * 2 > voters.count
+        let mayBeCutOff = Majority(unseen, of: voters.count).isMet
         let text =
             mayBeCutOff
             ? "this machine cannot reach a majority of the servers: \(count), so the others are "
                 + "down or this machine is cut off"
-            : "the datastore has no quorum: \(count), \(voters.count / 2 + 1) required"
+            : "the datastore has no quorum: \(count), \(workingVoters.required) required"
         return [Diagnostic(.quorumLost, text, remedy: quorumRemedy(mayBeCutOff: mayBeCutOff))]
     }
 
@@ -75,11 +75,11 @@ extension ClusterHealthState {
             hasJustStarted
             && (members.contains { $0.node == nil }
                 || absentLeaseVoters.contains { machines[$0]?.presence == .unheard })
-        let answering = leaseVoters.count - absentLeaseVoters.count
-        if !leaseVoters.isEmpty, answering * 2 <= leaseVoters.count {
+        let quorum = leaseQuorum()
+        if !leaseVoters.isEmpty, !quorum.isMet {
             let text =
-                "`lock` and `elect` do not work: \(answering) of \(leaseVoters.count) lease voters "
-                + "are responding, \(leaseVoters.count / 2 + 1) required"
+                "`lock` and `elect` do not work: \(quorum.count) of \(leaseVoters.count) lease voters "
+                + "are responding, \(quorum.required) required"
             let waiting = Remedy(waitingBecause: "the other lease voters may still be booting")
             result.append(
                 mayAppear
@@ -221,7 +221,7 @@ extension ClusterHealthState {
             // Joined machines are evaluated from the member list and their role facts.
             let isReported =
                 switch obstacle {
-                case .none, .becomesServer, .paused: false
+                case .none, .becomesServer, .paused, .dataDiffers: false
                 case .alarm, .foreignDatastore: isCurrent
                 case .startFails: isCurrent && !started.contains(id)
                 case .noServer, .postponed: !machine.mayBeBooting && !inside.contains(id)
@@ -275,7 +275,7 @@ extension ClusterHealthState {
     ) -> Diagnostic {
         Diagnostic(
             code, code.levels[id == node ? 0 : code.levels.count - 1], text,
-            cause: id == node ? detail : isPaused(id) ? DatastoreFault.pauseText : "",
+            cause: id == node ? detail : isPaused(id) ? "an operator paused the datastore" : "",
             about: named(id), remedy: remedy)
     }
 
@@ -287,9 +287,11 @@ extension ClusterHealthState {
         machines[id].map { $0.presence == .here && $0.standing?.obstacle == .paused } ?? false
     }
 
-    var needsAuthentication: Bool { DatastoreFault(message: detail) == .authentication }
+    var needsAuthentication: Bool { fault == .authentication }
 
     package func hostname(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
+
+    func hostname(of member: Member) -> String { member.node.map(hostname) ?? member.name }
 
     func named(_ id: NodeID) -> Remedy.Machine { Remedy.Machine(id, name: hostname(id)) }
 
@@ -334,6 +336,7 @@ extension JoinObstacle {
         case .foreignDatastore: "has a datastore that this mesh did not bootstrap"
         case .becomesServer: "is joining as a server"
         case .paused: "has a paused datastore"
+        case .dataDiffers: "has damaged data"
         case .alarm: "has raised an alarm about the cluster"
         case .other: "cannot join the datastore"
         }

@@ -1,7 +1,7 @@
 import MeshBase
 
 /// The remedies for cluster findings.
-extension ClusterHealthState {
+extension Roster {
     /// What this machine knows about the servers that advice might give up.
     package var discardGuard: DiscardGuard {
         var result = DiscardGuard()
@@ -72,7 +72,7 @@ extension ClusterHealthState {
         guard !voters.isEmpty else { return first.or(rebuild ?? Remedy()) }
         guard othersHaveQuorum else { return first }
         return first.or(
-            DatastoreFault(message: detail) == .credentials ? rejoin(.thisMachine) : ownRepair)
+            fault == .credentials ? rejoin(.thisMachine) : ownRepair)
     }
 
     /// For a server that the datastore lists as an agent.
@@ -92,12 +92,12 @@ extension ClusterHealthState {
 
     /// For an error of the datastore on this machine.
     var startRemedy: Remedy {
-        if DatastoreFault(message: detail) == .damagedRecord {
+        if fault == .damagedRecord {
             return Remedy(
                 .manual("put the file cluster/record back into the state directory"),
                 "if you have a copy of it")
         }
-        if DatastoreFault(message: detail) == .version {
+        if fault == .version {
             let text =
                 "install the cluster's version of \(datastore) on this machine, because etcd cannot be downgraded or skip a minor version"
             return Remedy(.manual(text)).then(.run(.reload, on: .thisMachine))
@@ -135,7 +135,7 @@ extension ClusterHealthState {
             ? .addToAccessPolicy(named(id), list: "cluster.agents")
             : .configure(.automaticRole, on: target)
         return switch obstacle {
-        case .none, .becomesServer, .paused: Remedy()
+        case .none, .becomesServer, .paused, .dataDiffers: Remedy()
         case .noServer where id == node && voters.isEmpty:
             Remedy(.run(.doctor, on: .server)).or(rebuild ?? Remedy())
         case .noServer where isReadyServer:
@@ -191,9 +191,10 @@ extension ClusterHealthState {
         case .promotionCandidate(let id):
             let agent = id == node ? "this agent" : "agent \(hostname(id))"
             return Remedy(waitingBecause: "\(agent) will be promoted in a few minutes")
-        case .postponed where serverProblem == nil && !serversIgnoringTarget.isEmpty:
-            return ScalingObstacle.unconfirmed(serversIgnoringTarget.map(named)).remedy
-        case .postponed where !agents.isEmpty:
+        case .postponed where !agents.isEmpty || !serversIgnoringTarget.isEmpty:
+            if let obstacle = obstacle(to: .promote), case .unconfirmed = obstacle {
+                return obstacle.remedy
+            }
             return Remedy(.manual("an agent can be promoted once all servers are ready"))
         case .postponed, .nobody:
             let fixed = agents.map(\.node).filter { id in
@@ -283,7 +284,8 @@ extension ClusterHealthState {
         let remaining = voters.compactMap(\.node).filter {
             machines[$0]?.presence == .here && !empty.contains($0)
         }
-        guard discardGuard.mayDropServers, remaining.count * 2 <= voters.count, !lost.isEmpty
+        guard discardGuard.mayDropServers, !Majority(remaining.count, of: voters.count).isMet,
+            !lost.isEmpty
         else { return nil }
         let condition =
             absent.isEmpty
@@ -312,9 +314,8 @@ extension ClusterHealthState {
     }
 
     var ownRepair: Remedy {
-        let fault = DatastoreFault(message: detail)
         // A rejoin would remove this server, which could then not join again.
-        guard fault != .version, fault != .host, fault != .paused else { return Remedy() }
+        guard fault != .version, fault != .host, !isPaused(node) else { return Remedy() }
         if fault == .damagedRecord {
             guard othersHaveQuorum else {
                 let text =
@@ -324,7 +325,8 @@ extension ClusterHealthState {
             return Remedy(.run(.clusterRejoin, on: .thisMachine))
         }
         if othersHaveQuorum {
-            return isCrashLooping || isOutageLong ? rejoin(.thisMachine) : Remedy()
+            let isDue = isCrashLooping || isOutageLong || fault == .differentData
+            return isDue && obstacle(to: .rejoin) == nil ? rejoin(.thisMachine) : Remedy()
         }
         guard isRestorable, unreachableServers.isEmpty else { return Remedy() }
         if voters.map(\.node) == [node] {

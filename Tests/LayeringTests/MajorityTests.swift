@@ -1,0 +1,23 @@
+import Testing
+
+@Suite("Majorities")
+struct MajorityTests {
+    /// Consensus has its own quorums, and the simulator checks the product with its own arithmetic.
+    @Test(
+        "Only the roster computes a majority of servers",
+        arguments: [
+            "Sources/Protocols/ClusterPlan", "Sources/Node/MeshNode/Cluster",
+            "Sources/Node/MeshNode/Status",
+            "Sources/Node/RecoveryPlanning", "Sources/Cluster", "Sources/Daemon", "Sources/Tools",
+        ])
+    func arithmetic(folder: String) throws {
+        let halving = /\* 2 [<>]|[<>]=? [\w.()]+ \/ 2\b|\/ 2 \+ 1/
+        for path in SourceTree.files(in: folder, suffixes: [".swift"])
+        where !path.hasSuffix("/Majority.swift") {
+            for line in try SourceTree.code(path)
+            where line.contains(" 2") && line.contains(halving) {
+                #expect(line.contains("Limits."), "\(path): use Majority: \(line)")
+            }
+        }
+    }
+}
