@@ -126,6 +126,8 @@ long holds histories.pml -DCHOICE=1
 for mutant in 1 2 3 4 5 7 8 9; do
     row violated histories.pml -DOPERATORS=1 -DWRITES=2 -DMUTANT="$mutant"
 done
+row holds histories.pml -DIMAGES=1 -DWRITES=2
+row violated histories.pml -DIMAGES=1 -DWRITES=2 -DMUTANT=11
 row violated histories.pml -DMUTANT=6
 row violated histories.pml -DCHOICE=1 -DMUTANT=10
 row holds lease-appointment.pml -DR=3

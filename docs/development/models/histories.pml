@@ -8,6 +8,7 @@
  *   -DWRITES=n    the number of writes
  *   -DOPERATORS=n the number of operators, 1 or 2
  *   -DCHOICE=1    each operator then keeps its history over another one
+ *   -DIMAGES=1    instead of the operators, any servers return from disk images of any age
  *   -DMUTANT=1    a server follows an order that does not list it, as after a restart
  *   -DMUTANT=2    a plan that shows a minority lists the whole history
  *   -DMUTANT=3    a server that a restore has excluded does not compare its log
@@ -18,6 +19,7 @@
  *   -DMUTANT=8    the restore of a snapshot publishes a branch index
  *   -DMUTANT=9    an excluded server stops for the request
  *   -DMUTANT=10   a choice discards histories that its plan did not show
+ *   -DMUTANT=11   a server takes its absence from the list of any quorum of its mark for a removal
  */
 #ifndef MUTANT
 #define MUTANT 0
@@ -30,6 +32,9 @@
 #endif
 #ifndef CHOICE
 #define CHOICE 0
+#endif
+#ifndef IMAGES
+#define IMAGES 0
 #endif
 #define N 3
 #define NONE 3
@@ -54,6 +59,10 @@ byte parent[3], branch[3], asked[3], excluded[3], listedCopies[3];
 bit isSnapshot[3], listsParent[3];
 byte discarded;
 
+/* The images' branch is history 1, and has the mark of history 0. `starts` has a bit for each start. */
+byte starts[N], startCount;
+byte imageData[N], imageLog[N], imageStarts[N], imageMembers[N];
+
 /* Only the property reads these. */
 byte writes, excused, namedHistories, namedCopies[3], namedData[N];
 
@@ -61,6 +70,7 @@ inline giveUp(n) {
     excused = excused | (namedHistories & BIT(history[n]) || namedCopies[history[n]] & BIT(n) ->
         data[n] : data[n] & namedData[n]);
     history[n] = NONE; data[n] = 0; log[n] = 0; heldFor[n] = 0; compared[n] = 0; namedData[n] = 0;
+    starts[n] = 0;
     stopped = stopped & ~BIT(n)
 }
 
@@ -96,11 +106,18 @@ inline begin(n, h, keepsData) {
         :: else -> compared[me] = 0; stopped = (heldFor[me] -> stopped : stopped & ~BIT(me)) \
         fi }
 
+/* `descends` in LocalHistory. Each branch has a start of its own before it has a write. */
+#define DESCENDS(n, h) ((n) != me && history[n] == (h) && members[h] & BIT(n) && \
+    (starts[me] & ~starts[n]) == 0 && log[n] >= log[me] && \
+    (starts[n] == starts[me] || log[me] <= branch[h] || history[me] == (h)))
+#define HAS_PROOF(h) (IMAGES -> DESCENDS(0, h) || DESCENDS(1, h) || DESCENDS(2, h) || MUTANT == 11 : \
+    history[me] == (h) || MUTANT == 7)
+
 /* A quorum of `h` admits a server without data, or does not list a server that has some. */
 #define MEET(h) \
     :: d_step { history[me] == NONE && IS_QUORUM(RUNNING(h), h) -> \
         members[h] = members[h] | BIT(me); catchUp(RUNNING(h), BIT(me)); history[me] = h } \
-    :: d_step { history[me] != NONE && (history[me] == h || MUTANT == 7) && \
+    :: d_step { history[me] != NONE && HAS_PROOF(h) && \
         !(members[h] & BIT(me)) && IS_QUORUM(RUNNING(h), h) -> giveUp(me); CHECK } \
     :: d_step { RUNNING(h) & members[h] & BIT(me) && IS_QUORUM(RUNNING(h) & ~BIT(me), h) -> \
         catchUp(RUNNING(h), RUNNING(h)); members[h] = members[h] & ~BIT(me) }
@@ -114,13 +131,15 @@ inline catchUp(quorum, followers) {
         if :: (quorum) & BIT(i) && (longest == N || log[i] > log[longest]) -> longest = i :: else fi
     }
     for (i : 0 .. N - 1) {
-        if :: (followers) & BIT(i) -> data[i] = data[longest]; log[i] = log[longest] :: else fi
+        if :: (followers) & BIT(i) -> data[i] = data[longest]; log[i] = log[longest];
+            starts[i] = starts[longest] :: else fi
     }
     skip
 }
 
 #define WRITE(s) \
     :: d_step { writes < WRITES && history[me] != NONE && (s) & BIT(me) && \
+        (history[me] != 1 || !IMAGES || startCount) && \
         (RUNNING(history[me]) & members[history[me]] & (s)) == (s) && IS_QUORUM(s, history[me]) -> \
         catchUp(s, s); \
         for (i : 0 .. N - 1) { \
@@ -139,6 +158,10 @@ proctype Server(byte me) {
     MEET(1)
     MEET(2)
     :: d_step { history[me] != NONE && discarded & BIT(history[me]) -> giveUp(me); CHECK }
+    /* The branch's first start. Those of history 0 would only add to the proof. */
+    :: d_step { IMAGES && !startCount && history[me] == 1 && IS_QUORUM(RUNNING(1), 1) ->
+        catchUp(RUNNING(1), RUNNING(1)); branch[1] = log[me]; startCount = 1;
+        for (i : 0 .. N - 1) { if :: history[i] == 1 -> starts[i] = 1; log[i]++ :: else fi }; skip }
     /* A restart. The pause and the checkpoint are files. */
     :: d_step { compared[me] = 0; stopped = (MUTANT == 5 || !heldFor[me] -> stopped & ~BIT(me) : stopped) }
     od
@@ -194,6 +217,38 @@ done:
     skip
 }
 
+/* Takes an image of any server at any time, and later puts back all of them. Their own disks are lost. */
+proctype Images() {
+    byte taken, n;
+    do
+    :: atomic { if :: n = 0 :: n = 1 :: n = 2 fi;
+        if
+        :: history[n] == 0 && !(taken & BIT(n)) ->
+            imageData[n] = data[n]; imageLog[n] = log[n]; imageMembers[n] = members[0]; taken = taken | BIT(n)
+        :: else
+        fi; n = 0 }
+    :: taken -> break
+    od;
+    atomic {
+        for (i : 0 .. N - 1) {
+            if
+            :: taken & BIT(i) ->
+                history[i] = 1; data[i] = imageData[i]; log[i] = imageLog[i]; starts[i] = 0;
+                if :: !members[1] || log[i] > branch[1] -> members[1] = imageMembers[i]; branch[1] = log[i] :: else fi
+            :: else
+            fi;
+            imageData[i] = 0; imageLog[i] = 0; imageMembers[i] = 0
+        }
+        excused = excused | (BIT(writes) - 1) & ~(data[0] | data[1] | data[2]); taken = 0
+    }
+}
+
 init {
-    atomic { run Server(0); run Server(1); run Server(2); run Operator(1); run Operator(2) }
+    atomic {
+        run Server(0); run Server(1); run Server(2);
+        if
+        :: IMAGES -> members[0] = 1; history[1] = NONE; history[2] = NONE; run Images()
+        :: else -> run Operator(1); run Operator(2)
+        fi
+    }
 }
