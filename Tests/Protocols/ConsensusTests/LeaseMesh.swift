@@ -2,7 +2,7 @@ import Consensus
 import MeshBase
 import Simulator
 
-/// Lease managers whose messages arrive at once. Machine 0 is the founder.
+/// Lease managers whose messages arrive at once, and in order. Machine 0 is the founder.
 struct LeaseMesh {
     private(set) var managers: [LeaseManager]
     /// The first machines are servers, and the others are agents.
@@ -11,6 +11,7 @@ struct LeaseMesh {
     /// The machines that receive no request for a hold.
     var dropsHolds: Set<Int> = []
     private var disks: [(record: [UInt8]?, voters: [UInt8]?)]
+    private var inFlight: [(from: Int, to: Int, bytes: [UInt8])] = []
     private var random = SeededGenerator(seed: 1)
     private var now = BootInstant.zero
 
@@ -92,6 +93,18 @@ struct LeaseMesh {
         _ input: (inout LeaseManager, BootInstant, inout SeededGenerator, inout [LeaseAction]) ->
             Void
     ) {
+        apply(machine, input)
+        while !inFlight.isEmpty {
+            let (from, to, bytes) = inFlight.removeFirst()
+            apply(to) { $0.receive(bytes, from: nodeID(from), at: $1, random: &$2, into: &$3) }
+        }
+    }
+
+    private mutating func apply(
+        _ machine: Int,
+        _ input: (inout LeaseManager, BootInstant, inout SeededGenerator, inout [LeaseAction]) ->
+            Void
+    ) {
         var actions: [LeaseAction] = []
         input(&managers[machine], now, &random, &actions)
         for case .persist(let bytes) in actions { disks[machine].record = bytes }
@@ -103,7 +116,7 @@ struct LeaseMesh {
             if dropsHolds.contains(to), case .hold? = (try? LeaseMessage(decoding: bytes))?.body {
                 continue
             }
-            step(to) { $0.receive(bytes, from: nodeID(machine), at: $1, random: &$2, into: &$3) }
+            inFlight.append((machine, to, bytes))
         }
     }
 }
