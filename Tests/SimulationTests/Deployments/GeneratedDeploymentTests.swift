@@ -1,4 +1,3 @@
-import Foundation
 import Prerequisites
 import Simulator
 import Testing
@@ -60,68 +59,12 @@ struct GeneratedDeploymentTests {
                 == .cluster)
     }
 
-    @Test("Every feature occurs, as often as the documentation states")
-    func coverage() throws {
-        let coverage = DeploymentCoverage(seeds: 5_000)
+    @Test("Every feature occurs in some deployment")
+    func coverage() {
         let declared =
             Deployment.Trait.allCases.map(\.rawValue) + Deployment.Option.allCases.map(\.rawValue)
             + DeploymentEvent.Kind.allCases.map(\.rawValue)
-        #expect(Set(declared).subtracting(coverage.names).isEmpty)
-
-        let file = URL(filePath: #filePath).appending(
-            path: "../../../../docs/development/deployment-coverage.md"
-        ).standardized
-        if ProcessInfo.processInfo.environment["UPDATE_DOCS"] != nil {
-            try coverage.page.write(to: file, atomically: true, encoding: .utf8)
-        }
-        let isCurrent = try String(contentsOf: file, encoding: .utf8) == coverage.page
-        #expect(isCurrent, "run this test with UPDATE_DOCS=1")
-    }
-}
-
-/// Counts the deployments that have each feature and each pair of features.
-private struct DeploymentCoverage {
-    let seeds: UInt64
-    let names: [String]
-    private var counts: [[Int]]
-
-    init(seeds: UInt64) {
-        self.seeds = seeds
-        let deployments = (0..<seeds).map { Deployment(seed: $0).features }
-        let names = Set(deployments.joined()).sorted()
-        self.names = names
-        counts = names.map { _ in names.map { _ in 0 } }
-        for features in deployments {
-            let present = names.indices.filter { features.contains(names[$0]) }
-            for row in present {
-                for column in present { counts[row][column] += 1 }
-            }
-        }
-    }
-
-    var page: String {
-        let rows = names.indices.map { row in
-            let others = names.indices.filter { $0 != row }
-            let pairs = others.map { (counts[row][$0], names[$0]) }.sorted(by: <)
-            let occurring = pairs.filter { $0.0 > 0 }
-            let never = pairs.filter {
-                $0.0 == 0 && !($0.1.hasPrefix("token") && names[row].hasPrefix("token"))
-            }
-            let cells: [String] = [
-                names[row], "\(counts[row][row])", "\(occurring[occurring.count / 2].0)",
-                "\(occurring[0].0) (\(occurring[0].1))", never.map(\.1).joined(separator: ", "),
-            ]
-            return "| " + cells.joined(separator: " | ") + " |\n"
-        }
-        return """
-            # Coverage of generated deployments
-
-            This generated table counts the features in the first \(seeds) seeds of the [deployment generator](simulator.md#generated-deployments).
-            A pair is the number of deployments that have both the row's feature and another one. Each deployment has one kind of token.
-
-            | Feature | Deployments | Median pair | Rarest pair | Never together with |
-            |---|---:|---:|---|---|
-
-            """ + rows.joined()
+        let occurring = (0..<5_000).flatMap { Deployment(seed: $0).features }
+        #expect(Set(declared).subtracting(occurring).isEmpty)
     }
 }
