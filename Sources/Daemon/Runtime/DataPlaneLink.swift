@@ -128,5 +128,6 @@ extension ForwardingSnapshot {
         self.init(
             channels: channels, filter: node.packetFilter(reusing: filter),
             anycastRoutes: node.anycastRoutes)
+        closedService = node.closedService
     }
 }

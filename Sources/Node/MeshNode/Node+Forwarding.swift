@@ -1,4 +1,5 @@
 import AccessPolicy
+import ClusterPlan
 import Cryptography
 import Membership
 import MeshBase
@@ -39,6 +40,12 @@ extension Node {
     /// The destinations whose flows stay with their machine; publish them with ``forwarding``.
     package var anycastRoutes: [AnycastRoute] {
         routes.anycastRoutes + services.anycastRoutes + [cluster.api.route].compactMap { $0 }
+    }
+
+    /// The local TCP service that accepts no connection from a peer; publish it with ``forwarding``.
+    package var closedService: SocketAddress? {
+        guard cluster.coordinator.isRaftPortClosed else { return nil }
+        return records.address.ipv4.map { SocketAddress(ip: $0, port: UInt16(EtcdPlan.peerPort)) }
     }
 
     /// Selects the next hops of the Services and of the Kubernetes API.

@@ -10,6 +10,8 @@ package struct ForwardingSnapshot: Sendable {
     /// The access policy, compiled for the addresses of ``peers``. `nil` allows all traffic.
     package var filter: PacketFilter?
     package var anycastRoutes: [AnycastRoute]
+    /// A local IPv4 address and TCP port to which no peer may open a connection.
+    package var closedService: SocketAddress?
 
     package init(
         peers: [ForwardingPeer] = [], channels: ForwardingChannels = ForwardingChannels(),
@@ -84,7 +86,7 @@ package enum PacketDropReason: Int, Hashable, Sendable, CaseIterable {
     case relayBudgetSpent
     /// The inner source address does not belong to the sending peer.
     case wrongSource
-    /// A guest sent to a destination that it may not reach.
+    /// A guest sent to a destination that it may not reach, or a peer to the closed service.
     case forbiddenDestination
     /// The access policy denied a packet from a member or a guest.
     case deniedInbound

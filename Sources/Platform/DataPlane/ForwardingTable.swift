@@ -51,7 +51,7 @@ final class ForwardingTable: @unchecked Sendable {
             sessions: SessionTable(entries),
             channels: ChannelTable(snapshot.channels, peersAt: slotsByAddress, ends: ends),
             hasGuests: routing.hasGuests, guestDestinations: routing.guestDestinations,
-            access: routing.access)
+            access: routing.access, closedService: ClosedService(snapshot.closedService))
     }
 
     deinit {
@@ -86,6 +86,17 @@ struct ForwardingView: BitwiseCopyable {
     let guestDestinations: GuestDestinationTable?
     /// `nil` without an access policy.
     let access: UnsafeMutablePointer<AccessView>?
+    let closedService: ClosedService?
+}
+
+struct ClosedService: BitwiseCopyable {
+    let address: UInt32
+    let port: Int
+
+    init?(_ service: SocketAddress?) {
+        guard let service, case .v4(let address) = service.ip else { return nil }
+        (self.address, port) = (address, Int(service.port))
+    }
 }
 
 struct PeerEntry: BitwiseCopyable {

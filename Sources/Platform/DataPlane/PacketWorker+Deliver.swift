@@ -60,6 +60,11 @@ extension PacketWorker {
         }
         guard isEligible else {
             if flags & TransportProtocol.synchronize != 0 {
+                if let closed = view.closedService, !isIPv6, bytes.network32(16) == closed.address,
+                    bytes.network16(transport &+ 2) == closed.port
+                {
+                    return drop(.forbiddenDestination)
+                }
                 clampMSS(
                     packet, count: count, to: view.peers[Int(current.slot)].tcpLimit,
                     hasFullChecksum: true)

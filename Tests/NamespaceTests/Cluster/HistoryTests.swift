@@ -39,46 +39,6 @@ import Testing
         }
     }
 
-    @Test("A founder that returns from an old disk image does not replace the later servers")
-    func oldImage() async throws {
-        try await withClusterLab(
-            count: 3, policy: ["--nodes", "1"]
-        ) { cluster in
-            let (nodes, founder) = (cluster.nodes, cluster.nodes[0])
-            let image = founder.directory + "/image"
-            try await cluster.start([founder])
-            try await founder.succeed(["wait-for", "cluster", "--timeout", "60"])
-            try await founder.host.run(["cp", "-a", "--sparse=always", founder.state, image])
-            try await cluster.start(Array(nodes[1...]))
-            try await cluster.settle(nodes, servers: 1, agents: 2, within: .seconds(120))
-            try await founder.succeed([
-                "cluster", "scale", "--servers", "3", "--yes", "--admin-key", cluster.adminKey,
-            ])
-            try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(120))
-            let address = try #require(try await nodes[1].status()?.node.ipv4)
-            try await eventually("a later write") {
-                try await nodes[1].canUse([address], key: "later")
-            }
-            for node in nodes {
-                node.killAllProcesses()
-                try await node.daemon?.end(within: waitLimit)
-            }
-            try await founder.host.run(["rm", "-r", founder.state])
-            try await founder.host.run(["mv", image, founder.state])
-
-            try await cluster.start([founder])
-            try await founder.succeed(["wait-for", "cluster", "--timeout", "60"])
-            try await cluster.start([nodes[1]])
-            try await founder.waitForFinding("other-history")
-            try await cluster.start([nodes[2]])
-            try await eventually("the later write is served", within: .seconds(90)) {
-                try await nodes[1].etcdctl(["get", "later"], at: [address]).output.contains(
-                    "value of")
-            }
-            #expect(!nodes.contains { $0.log.contains("backup location") })
-        }
-    }
-
     @Test("An old server without a quorum keeps its data, and does not disturb the rebuilt cluster")
     func oldServerReturns() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3", "--disk-losses", "0"]) {

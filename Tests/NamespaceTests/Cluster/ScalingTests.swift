@@ -149,7 +149,7 @@ extension ClusterLab {
     }
 
     /// Waits until the last machine knows that all servers and agents are ready.
-    fileprivate func waitForPlan(toReach count: Int, changes: Int) async throws {
+    func waitForPlan(toReach count: Int, changes: Int) async throws {
         try await eventually("the plan is complete", within: .seconds(60), every: .seconds(1)) {
             let plan = try await nodes[nodes.count - 1].ask(scale(count, "--dry-run")).output
             return plan.ranges(of: "becomes a server").count == changes && !plan.contains("warning")

@@ -47,7 +47,9 @@ private final class FilteringNode {
         for kernel in kernels { close(kernel) }
     }
 
-    func publish(_ filter: PacketFilter?, hasSessions: Bool = true) {
+    func publish(
+        _ filter: PacketFilter?, hasSessions: Bool = true, closing service: SocketAddress? = nil
+    ) {
         let peers = Self.peers.map { host in
             ForwardingPeer(
                 key: StaticPublicKey(host.id.bytes), endpoint: Self.loopback(wire),
@@ -56,7 +58,9 @@ private final class FilteringNode {
                 receiving: sessions[host].map { [$0.own] } ?? [], isGuest: host == .phone,
                 guestDestinations: prefixes("0.0.0.0/0", "::/0"))
         }
-        plane.publish(ForwardingSnapshot(peers: peers, filter: filter))
+        var snapshot = ForwardingSnapshot(peers: peers, filter: filter)
+        snapshot.closedService = service
+        plane.publish(snapshot)
         for index in 0..<4 { _ = workers[index].round() }
     }
 
@@ -144,6 +148,17 @@ struct AccessFilterTests {
                 #expect(try node.passes(answer, from: flow.to, worker: (index + 1) % 4), "\(flow)")
             }
         }
+    }
+
+    @Test("The closed service accepts no connection, and all others do")
+    func closedService() throws {
+        let node = try FilteringNode()
+        node.publish(nil, closing: SocketAddress(ip: Host.alpha.addresses[0], port: 2380))
+        let packets = [
+            request(.beta, .alpha, .tcp(2380...2380)), request(.beta, .alpha, .tcp(2379...2379)),
+        ].map(\.bytes)
+        try node.submit(packets, from: .beta)
+        #expect(node.written() == [packets[1]])
     }
 
     @Test("A UDP response reaches this machine, its network or its guest only after a request")

@@ -91,6 +91,26 @@ struct RejoinTests {
         #expect(hasRejoined, "\(mesh.stateDescription)")
     }
 
+    @Test("A server that restarts as the only one closes its Raft port until it admits another")
+    func raftPortOfOnlyServer() {
+        var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])
+        for index in 1...2 { mesh.crash(index) }
+        mesh.foundByNode0()
+        mesh.wait(30)
+        #expect(!mesh.nodes[0].coordinator.isRaftPortClosed)
+        mesh.crash(0)
+        mesh.restart(0)
+        mesh.wait(60)
+        #expect(mesh.nodes[0].coordinator.isRaftPortClosed)
+        for index in 1...2 { mesh.restart(index) }
+        #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 3, agents: 0) })
+        #expect(!mesh.nodes[0].coordinator.isRaftPortClosed)
+        mesh.wait(30)
+        mesh.crash(0)
+        mesh.restart(0)
+        #expect(!mesh.run(for: .seconds(30)) { $0.nodes[0].coordinator.isRaftPortClosed })
+    }
+
     @Test("The only server never archives its data, and advises restoring a snapshot")
     func soleServerKeepsData() {
         var mesh = SimulatedMesh(roles: [.auto], serverLimit: 1)

@@ -24,6 +24,7 @@ struct DerivationInputs: Sendable {
         let bypassesExit: Bool
         let apiServer: NodeID?
         let closesPorts: Bool
+        let closedService: SocketAddress?
         let guestTunnels: [StaticPublicKey: GuestTunnel]
         let guestAddresses: [StaticPublicKey: [IPAddress]]
         let restrictedTunnels: [ForwardingPeer]
@@ -118,6 +119,7 @@ struct DerivationInputs: Sendable {
             bypassesExit: node.routes.exit.bypassEnd != nil,
             apiServer: node.cluster.api.nextHop?.machine,
             closesPorts: node.cluster.coordinator.closesPortsByDefault,
+            closedService: node.closedService,
             guestTunnels: node.guests.tunnels, guestAddresses: node.guests.addresses,
             restrictedTunnels: node.restricted.forwarding, channels: revisions.channels,
             services: node.services.prefixes, subnetRoutes: node.routes.anycastRoutes,

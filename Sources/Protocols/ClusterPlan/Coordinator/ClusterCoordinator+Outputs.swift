@@ -36,6 +36,9 @@ extension ClusterCoordinator {
     package var closesPortsByDefault: Bool { mesh.founding.facts.closesPorts }
     package var closesNodePortsByDefault: Bool { mesh.founding.facts.closesNodePorts }
 
+    /// See ``RaftPortGate``.
+    package var isRaftPortClosed: Bool { isParticipating && raftPort.isClosed }
+
     /// See ``Observation/adoptedNames``.
     package var adoptedNames: [String: String] { lifecycle.observed.last?.adoptedNames ?? [:] }
 

@@ -17,7 +17,7 @@ import NetAddress
 ///
 /// The coordinator only connects its parts, each of which owns its state: ``MeshView``, ``Lifecycle``
 /// with its ``AdmissionQueue`` and ``ObservedDatastore``, ``HealthMonitor``, ``JoinProgress``,
-/// ``PromotionTimer``, ``ScalingProgress``, ``LeaderHandover`` and ``FactPublisher``.
+/// ``PromotionTimer``, ``ScalingProgress``, ``LeaderHandover``, ``RaftPortGate`` and ``FactPublisher``.
 ///
 /// The founder discloses nothing that lets another machine join (CA, address, grant) before `ready`
 /// is certified: only `running` servers of the certified cluster serve requests and publish facts.
@@ -30,6 +30,7 @@ package struct ClusterCoordinator: Sendable {
     private(set) var joinProgress = JoinProgress()
     private(set) var handover = LeaderHandover()
     private(set) var publisher = FactPublisher()
+    private(set) var raftPort: RaftPortGate = RaftPortGate()
 
     package init(configuration: ClusterConfiguration) {
         mesh = MeshView(configuration: configuration)
@@ -137,7 +138,10 @@ package struct ClusterCoordinator: Sendable {
             actions.append(.dropped(.malformed))
             return
         }
-        if key == ClusterFactKey.members { mesh.owners = members.assignOwners() }
+        if key == ClusterFactKey.members {
+            mesh.owners = members.assignOwners()
+            if let own = mesh.memberFacts[configuration.node] { raftPort.noteStored(own.members) }
+        }
         if key == ClusterFactKey.role, members.isProbeOutdated(byRoleOf: owner) {
             lifecycle.observed.noteChange(at: now.boot)
         }
@@ -277,6 +281,7 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         health.note(report)
+        raftPort.note(report)
         if case .moveLeader(let move) = lifecycle.pending?.command,
             case .revocation(let requester, let nonce) = move.cause
         {
