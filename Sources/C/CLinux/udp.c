@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/net_tstamp.h>
+#include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/udp.h>
 #include <string.h>
@@ -306,6 +307,12 @@ uint64_t clinux_udp_take_departure(int fd) {
             departure = (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
         }
     }
+}
+
+uint32_t clinux_udp_backlog(int fd) {
+    uint32_t memory[SK_MEMINFO_WMEM_ALLOC + 1] = {0};
+    socklen_t size = sizeof memory;
+    return getsockopt(fd, SOL_SOCKET, SO_MEMINFO, memory, &size) < 0 ? 0 : memory[SK_MEMINFO_WMEM_ALLOC];
 }
 
 int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *message, int hops) {

@@ -159,7 +159,7 @@ extension PacketWorker {
     }
 
     @inline(__always)
-    private func flowHash(
+    func flowHash(
         _ packet: UnsafePointer<UInt8>, isIPv6: Bool, transport: Int
     ) -> UInt32 {
         let ports = packet.network32(transport)

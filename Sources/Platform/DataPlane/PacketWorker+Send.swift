@@ -24,6 +24,7 @@ extension PacketWorker {
             position = end
         }
         outgoing.clear()
+        backlog.follow(socket, at: now)
     }
 
     /// Whether the message must be sent without GSO. Also reports bulk traffic to the control

@@ -18,6 +18,7 @@ extension PacketWorker {
                 if count == Int(-EBADFD) { hasDevice = false }
                 break
             }
+            if reads == 0 { backlog.follow(socket, at: now) }
             reads &+= 1
             bytes &+= count
             transmit(count)
@@ -84,9 +85,7 @@ extension PacketWorker {
                 return
             }
         }
-        if isCongestionSignalDue(count: count, to: slot), dropsForCongestion(packet, to: slot) {
-            return
-        }
+        if dropsForCongestion(packet, count: count, to: slot) { return }
         guard count <= limit else {
             transmitLarge(packet, count: count, to: slot)
             return
@@ -136,9 +135,7 @@ extension PacketWorker {
         while index < packets {
             let (start, length) = segmentation.write(index)
             defer { index &+= 1 }
-            if isCongestionSignalDue(count: length, to: slot), dropsForCongestion(start, to: slot) {
-                continue
-            }
+            if dropsForCongestion(start, count: length, to: slot) { continue }
             if length <= limit {
                 let counter = first &+ UInt64(truncatingIfNeeded: index)
                 bytes &+= seal(

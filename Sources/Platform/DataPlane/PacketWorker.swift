@@ -71,6 +71,7 @@ package struct PacketWorker: ~Copyable {
     var lastTooBigErrorAt: UInt64 = 0
     var access = AccessState()
     var departure: DepartureSample
+    var backlog: SocketBacklog = SocketBacklog()
     var moderation = WakeModeration()
 
     /// Interface reads per round. Bounds the delay of inbound packets.
@@ -224,6 +225,7 @@ struct PeerState: BitwiseCopyable {
     var confirmedIndex: UInt32 = 0
     var confirmedAt: UInt64 = 0
     var queueDelay = QueueDelayControl()
+    var backlogLimit: BacklogLimit = BacklogLimit()
 
     init() {}
 

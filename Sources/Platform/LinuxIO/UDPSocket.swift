@@ -147,6 +147,9 @@ package struct UDPEndpoint: Sendable, BitwiseCopyable {
         clinux_udp_take_departure(descriptor)
     }
 
+    /// The memory of the sent datagrams that have not left the machine, or 0 if it is unknown.
+    package var backlog: UInt32 { clinux_udp_backlog(descriptor) }
+
     /// Waits up to `milliseconds` for the socket to become writable.
     package func waitUntilWritable(milliseconds: Int32) {
         var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)

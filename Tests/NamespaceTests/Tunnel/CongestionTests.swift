@@ -65,14 +65,47 @@ extension MeshTests {
                 try await server.waitForOutput("Server listening")
                 _ = try path.left.host.start(["iperf3", "-c", target, "-t", "120", "-C", "cubic"])
                 try await eventually("8 MB passed, and the queue is short", within: .seconds(60)) {
-                    let text = try await path.left.host.run(
-                        ["tc", "-s", "-j", "qdisc", "show", "dev", "e0"])
-                    let queues = try JSONDecoder().decode([Queue].self, from: Data(text.utf8))
-                    return queues.contains { $0.bytes > 8_000_000 && $0.backlog < 50_000 }
+                    try await queues(of: path).contains {
+                        $0.bytes > 8_000_000 && $0.backlog < 50_000
+                    }
                 }
                 let status = try await path.left.ask(["status", "--json"]).output
                 #expect(status.contains("packet congested"))
             }
+        }
+
+        @Test("A stream that ignores drops builds no standing queue, and spares a light flow")
+        func unresponsiveStream() async throws {
+            try Lab.requireTool("iperf3", package: "iperf3")
+            try await withMesh { mesh in
+                let path = try await LowMTUPath(mesh, isIPv6: false, mtu: 1500)
+                try await path.start(isIPv6: false)
+                let target = try #require(try await path.right.status().node.ipv4)
+                let shaper = "tc qdisc add dev e0 root tbf rate 8mbit burst 16k limit 2m"
+                try await path.left.host.run(shaper.split(separator: " ").map(String.init))
+                let server = try path.right.host.start(["iperf3", "-s", "--forceflush"])
+                try await server.waitForOutput("Server listening")
+                _ = try path.left.host.start([
+                    "iperf3", "-c", target, "-t", "120", "-u", "-b", "40M",
+                ])
+                try await eventually("4 MB passed, and the queue is short", within: .seconds(60)) {
+                    try await queues(of: path).contains {
+                        $0.bytes > 4_000_000 && $0.backlog < 200_000
+                    }
+                }
+                let pings = try await path.left.host.run([
+                    "ping", "-nq", "-c", "20", "-i", "0.1", "-W", "5", target,
+                ])
+                #expect(pings.contains(" 20 received"), "\(pings)")
+                #expect(try await queues(of: path).allSatisfy { $0.backlog < 200_000 })
+            }
+        }
+
+        private func queues(of path: LowMTUPath) async throws -> [Queue] {
+            let text = try await path.left.host.run([
+                "tc", "-s", "-j", "qdisc", "show", "dev", "e0",
+            ])
+            return try JSONDecoder().decode([Queue].self, from: Data(text.utf8))
         }
 
         private struct Queue: Decodable {

@@ -117,6 +117,9 @@ int clinux_udp_enable_departures(int fd);
 // message, or 0 if none has left since the previous call. poll(2) reports POLLERR while one waits.
 uint64_t clinux_udp_take_departure(int fd);
 
+// Returns the memory of the sent datagrams that have not left the machine, or 0 if it is unknown.
+uint32_t clinux_udp_backlog(int fd);
+
 // Sends one datagram with the given TTL or hop limit.
 int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *message, int hops);
 
