@@ -44,7 +44,7 @@ package struct RecoveryProcedure: Sendable {
     /// The machines that the node had forgotten before the recovery.
     private let forgotten: Set<NodeID>
     private var items: [Item] = []
-    /// The machines that the plan relied on before the last refresh.
+    /// The machines that the plan relied on before a refresh.
     private var expected: Set<NodeID> = []
 
     package init(_ intent: RecoveryIntent, _ state: RecoveryState) throws(RecoveryRefusal) {
@@ -67,7 +67,7 @@ package struct RecoveryProcedure: Sendable {
         switch items.removeFirst() {
         case .step(let step): return step
         case .refresh:
-            expected = onlineMachines(state)
+            expected.formUnion(onlineMachines(state))
             return .refresh(expected.sorted())
         case .confirm:
             guard plan.isStillTrue(in: state) else { throw .outdated }

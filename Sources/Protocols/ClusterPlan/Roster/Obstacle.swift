@@ -100,7 +100,7 @@ package enum Obstacle: Error, Hashable, Sendable {
         case .othersLackQuorum: manual("start or repair the other servers first")
         case .indispensable:
             manual(
-                "to replace damaged data, run `edgevpn-swift cluster restore` with a snapshot, or on an intact server"
+                "if its data is damaged, restore the cluster as `edgevpn-swift doctor` advises"
             )
         case .blocked(let finding): finding.remedy
         case .stillReachable(_, first: .stop):
