@@ -44,6 +44,17 @@ struct GuardTests: HealthFixture {
                 == .stillReachable(Remedy.Machine(Self.node(2), name: "n2"), first: .startOthers))
     }
 
+    @Test("A voter that has returned as an agent does not count toward a quorum that is lost")
+    mutating func voterIsAgent() {
+        for index in 1...3 { roster.machines[Self.node(index)]?.isReady = false }
+        for index in 2...3 {
+            roster.machines[Self.node(index)]?.role = .agent
+            roster.machines[Self.node(index)]?.standing = ClusterJoinStatus(
+                preference: .auto, obstacle: .none)
+        }
+        #expect(roster.answering == 0)
+    }
+
     @Test("A server of another history is reachable, but is no part of the quorum")
     mutating func otherHistory() {
         roster.machines[Self.node(2)]?.isInOtherHistory = true

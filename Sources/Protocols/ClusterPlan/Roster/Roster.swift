@@ -66,10 +66,14 @@ package struct Roster: Hashable, Sendable {
             return isLeaving ? .leaving : isReady ? .working : .reachable
         }
 
-        /// Only a machine without data requests its admission.
-        fileprivate var isWaitingForAdmission: Bool {
-            presence == .here && !mayBeBooting
-                && (standing?.obstacle == .noServer || standing?.obstacle == .postponed)
+        /// Only a machine without data requests its admission. A voter is an agent again if it, or
+        /// the server that lists it, has returned from a disk image.
+        fileprivate var lacksServerData: Bool {
+            guard presence == .here, !mayBeBooting, let obstacle = standing?.obstacle else {
+                return false
+            }
+            return obstacle == .noServer || obstacle == .postponed
+                || obstacle == .none && role == .agent
         }
 
         package init(
@@ -201,10 +205,10 @@ extension Roster {
     /// a server works, the same facts may only lag behind a join.
     func isEmpty(_ member: Member) -> Bool {
         func machine(_ member: Member) -> Machine? { member.node.flatMap { machines[$0] } }
-        return machine(member)?.isWaitingForAdmission == true
+        return machine(member)?.lacksServerData == true
             && !voters.compactMap(machine).contains {
                 $0.presence == .here && $0.role == .server && $0.isReady
-                    && !$0.isWaitingForAdmission
+                    && !$0.lacksServerData
             }
     }
 
