@@ -84,7 +84,8 @@ import Testing
             ]
             let shown = try await server.host.run(
                 drill + [file, "--load"] + key, within: .seconds(60))
-            #expect(shown.contains("revision 2, 1 key."), "\(shown)")
+            // The other key is the list of starts.
+            #expect(shown.contains("revision 3, 2 keys."), "\(shown)")
             #expect(try FileManager.default.contentsOfDirectory(atPath: scratch) == [])
 
             try await Task.sleep(for: .seconds(2))

@@ -113,7 +113,10 @@ struct BootstrapAdvice {
         let condition = "once you have a backup of the data that you need"
         let (own, rivals) = node.knownClusters
         // Copies of one disk have the same ID, so no command could tell their clusters apart.
-        if let owner = founding.owner, rivals.isEmpty, node.cluster.founding.appointment == nil,
+        let isCloned =
+            node.cluster.founding.hasContradiction && rivals.allSatisfy(own.sharesBootstrap)
+        if let owner = founding.owner, rivals.isEmpty || isCloned,
+            node.cluster.founding.appointment == nil,
             policy.mode == .designated(owner)
         {
             return Remedy(.run(.clusterReset(evenIfReady: true), on: .admin), condition)
