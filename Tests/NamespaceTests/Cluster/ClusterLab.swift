@@ -60,7 +60,7 @@ final class ClusterLab {
             [
                 try Lab.binary(), "token", "new", "--dht", "off", "--cidr", "10.1.0.0/16",
                 "--admin-key", adminKey,
-            ] + (policy.isEmpty ? ["--no-found"] : policy),
+            ] + (policy.isEmpty ? ["--no-bootstrap"] : policy),
             in: lab.directory)
         let lines = try await made.succeed(within: waitLimit).split(separator: "\n")
         let token = try #require(lines.first { $0.hasPrefix("evpn1") })
@@ -261,6 +261,8 @@ final class ClusterNode {
     let directory: String
     let tokenFile: String
     let kind: ClusterLab.Kind
+    /// Another release, for the daemon and for ``ask(_:)``.
+    var binary: String?
     private var runs: [LabProcess] = []
 
     fileprivate init(
@@ -311,8 +313,9 @@ final class ClusterNode {
     /// The command line of the daemon.
     func command(_ options: [String] = []) throws -> [String] {
         [
-            try Lab.binary(), "up", "--token-file", tokenFile, "--state-dir", state, "--hostname",
-            name, "--api", "unix:\(directory)/api", "--founding-log", foundingLog,
+            try binary ?? Lab.binary(), "up", "--token-file", tokenFile, "--state-dir", state,
+            "--hostname",
+            name, "--api", "unix:\(directory)/api", "--bootstrap-log", foundingLog,
             "--dns-integration", "off", "--cluster",
         ] + datastoreOptions + options
     }
@@ -334,7 +337,8 @@ final class ClusterNode {
     func ask(_ words: [String]) async throws -> (status: Int32, output: String) {
         // `forget` can wait a minute for unresponsive machines to be declared dead.
         try await host.attempt(
-            [try Lab.binary()] + words + ["--api", "unix:\(directory)/api"], within: .seconds(120))
+            [try binary ?? Lab.binary()] + words + ["--api", "unix:\(directory)/api"],
+            within: .seconds(120))
     }
 
     /// Returns `nil` if the daemon does not respond.
